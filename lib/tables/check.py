@@ -189,10 +189,8 @@ def _key(table: Table, key: Key) -> Iterator[Finding]:
 
 
 def _foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> Iterator[Finding]:
-    title = foreign_key.name or ", ".join(foreign_key.columns)
-
     def finding(rule: Rule, reason: str) -> Finding:
-        return Finding(rule, table.title, title, foreign_key.line, reason)
+        return Finding(rule, table.title, foreign_key.title, foreign_key.line, reason)
 
     parent = schema.parent(foreign_key)
     if parent is None:
@@ -212,22 +210,20 @@ def _foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> Itera
         yield finding(rules.FK_SET_DEFAULT, "SET DEFAULT is an action that NDB does not have")
     if parent is None:
         return
-    primary = _names(parent.primary)
-    wanted = {column.lower() for column in foreign_key.parent_columns} or primary
+    wanted = {column.lower() for column in foreign_key.target(parent)}
     for column, other in differing(table, parent, foreign_key):
         types = f"{column.name!r} is {_type(column)}, {other.name!r} of {parent.name!r} {_type(other)}"
         yield finding(rules.FK_WIDTH, types)
-    if wanted == primary and foreign_key.on_update == "CASCADE":
+    if wanted == _names(parent.primary) and foreign_key.on_update == "CASCADE":
         yield finding(rules.FK_UPDATE_CASCADE, f"the key of {parent.name!r} that it cascades from is the primary one")
     if not wanted or all(wanted != _names(key) for key in parent.keys if key.unique):
-        columns = ", ".join(foreign_key.parent_columns)
+        columns = ", ".join(foreign_key.target(parent))
         yield finding(rules.FK_NOT_UNIQUE, f"({columns}) is no primary or unique key of {parent.name!r}")
 
 
 def differing(table: Table, parent: Table, foreign_key: ForeignKey) -> tuple[tuple[Column, Column], ...]:
     """The columns of a foreign key that are strings and, unlike InnoDB, NDB does not join: each with the parent's."""
-    primary = tuple(part.column for part in parent.primary.parts) if parent.primary else ()
-    pairs = zip(foreign_key.columns, foreign_key.parent_columns or primary, strict=False)
+    pairs = zip(foreign_key.columns, foreign_key.target(parent), strict=False)
     joined = [(table.column(name), parent.column(other)) for name, other in pairs]
     return tuple(
         (column, other)

@@ -72,7 +72,7 @@ def _divided(table: Table) -> tuple[Change, ...]:
 def _joined(schema: Schema, table: Table, finding: Finding) -> bool:
     """Whether the conversion brings both ends of the foreign key into NDB."""
     for foreign_key in table.foreign_keys:
-        if (foreign_key.name or ", ".join(foreign_key.columns)) == finding.column:
+        if foreign_key.title == finding.column:
             parent = schema.parent(foreign_key)
             return parent is not None and not any(_outside(one) for one in (table, parent))
     return False

@@ -259,8 +259,7 @@ class _Fixer:
 
     def _lengthen(self, finding: Finding) -> None:
         """Give the columns of a foreign key the length of the parent's: it lets nothing in that is not there."""
-        titled = (one for one in self.table.foreign_keys if (one.name or ", ".join(one.columns)) == finding.column)
-        foreign_key = next(titled)
+        foreign_key = next(one for one in self.table.foreign_keys if one.title == finding.column)
         parent = self.schema.parent(foreign_key)
         for column, other in differing(self.table, parent, foreign_key) if parent else ():
             if any((change.what, change.column) == (finding.rule.id, column.name) for change in self.changes):

@@ -96,9 +96,7 @@ def _statement(fixes: Fixes) -> Iterator[str]:
 
 
 def _added(schema: Schema, table: Table, foreign_key: ForeignKey) -> str:
-    parent = schema.parent(foreign_key)
-    primary = parent.primary if parent else None
-    columns = foreign_key.parent_columns or tuple(part.column for part in (primary.parts if primary else ()))
+    columns = foreign_key.target(schema.parent(foreign_key))
     database = foreign_key.parent_database
     target = _quoted(foreign_key.parent)
     if database:

@@ -102,6 +102,16 @@ class ForeignKey:
     element: Element | None
     inline: bool = False
 
+    @property
+    def title(self) -> str:
+        """Its name, or its columns while it has none."""
+        return self.name or ", ".join(self.columns)
+
+    def target(self, parent: Table | None) -> tuple[str, ...]:
+        """The columns of *parent* that it means; empty if they are not known."""
+        primary = parent.primary if parent else None
+        return self.parent_columns or tuple(part.column for part in (primary.parts if primary else ()))
+
 
 @dataclass(frozen=True)
 class Check:

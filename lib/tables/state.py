@@ -63,6 +63,5 @@ def _needed(table: Table, child: Table, foreign_key: ForeignKey) -> list[tuple[s
     """The columns of *table* that *foreign_key* needs an index of."""
     needed = [foreign_key.columns] if (child.database, child.name) == (table.database, table.name) else []
     if (foreign_key.parent_database, foreign_key.parent) == (table.database, table.name):
-        primary = tuple(part.column for part in table.primary.parts) if table.primary else ()
-        needed.append(foreign_key.parent_columns or primary)
+        needed.append(foreign_key.target(table))
     return needed
