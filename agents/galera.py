@@ -306,6 +306,16 @@ class Galera(Clustered):
             )
         return status
 
+    def has_left(self) -> bool:
+        """Whether the server runs on its own, for good: a member does when it has not got all that it has missed."""
+        try:
+            self.ask(self.probe_deadline())
+        except Gone:
+            return True
+        except ProbeError:
+            pass
+        return False
+
     def probe_service(self, deadline: Deadline) -> None:
         try:
             uuid = self.ask(deadline).get("wsrep_cluster_state_uuid", NO_UUID)

@@ -56,6 +56,8 @@ PEER_TIMEOUT = 1.0
 LONELY = 20.0
 # Seconds in which a peer that goes first is in the primary component, or will not be.
 TURN = 4.0
+# A server that has joined its peers and left them is started anew after this long (s): it does not come back by itself.
+LEFT = 2.0
 
 
 class Start:
@@ -232,7 +234,7 @@ class Start:
         # Torn data have no position to go on from: the server asks for a whole copy.
         where_from = () if mine.state == TORN else _start_at(mine)
         agent.spawn(agent.server_command(self._cluster_address(), *where_from))
-        alone_since = clock.monotonic()
+        alone_since = member_at = clock.monotonic()
         inside = False
         while True:
             if not inside and self._data.members():
@@ -243,6 +245,12 @@ class Start:
                 agent.found_running()
                 return True
             now = clock.monotonic()
+            if not inside or not agent.has_left():
+                member_at = now
+            elif now - member_at > LEFT:
+                self._log.warning(f"start: the server joined its peers and left them again ({seen}); starting it anew")
+                agent.give_up()
+                return False
             said = agent.said()
             if any(p.phase in (RUN, BOOT) for name, p in said.items() if name != self._me):
                 alone_since = now
