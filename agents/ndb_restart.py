@@ -16,7 +16,8 @@ Whom the others went on without, though it may have held newer data, is *left be
 holds counts for nothing, and it begins nothing.
 
 A checkpoint in which a node did not take part, while others did, proves that it was down by then; and as it can only
-come back by joining them, they have everything that it has. Who was there to the end may have gone on alone.
+come back by joining them, they have everything that it has. Who was there to the end may have gone on alone, and may
+have taken the others in again: nothing is proven of anybody until each such node is here with its data.
 
 Every node decides for itself, and only over what was said before or with its own word; NDB needs each that is not
 excused to be there in person. So the one with the newest data always has its say, and of two nodes at most one can
@@ -150,9 +151,9 @@ def decide(
     newest = max(said[node].newest for node in holders)
     latest = [said[node] for node in holders if said[node].newest == newest]
     unreadable = any(said[node].newest == UNREADABLE for node in here)
-    doubtful = [
-        node for node in missing if node not in left and (unreadable or not all(node in word.down for word in latest))
-    ]
+    to_the_end = [node for node in nodes if node not in left and not all(node in word.down for word in latest)]
+    proven = not unreadable and all(node in holders for node in to_the_end)
+    doubtful = [] if proven else [node for node in missing if node not in left]
     if not doubtful:
         return Decision("start", f"{names} went down before the others, or was left behind", missing)
     names = ", ".join(doubtful)

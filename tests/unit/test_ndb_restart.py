@@ -42,7 +42,9 @@ def decision(me: str, said: dict[str, Word], quorate: bool = True, left: frozens
         ({"n1": at(90, n3=20), "n2": at(90, n3=20)}, "start", ("n3",)),
         ({"n1": at(50), "n2": at(90, n3=20)}, "start", ("n3",)),
         ({"n1": at(90, n2=70, n3=20)}, "start", ("n2", "n3")),
-        ({"n1": at(0), "n2": at(90, n3=20)}, "start", ("n3",)),
+        ({"n1": at(0), "n2": at(90, n1=70, n3=20)}, "start", ("n3",)),
+        # It may have come back by way of one that outlived these data, and has none of its own to tell.
+        ({"n1": at(0), "n2": at(90, n3=20)}, "wait", ()),
         # Who stays away was there to the end.
         ({"n1": at(90), "n2": at(90)}, "wait", ()),
         ({"n1": at(90), "n2": at(95, n1=90)}, "wait", ()),
@@ -478,3 +480,21 @@ def test_one_that_was_left_behind_begins_nothing_though_it_hears_nobody() -> Non
     assert machine.nodes["n3"].stage == "spoken"
     machine.go_on(["n1", "n2"] * 2, True)
     assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "spoken"]
+
+
+def test_one_that_came_back_by_way_of_a_node_that_is_empty_now_is_waited_for() -> None:
+    """n2 saw n1 go, and not that it joined n3 afterwards; n3 could tell, but was being brought up to date itself."""
+    machine = Restarts()
+    machine.begin(True)
+    for name in ("n1", "n2"):
+        machine.crash([name], True)
+        machine.checkpoints()
+    machine.go_on(["n1"] * 3, True)
+    machine.copied("n1", True)
+    machine.commit()
+    machine.checkpoints()
+    machine.crash(["n3"], True)
+    machine.go_on(["n3"] * 3, True)
+    machine.crash(["n1", "n3"], True)
+    machine.go_on(["n2", "n3"] * 3, True)
+    assert [machine.nodes[name].stage for name in NODES] == ["off", "spoken", "spoken"]
