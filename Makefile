@@ -160,11 +160,11 @@ install: ## Lay out a node under DESTDIR: the OCF agents, the sentinel and the p
 	for agent in $(AGENTS); do install -m 0755 agents/launcher $(OCF)/resource.d/quorate/$$agent || exit 1; done
 	install -m 0755 agents/node-command $(DESTDIR)/usr/sbin/quorate-sentinel
 # A plugin for the services' SQLAlchemy, which finds it by its name: `?plugin=quorate_ndb` (docs/ndb.md).
-	install -D -m 0644 lib/tables/savepoints.py $(SITE)/quorate_ndb.py
+	install -D -m 0644 lib/tables/plugin.py $(SITE)/quorate_ndb.py
 	install -d $(SITE)/quorate_ndb-1.dist-info
 	printf 'Metadata-Version: 2.1\nName: quorate-ndb\nVersion: 1\n' \
 	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/METADATA
-	printf '[sqlalchemy.plugins]\nquorate_ndb = quorate_ndb:NdbPlugin\n' \
+	printf '[sqlalchemy.plugins]\nquorate_ndb = quorate_ndb:NdbPlugin\nquorate_ndb_durable = quorate_ndb:DurableNdbPlugin\n' \
 	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/entry_points.txt
 # Byte code that names the path it will run from. PYTHON must be the version that the node has.
 	$(PYTHON) -m compileall -q -f -s "$(DESTDIR)" -p / $(OCF)/lib/quorate

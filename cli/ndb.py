@@ -9,6 +9,7 @@ import click
 
 from quorate.cib.files import write_whole
 from quorate.lib.problem import Failed, Problem
+from quorate.lib.tables import durable
 
 if TYPE_CHECKING:
     from quorate.lib.tables.schema import Schema
@@ -24,7 +25,7 @@ CHARSET = click.option(
 
 @click.group()
 def ndb() -> None:
-    """Bring a service's tables to MySQL Cluster (NDB): check a schema, convert it."""
+    """Bring a service's tables to MySQL Cluster (NDB): check a schema, convert it, commit durably."""
 
 
 @ndb.command("check")
@@ -107,6 +108,26 @@ def convert_command(file: str, charset: str, output: str | None, form: str | Non
         click.echo(text, nl=False)
     else:
         write_whole(output, text)
+
+
+@ndb.command("durable")
+@click.argument("accounts", metavar="[USER[@HOST]]...", nargs=-1)
+def durable_command(accounts: tuple[str, ...]) -> None:
+    """Write the SQL of a commit that returns when it is on disk, and let these users call it.
+
+    NDB's own COMMIT returns sooner, and is lost when most data nodes fail within that moment. Give the output to each
+    SQL node, as root. Then a service has plugin=quorate_ndb_durable in its connection URL, and any other client says
+    CALL quorate.durable_commit() instead of COMMIT. It waits for three global checkpoints: make them short with the
+    parameter checkpoint of ndb-mgmd (docs/ndb.md).
+
+    \b
+    Examples:
+      quorate ndb durable keystone nova | mysql
+
+    \b
+    Exit codes: 0 written; 2 bad input.
+    """
+    click.echo(durable.installation(accounts), nl=False)
 
 
 def _schema(file: str, charset: str) -> Schema:

@@ -56,7 +56,7 @@ def node_files(layout: Layout, secrets: Secrets, node: Node, *, ndb: bool = Fals
         File("/var/lib/rabbitmq/.erlang.cookie", secrets.erlang_cookie.encode(), "rabbitmq", "rabbitmq", 0o400),
         File("/etc/rabbitmq/rabbitmq-env.conf", rabbitmq_env(node).encode(), "root", "rabbitmq"),
         File("/etc/rabbitmq/rabbitmq.conf", rabbitmq_conf().encode(), "root", "rabbitmq"),
-        File("/etc/keystone/keystone.conf", keystone_conf(secrets).encode(), "root", "keystone", 0o640),
+        File("/etc/keystone/keystone.conf", keystone_conf(secrets, ndb=ndb).encode(), "root", "keystone", 0o640),
         *_keys("/etc/keystone/fernet-keys", secrets.fernet_keys),
         *_keys("/etc/keystone/credential-keys", secrets.credential_keys),
         File("/etc/nova/nova.conf", nova_conf(layout, secrets, node, ndb=ndb).encode(), "root", "nova", 0o640),
@@ -254,7 +254,7 @@ log.file.level = info
 """
 
 
-def keystone_conf(secrets: Secrets) -> str:
+def keystone_conf(secrets: Secrets, *, ndb: bool = False) -> str:
     """Identity with shared fernet keys. A database that is away is reported soon, not waited for."""
     return f"""\
 [DEFAULT]
@@ -262,7 +262,7 @@ log_dir = /var/log/keystone
 log_file = keystone.log
 
 [database]
-connection = {_database_url("keystone", secrets.keystone_db_password, "keystone")}
+connection = {_database_url("keystone", secrets.keystone_db_password, "keystone", ndb)}
 {_POOL}
 [token]
 provider = fernet
@@ -287,8 +287,7 @@ policy_dirs = /etc/keystone/policy.d
 
 
 def nova_conf(layout: Layout, secrets: Secrets, node: Node, *, ndb: bool = False) -> str:
-    """The compute API alone: key pairs and flavors need no compute node. On MySQL Cluster it has no savepoints."""
-    plugin = "&plugin=quorate_ndb" if ndb else ""
+    """The compute API alone: key pairs and flavors need no compute node."""
     rabbits = ",".join(f"{AMQP_USER}:{secrets.amqp_password}@{peer.address}:5672" for peer in layout.nodes)
     return f"""\
 [DEFAULT]
@@ -303,10 +302,10 @@ transport_url = rabbit://{rabbits}/
 auth_strategy = keystone
 
 [api_database]
-connection = {_database_url("nova", secrets.nova_db_password, "nova_api")}{plugin}
+connection = {_database_url("nova", secrets.nova_db_password, "nova_api", ndb)}
 {_POOL}
 [database]
-connection = {_database_url("nova", secrets.nova_db_password, "nova")}{plugin}
+connection = {_database_url("nova", secrets.nova_db_password, "nova", ndb)}
 {_POOL}
 [keystone_authtoken]
 www_authenticate_uri = {KEYSTONE_URL}
@@ -355,8 +354,9 @@ retry_interval = 1
 """
 
 
-def _database_url(user: str, password: str, database: str) -> str:
-    return f"mysql+pymysql://{user}:{password}@127.0.0.1:{DATABASE_PORT}/{database}?charset=utf8&connect_timeout=5"
+def _database_url(user: str, password: str, database: str, ndb: bool) -> str:
+    options = "charset=utf8&connect_timeout=5" + ("&plugin=quorate_ndb_durable" if ndb else "")
+    return f"mysql+pymysql://{user}:{password}@127.0.0.1:{DATABASE_PORT}/{database}?{options}"
 
 
 def _keys(folder: str, keys: tuple[str, ...]) -> tuple[File, ...]:

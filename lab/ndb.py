@@ -47,6 +47,8 @@ if [ -e {_FOLDER}/pid ]; then
 fi
 rm -rf {_FOLDER}
 """
+# A server that has found its data nodes again takes no writes until it has compared its tables with theirs.
+_SERVES = "DELETE FROM quorate.receipts WHERE id = 'nobody has this.'; SHOW STATUS LIKE 'Ndb_number_of%data_nodes'"
 
 
 @dataclass(frozen=True)
@@ -98,3 +100,17 @@ def load(lab: Lab, node: str, tables: Mapping[str, Tables]) -> None:
         rows = portable(one.rows).replace("'NO_AUTO_VALUE_ON_ZERO'", "'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES'")
         statements = f"{loadable(one.conversion)}\nSET foreign_key_checks = 0;\n{rows}"
         lab.exec(node, ["mariadb", "--batch", database], stdin=statements, timeout=_LOAD)
+
+
+def wanting(lab: Lab) -> tuple[str, ...]:
+    """Which SQL nodes take no writes or lack a data node. Pacemaker calls all of them started meanwhile."""
+    return tuple(f"ndb-sql on {node} {refusal}" for node in lab.nodes if (refusal := _refusal(lab, node)))
+
+
+def _refusal(lab: Lab, node: str) -> str:
+    try:
+        said = lab.exec(node, ["mariadb", "--batch", "--skip-column-names"], stdin=_SERVES, timeout=10).out
+    except Failed as failure:
+        return f"takes no writes ({str(failure).splitlines()[-1]})"
+    every, ready = said.split()[1::2]
+    return "" if ready == every else f"has {ready} of {every} data nodes"

@@ -17,6 +17,7 @@ from quorate.lab.cluster import Lab
 from quorate.lab.config import AMQP_USER, CHECK_USER, DATABASE_PORT, KEYSTONE_URL, NOVA_URL, REGION
 from quorate.lab.progress import Progress
 from quorate.lib.problem import Failed
+from quorate.lib.tables import durable
 
 STATEFUL = ("galera", "ndb-mgmd", "ndb-data", "ndb-sql", "rabbitmq")
 """The services that must run before the others' data can be made."""
@@ -62,8 +63,9 @@ def databases(
     asking = {"keystone", "nova-api"} & set(services)
     if "ndb-sql" in services:
         with progress.step("databases and users"):
+            statements = sql(lab) + durable.installation(("keystone", "nova"))
             for each in lab.nodes:  # a user is known to its own server alone, and then stays when the cluster is new
-                lab.exec(each, ["mariadb", "--batch"], stdin=sql(lab), timeout=120)
+                lab.exec(each, ["mariadb", "--batch"], stdin=statements, timeout=120)
             if asking:
                 _await_database(lab, node)
         with progress.step("loading the tables into NDB"):

@@ -20,7 +20,7 @@ from lxml import etree
 
 from quorate.cib.build import build
 from quorate.cib.render_xml import render_cib
-from quorate.lab import actions, sentinels, whole
+from quorate.lab import actions, ndb, sentinels, whole
 from quorate.lab.bringup import without
 from quorate.lab.faults import mending
 from quorate.lab.faults.process import Processes
@@ -44,6 +44,8 @@ PATIENCE = 300.0
 """Seconds in which the service must be whole again."""
 _EMPTY = {"rabbitmq": "rm -rf /var/lib/rabbitmq/mnesia"}
 """What makes a start the first one. A database would need the services' tables again: it starts with its data."""
+_NDB = frozenset({"ndb-mgmd-clone", "ndb-data-clone", "ndb-sql-clone"})
+"""None of these serves without the others."""
 _GONE = 180.0
 _ANSWER = 0.2
 """Seconds between two questions at a door: how exactly its silence ends. An answer may take five times as long."""
@@ -119,7 +121,8 @@ def contender(lab: Lab, topology: Path, service: Service) -> Contender:
     clones = clones_of(xml)
     if service.clone not in clones:
         raise Problem(f"{topology}: it has no {service.name}")
-    return Contender(topology.stem, without(xml, set(clones) - {service.clone, sentinels.CLONE}))
+    needed = _NDB if service.clone in _NDB else {service.clone}
+    return Contender(topology.stem, without(xml, set(clones) - {*needed, sentinels.CLONE}))
 
 
 def measure(
@@ -231,11 +234,16 @@ def _recover(lab: Lab, service: Service, act: Callable[[], float | None]) -> flo
                 raise Failed(f"{service.name} is not whole after {PATIENCE:.0f} s: {'; '.join(missing)}")
             # A look costs what a recovery needs: when it ended is told by the doors and by Pacemaker's log.
             time.sleep(_LOOK)
+    served = began
+    if service.clone in _NDB:
+        # The doors of its SQL nodes are open without any data node.
+        mending.await_seen("every SQL node taking writes", lambda: not ndb.wanting(lab), PATIENCE, _ANSWER)
+        served = time.time()
     started = [
         actions.acts(actions.since(lab, node, noted[node], began), service.name, node, began).up or 0.0
         for node in lab.nodes
     ]
-    return round(max(began, doors.open(), *started) - began, 2)
+    return round(max(served, doors.open(), *started) - began, 2)
 
 
 class Doors:

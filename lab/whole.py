@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import docker.errors
 
-from quorate.lab import audit, provision
+from quorate.lab import audit, ndb, provision
 from quorate.lab.audits import galera
 from quorate.lab.checker import INVALID
 from quorate.lab.cluster import Lab
@@ -43,6 +43,8 @@ def wanting(lab: Lab) -> tuple[str, ...]:
         for node in lab.nodes
         if (silence := service.silent(lab.address(node)))
     )
+    if not silent and service("ndb-sql").clone in clones:
+        return ndb.wanting(lab)
     if silent or service("galera").clone not in clones:
         return silent
     return tuple(f"galera on {node} {refusal}" for node in lab.nodes if (refusal := _refusal(lab, node)))

@@ -27,6 +27,8 @@ services:
       # All of the services' tables take 19 MB on each data node. The nodes share one machine's memory and disk.
       data_memory: 128M
       redo_files: "4"
+      # The services and the workloads commit durably (docs/ndb.md), and wait for three of these each time.
+      checkpoint: 50ms
   ndb-data: {}
   ndb-sql:
     parameters:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import secrets as random
 import socket
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pymysql
 from pymysql.constants import ER
 
 from quorate.lab.workload import Place, Refused, Rejected
 from quorate.lab.workloads.link import HELLO_TIMEOUT, connect, shut
+from quorate.lib.tables import durable
 
 if TYPE_CHECKING:
     from quorate.lab.cluster import Lab
@@ -41,6 +42,8 @@ def make_database(lab: Lab, name: str, statements: str = "") -> str:
         f"DROP USER IF EXISTS '{name}'@'%';\nCREATE USER '{name}'@'%' IDENTIFIED BY '{password}';\n"
         f"GRANT ALL ON {name}.* TO '{name}'@'%';\n"
     )
+    if lab.on_ndb:
+        user += durable.grant(name)
     database = f"DROP DATABASE IF EXISTS {name};\nCREATE DATABASE {name};\n"
     first, *others = lab.nodes
     lab.exec(first, ["mariadb"], stdin=f"{database}{user}USE {name};\n{statements}", timeout=60)
@@ -56,12 +59,31 @@ def make_database(lab: Lab, name: str, statements: str = "") -> str:
 
 
 class Link(_Connection):
-    """A connection whose patience can be changed while it lives."""
+    """A connection whose patience can be changed while it lives, and whose commits are on disk when they return."""
 
     def patience(self, seconds: float) -> Link:
         """Wait no longer than *seconds* for each part of an answer from now on; itself."""
         self._read_timeout = self._write_timeout = max(0.05, seconds)
         return self
+
+    def commit(self) -> None:
+        with self.cursor() as cursor:
+            cursor.execute(durable.COMMIT if self._on_ndb() else "COMMIT")
+
+    def transact(self, statement: str, values: tuple[object, ...]) -> tuple[tuple[Any, ...], ...]:
+        """The rows of *statement*, as a transaction of its own: no outage takes back what it has written or read."""
+        on_ndb = self._on_ndb()
+        if on_ndb:
+            self.begin()
+        with self.cursor() as cursor:
+            cursor.execute(statement, values)
+            rows = cursor.fetchall()
+        if on_ndb:
+            self.commit()
+        return rows
+
+    def _on_ndb(self) -> bool:
+        return "MariaDB" not in self.get_server_info()
 
 
 class Links:

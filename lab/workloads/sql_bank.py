@@ -135,7 +135,7 @@ class SqlBankSession:
                     raise Refused("not ready") from None
                 raise (_Conflict if code_of(error) in ROLLED_BACK else Rejected)(str(error)) from None
             try:
-                cursor.execute("COMMIT")
+                link.commit()
             except pymysql.MySQLError as error:
                 self._links.drop(place)
                 if code_of(error) == ER.LOCK_DEADLOCK:

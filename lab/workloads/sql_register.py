@@ -86,17 +86,15 @@ class SqlRegisterSession:
     def invoke(self, call: Call, place: Place, timeout: float) -> Any:
         link = self._links.get(place, timeout)
         try:
-            with link.cursor() as cursor:
-                if call.f == "read":
-                    cursor.execute("SELECT n FROM registers WHERE k = %s", (call.value,))
-                    row = cursor.fetchone()
-                    return None if row is None else int(row[0])
-                # A write whose answer was lost may still arrive after the next one: it must not set the value back.
-                cursor.execute(
-                    "INSERT INTO registers (k, n) VALUES (%s, %s) ON DUPLICATE KEY UPDATE n = GREATEST(n, VALUES(n))",
-                    tuple(call.value),
-                )
-                return None
+            if call.f == "read":
+                rows = link.transact("SELECT n FROM registers WHERE k = %s", (call.value,))
+                return int(rows[0][0]) if rows else None
+            # A write whose answer was lost may still arrive after the next one: it must not set the value back.
+            link.transact(
+                "INSERT INTO registers (k, n) VALUES (%s, %s) ON DUPLICATE KEY UPDATE n = GREATEST(n, VALUES(n))",
+                tuple(call.value),
+            )
+            return None
         except pymysql.MySQLError as error:
             raise self._links.failed(place, error) from None
 

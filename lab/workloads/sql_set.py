@@ -64,14 +64,13 @@ class SqlSetSession:
     def invoke(self, call: Call, place: Place, timeout: float) -> Any:
         link = self._links.get(place, timeout)
         try:
-            with link.cursor() as cursor:
-                if call.f == "insert":
-                    # Each number is used once: one that is there already was inserted by an attempt of this very
-                    # operation, so that even that error does not say that it was not done.
-                    cursor.execute("INSERT INTO numbers (n) VALUES (%s)", (call.value,))
-                    return None
-                cursor.execute("SELECT n FROM numbers WHERE n >= %s AND n < %s ORDER BY n", tuple(call.value))
-                return [row[0] for row in cursor.fetchall()]
+            if call.f == "insert":
+                # Each number is used once: one that is there already was inserted by an attempt of this very
+                # operation, so that even that error does not say that it was not done.
+                link.transact("INSERT INTO numbers (n) VALUES (%s)", (call.value,))
+                return None
+            rows = link.transact("SELECT n FROM numbers WHERE n >= %s AND n < %s ORDER BY n", tuple(call.value))
+            return [row[0] for row in rows]
         except pymysql.MySQLError as error:
             raise self._links.failed(place, error) from None
 

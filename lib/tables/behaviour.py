@@ -103,7 +103,7 @@ DIFFERENCES = (
         "",
         _D,
         "a commit is in the memory of every replica; it is on disk with the next global checkpoint, 2 s by default",
-        "losing every replica at once loses up to that: replicas do not share one power supply",
+        "losing most replicas at once loses up to that, unless clients commit as `quorate ndb durable` says",
     ),
     Difference(
         "memory",

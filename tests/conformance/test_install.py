@@ -167,14 +167,17 @@ def test_byte_code_names_the_path_it_runs_from(tree: Path) -> None:
     assert str(tree).encode() not in data
 
 
-def test_the_plugin_for_savepoints_is_found_by_its_name(tree: Path) -> None:
+def test_the_plugins_for_ndb_are_found_by_their_names(tree: Path) -> None:
     """By an SQLAlchemy that knows nothing of this checkout, as the one of a service."""
     look = "from importlib.metadata import distributions; d = next(iter(distributions(path=[{0!r}]))); "
     look += "print(*[(e.group, e.name, e.value) for e in d.entry_points])"
     done = subprocess.run(
         [PYTHON, "-I", "-c", look.format(str(tree / SITE))], capture_output=True, text=True, check=True
     )
-    assert done.stdout.strip() == "('sqlalchemy.plugins', 'quorate_ndb', 'quorate_ndb:NdbPlugin')"
+    assert done.stdout.strip() == (
+        "('sqlalchemy.plugins', 'quorate_ndb', 'quorate_ndb:NdbPlugin') "
+        "('sqlalchemy.plugins', 'quorate_ndb_durable', 'quorate_ndb:DurableNdbPlugin')"
+    )
 
 
 # --- the installed agents, with nothing around them

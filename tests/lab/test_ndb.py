@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import statistics
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from tests.lab import certificates, migrations
+from tests.lab import certificates, commits, migrations
 from tests.lab.alone import alone
 from tests.lab.by_hand import fails_while_held, maintained, pass_the_tester
 
@@ -19,6 +21,7 @@ from quorate.lab.config import File
 from quorate.lab.provision import DATABASES
 from quorate.lab.workloads.probes import prepare_database
 from quorate.lib import ndb_config
+from quorate.lib.tables import durable
 from quorate.lib.tables.convert import Conversion
 from quorate.lib.tables.reading import read_schema
 from quorate.lib.tables.schema import Table
@@ -64,6 +67,44 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
     outcome = run.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
     assert outcome.trouble == ""
     assert {verdict.checker: verdict.words for verdict in outcome.verdicts if verdict.value != VALID} == {}
+
+
+@pytest.mark.timeout(900)
+def test_an_outage_takes_back_plain_commits_and_no_durable_one(cluster: Lab) -> None:
+    """Side by side in one outage, so that it is seen to be one that loses something."""
+    with commits.writing(cluster) as writers:
+        time.sleep(5)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: cluster.exec(node, ["pkill", "-KILL", "ndbmtd"], check=False), cluster.nodes))
+    whole.wait_whole(cluster, 400)
+    there = set(ask(cluster, cluster.nodes[0], f"SELECT id FROM {commits.DATABASE}.written").split())
+    lost = {}
+    for way in commits.WAYS:
+        took = {row: seconds for one in writers if one.way == way for row, seconds in one.acknowledged.items()}
+        lost[way] = len(took.keys() - there)
+        print(f"{way}: {lost[way]} of {len(took)} lost, a commit in {statistics.median(took.values()) * 1000:.1f} ms")
+        assert len(took) > 20
+    assert lost["quorate_ndb"] > 0
+    assert lost["quorate_ndb_durable"] == 0
+    # Those that were waiting were told so, and not by an error that makes a client repeat its transaction.
+    assert durable.UNKNOWN in {one.error for one in writers}
+
+
+@pytest.mark.timeout(900)
+def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> None:
+    """As after an outage that is over before its patience: checkpoints go by, and say nothing of this transaction."""
+    with commits.writing(cluster, ways=("quorate_ndb_durable",)) as writers:
+        for _ in range(20):
+            ask(cluster, cluster.nodes[0], "DELETE FROM quorate.receipts", check=False)
+    assert {one.error for one in writers} == {durable.UNKNOWN}
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("name", ["keystone", "nova"])
+def test_the_services_commit_durably(cluster: Lab, name: str) -> None:
+    """By their own oslo.db and configuration: a transaction that writes calls the procedure, a read does not."""
+    said = cluster.exec(cluster.nodes[0], ["python3", "-", name], stdin=commits.AS_A_SERVICE, user=name, timeout=60)
+    assert said.out.split() == ["0", "1", "1"]
 
 
 @pytest.mark.timeout(1800)

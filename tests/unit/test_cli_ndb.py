@@ -110,3 +110,18 @@ def test_the_character_set_of_the_database_counts(write: Write) -> None:
 def test_the_other_commands_do_not_load_the_parser() -> None:
     code = "import sys, quorate.cli.main; sys.exit('sqlglot' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False, timeout=120).returncode == 0
+
+
+def test_durable_lets_the_named_accounts_call_the_procedure() -> None:
+    assert ndb("durable", "keystone", "nova@10.0.0.%").stdout.splitlines()[-2:] == [
+        "GRANT EXECUTE ON quorate.* TO 'keystone'@'%';",
+        "GRANT EXECUTE ON quorate.* TO 'nova'@'10.0.0.%';",
+    ]
+
+
+@pytest.mark.parametrize("account", ["", "@host", "nova@", "'nova'@'%'", "nova\\", "no\nva"])
+def test_durable_writes_nothing_for_what_is_no_account(account: str) -> None:
+    done = ndb("durable", "keystone", account)
+    assert isinstance(done.exception, Problem)
+    assert f"{account!r} is no account" in str(done.exception)
+    assert done.stdout == ""

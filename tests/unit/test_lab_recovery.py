@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab import recovery
+from quorate.lab import paths, recovery
 from quorate.lab.health import clones_of
 from quorate.lab.layout import make_layout, read_topology
 from quorate.lab.recovery import KILL, OUTAGE, Recovery
@@ -30,6 +30,11 @@ def test_a_contender_has_the_service_and_what_watches_it_alone() -> None:
     assert "keystone" not in theirs.cib
     with pytest.raises(Problem, match=r"heartbeat\.yaml: it has no ndb-data"):
         recovery.contender(Double(), recovery.TOPOLOGIES[1], service("ndb-data"))  # type: ignore[arg-type]
+
+
+def test_the_nodes_of_a_mysql_cluster_stay_together() -> None:
+    ours = recovery.contender(Double(), paths.NDB_TOPOLOGY, service("ndb-data"))  # type: ignore[arg-type]
+    assert set(clones_of(ours.cib)) == {"ndb-mgmd-clone", "ndb-data-clone", "ndb-sql-clone", CLONE}
 
 
 def test_medians_stand_side_by_side_with_the_first_ones_share() -> None:

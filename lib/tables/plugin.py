@@ -1,9 +1,12 @@
-"""SAVEPOINT for services on MySQL Cluster, which has none: a plugin of SQLAlchemy.
+"""What services on MySQL Cluster miss in their transactions, as a plugin of SQLAlchemy: savepoints, durable commits.
 
 A service's connection URL asks for it by ``?plugin=quorate_ndb``. A savepoint is nothing then, and going back to one
 ends the whole transaction, as NDB itself does after a duplicate key. While the transaction has only read before the
 savepoint, the service sees no difference. Where it had written, nothing but a rollback is let through any more: half a
 transaction is never committed.
+
+With ``?plugin=quorate_ndb_durable`` instead, a transaction that has written is also committed by the procedure of
+``quorate ndb durable``, which returns when it is on disk.
 
 ``make install`` puts this one file beside the services' Python packages: it needs nothing of ours.
 """
@@ -47,6 +50,25 @@ class NdbPlugin(CreateEnginePlugin):
         event.listen(engine, "begin", _begin)
         event.listen(engine, "before_cursor_execute", _execute)
         event.listen(engine, "commit", _refuse_if_lost)
+
+
+class DurableNdbPlugin(NdbPlugin):
+    """The same, and the commit of a transaction that has written returns when it is on disk."""
+
+    def engine_created(self, engine: Engine) -> None:
+        super().engine_created(engine)
+        dialect: Any = engine.dialect
+        at_once = dialect.do_commit
+
+        def commit(pooled: Any) -> None:
+            # MariaDB has no NDB: it is where a service makes its tables before they are converted.
+            if pooled.info.pop(_KEY, _Transaction()).has_written and not dialect.is_mariadb:
+                with pooled.cursor() as cursor:
+                    cursor.execute("CALL quorate.durable_commit()")
+            else:
+                at_once(pooled)
+
+        dialect.do_commit = commit
 
 
 def _of(connection: Connection) -> _Transaction:
