@@ -65,7 +65,7 @@ def check_command(file: str, charset: str, as_json: bool) -> int:
 @click.option("--alter", "form", flag_value="alter", help="The changes as ALTERs for a live database.")
 @click.option("--json", "form", flag_value="json", help="The changes with their reasons as JSON.")
 @click.option(
-    "--small", is_flag=True, help="One partition for each node group: a data node that failed is back sooner."
+    "--small", is_flag=True, help="For tables of thousands of rows: fewer partitions and indexes, shorter restarts."
 )
 def convert_command(file: str, charset: str, output: str | None, form: str | None, small: bool) -> None:
     """Write FILE.sql with ENGINE=NDB and the smallest changes that NDB takes; all else stays byte for byte.

@@ -9,6 +9,7 @@ from quorate.lib.tables.check import check
 from quorate.lib.tables.edits import Change, edited
 from quorate.lib.tables.engines import is_ndb, stays_outside
 from quorate.lib.tables.fixes import Fixes, Refusal, fix
+from quorate.lib.tables.hashed import hash_only
 from quorate.lib.tables.partitions import one_partition
 from quorate.lib.tables.reading import read_schema
 from quorate.lib.tables.rules import Finding, Severity
@@ -34,14 +35,14 @@ class Conversion:
 def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) -> Conversion:
     """Convert every table of *schema* that is to be in NDB. *charset* as for :func:`read_schema`.
 
-    With *small* each table has one partition for each node group.
+    With *small* each table has one partition for each node group, and a primary key of one column no ordered index.
     """
     source = schema.source
     findings = [finding for finding in check(schema) if finding.rule.severity is Severity.REFUSES]
     tables = {table.title: table for table in schema.tables}
     fixes = tuple(fix(schema, table, [one for one in findings if one.table == table.title]) for table in schema.tables)
     if small:
-        fixes = tuple(replace(one, changes=one.changes + _divided(one.table)) for one in fixes)
+        fixes = tuple(replace(one, changes=one.changes + _smaller(one.table)) for one in fixes)
     refusals = [refusal for one in fixes for refusal in one.refusals]
     for finding in findings:
         if finding.table not in tables:
@@ -64,9 +65,8 @@ def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) ->
     return Conversion(schema, text, fixes, ())
 
 
-def _divided(table: Table) -> tuple[Change, ...]:
-    change = one_partition(table)
-    return (change,) if change else ()
+def _smaller(table: Table) -> tuple[Change, ...]:
+    return tuple(change for change in (one_partition(table), hash_only(table)) if change)
 
 
 def _joined(schema: Schema, table: Table, finding: Finding) -> bool:
