@@ -1,4 +1,4 @@
-"""Galera, backed up while another member fails, and brought back from a backup."""
+"""Galera, backed up while another member fails, brought back from a backup, and killed under keystone."""
 
 from __future__ import annotations
 
@@ -6,10 +6,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from tests.lab import downtime
 from tests.lab.tables import one_primary_component, rows, stopped, without_data, write
 
-from quorate.lab import drill, whole
+from quorate.lab import drill, sentinels, whole
 from quorate.lab.cluster import Lab
+from quorate.lab.progress import Progress
 from quorate.lab.workloads.probes import DATABASE, prepare_database
 
 pytestmark = pytest.mark.long
@@ -87,3 +89,8 @@ def test_a_backup_is_put_back_everywhere(lab: Lab, password: str) -> None:
         one_primary_component(lab)
     finally:
         run(lab, saved, f"rm -rf {BACKUP}")
+
+
+def test_keystone_answers_within_a_second_of_its_databases_death(lab: Lab) -> None:
+    with sentinels.measuring(lab, True, Progress()):
+        assert downtime.of_keystone(lab, "galera") <= 1

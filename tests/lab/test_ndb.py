@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from tests.lab import certificates, commits, migrations
+from tests.lab import certificates, commits, downtime, migrations
 from tests.lab.alone import alone
 from tests.lab.by_hand import fails_while_held, maintained, pass_the_tester
 
@@ -22,7 +22,9 @@ from quorate.lab.provision import DATABASES
 from quorate.lab.workloads.probes import prepare_database
 from quorate.lib import ndb_config
 from quorate.lib.tables import durable
-from quorate.lib.tables.convert import Conversion
+from quorate.lib.tables.convert import Conversion, convert
+from quorate.lib.tables.live import alters
+from quorate.lib.tables.loading import portable
 from quorate.lib.tables.reading import read_schema
 from quorate.lib.tables.schema import Table
 from quorate.lib.tables.source import read_source
@@ -67,6 +69,11 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
     outcome = run.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
     assert outcome.trouble == ""
     assert {verdict.checker: verdict.words for verdict in outcome.verdicts if verdict.value != VALID} == {}
+
+
+@pytest.mark.timeout(900)
+def test_keystone_answers_within_a_second_of_its_sql_nodes_death(cluster: Lab) -> None:
+    assert downtime.of_keystone(cluster, "ndb-sql") <= 1
 
 
 @pytest.mark.timeout(900)
@@ -208,6 +215,21 @@ def test_the_tables_of_other_services_load(cluster: Lab, plain: migrations.Plain
         compare(cluster, database, conversion)
     finally:
         cluster.exec(node, ["mariadb", "--execute", f"DROP DATABASE {database}"], timeout=600)
+
+
+@pytest.mark.timeout(1800)
+def test_live_tables_are_altered_from_innodb_to_ndb(cluster: Lab, plain: migrations.Plain) -> None:
+    conversion = convert(plain.tables("keystone").schema, small=True)
+    first, second, *_ = cluster.nodes
+    ask(cluster, first, "CREATE DATABASE altered CHARACTER SET utf8")
+    try:
+        row = "INSERT INTO region (id, description) VALUES ('kept', '');"
+        for statements in (portable(conversion.schema.source.text), row, alters(conversion)):
+            cluster.exec(first, ["mariadb", "altered"], stdin=statements, timeout=900)
+        compare(cluster, "altered", conversion)
+        assert ask(cluster, second, "SELECT id FROM altered.region").split() == ["kept"]
+    finally:
+        cluster.exec(first, ["mariadb", "--execute", "DROP DATABASE altered"], timeout=600)
 
 
 def ask(lab: Lab, node: str, statement: str, *, check: bool = True) -> str:
