@@ -61,7 +61,7 @@ class Plain:
         section, make = DATABASES[database]
         file = f"/srv/{database}.conf"
         url = f"mysql+pymysql://root@localhost/{database}?unix_socket={SOCKET}"
-        self.run(f"mariadb --execute='CREATE DATABASE {database} CHARACTER SET utf8'")
+        self.run(f"mariadb --execute='CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8'")
         self.run(f"printf '[{section}]\\nconnection = {url}\\n' >{file}; {make.format(file=file)}")
         dump = self.run(f"mariadb-dump --skip-comments --no-data {database}")
         return convert(read_schema(read_source(dump, f"{database}.sql")))
