@@ -5,6 +5,7 @@ from __future__ import annotations
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from itertools import pairwise
 
 from quorate.lab import sentinels, whole
@@ -47,6 +48,8 @@ def _longest_gap(place: Place, token: str, seconds: float) -> float:
     """Asked without a pause, for a list: keystone keeps none in its cache."""
     answered = [time.monotonic()]
     while time.monotonic() < answered[0] + seconds:
-        if Http(PORT).request(place, "GET", "/v3/roles", 30, {"X-Auth-Token": token}).status == 200:
-            answered.append(time.monotonic())
+        # To a request whose query is cut short keystone says nothing at all.
+        with suppress(ConnectionError):
+            if Http(PORT).request(place, "GET", "/v3/roles", 30, {"X-Auth-Token": token}).status == 200:
+                answered.append(time.monotonic())
     return max(later - earlier for earlier, later in pairwise([*answered, time.monotonic()]))

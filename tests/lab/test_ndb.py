@@ -41,7 +41,7 @@ AGENTS = ("ndb-mgmd", "ndb-data", "ndb-sql")
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[Lab]:
+def own_lab() -> Iterator[Lab]:
     """A lab of its own; removed again."""
     opened = open_lab(NAME, engine.connect(), TOPOLOGY, SUBNET)
     try:
@@ -51,9 +51,15 @@ def cluster() -> Iterator[Lab]:
         bringup.down(NAME, opened.client)
 
 
+@pytest.fixture
+def cluster(own_lab: Lab) -> Lab:
+    """That lab, whole at the beginning of the test whatever the one before did."""
+    whole.wait_whole(own_lab, 400)
+    return own_lab
+
+
 @pytest.mark.timeout(5400)
 def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
-    assert whole.wanting(cluster) == ()
     names = ", ".join(f"'{name}'" for name in DATABASES)
     question = f"SELECT engine, COUNT(*) FROM information_schema.tables WHERE table_schema IN ({names}) GROUP BY engine"
     for node in cluster.nodes:
@@ -179,8 +185,8 @@ def test_novas_savepoints_work_without_any(cluster: Lab) -> None:
 
 
 @pytest.fixture(scope="module")
-def plain(cluster: Lab) -> Iterator[migrations.Plain]:
-    with migrations.plain(cluster.container(cluster.nodes[0]).attrs["Image"]) as made:
+def plain(own_lab: Lab) -> Iterator[migrations.Plain]:
+    with migrations.plain(own_lab.container(own_lab.nodes[0]).attrs["Image"]) as made:
         yield made
 
 
