@@ -92,8 +92,9 @@ class NdbMgmd(NdbNode):
             minimum=0,
             maximum=32,
             longdesc="A commit is in the memory of all data nodes when it is acknowledged, and on their disks with the "
-            "next global checkpoint: when all of them lose power at once, the commits of this time are lost. 100ms is "
-            "the most durable setting that is of use; it costs a write to disk as often.",
+            "next global checkpoint: when all of them lose power at once, the commits of this time are lost. Durable "
+            "commits (quorate ndb durable) are not, and wait for three of these: say 50ms for them. It costs a write "
+            "to disk as often.",
         ),
         Parameter(
             "heartbeat",
