@@ -175,6 +175,8 @@ defaults
 listen {database}
     bind 127.0.0.1:{DATABASE_PORT}
     mode tcp
+    # With one active server haproxy pauses this long (1 s at most) before it takes a refused connection to a backup.
+    timeout connect 300ms
     option clitcpka
     option srvtcpka
     # A node without power answers nothing: its connections are given up after some 3 s. Those of a node that is merely
