@@ -11,8 +11,9 @@ from collections.abc import Iterator
 import pytest
 from tests.lab.by_hand import maintained
 from tests.lab.release import RELEASE, TOPOLOGY
+from tests.lab.sandbox import Sandbox, open_sandbox
 
-from quorate.lab import bringup, engine, layout, whole
+from quorate.lab import bringup, engine, images, layout, whole
 from quorate.lab.cluster import Lab, open_lab
 
 NAME = os.environ.get("QUORATE_LAB") or layout.DEFAULT_NAME
@@ -55,3 +56,16 @@ def maintenance(lab: Lab) -> Iterator[Lab]:
     """The lab in maintenance mode, with no monitor under way."""
     with maintained(lab):
         yield lab
+
+
+@pytest.fixture(scope="session")
+def node_image() -> str:
+    """The tag of the node image with this checkout's agents, unless QUORATE_NODE_IMAGE names another image."""
+    return os.environ.get("QUORATE_NODE_IMAGE") or images.ensure(engine.connect(), release=RELEASE)
+
+
+@pytest.fixture
+def sandbox(node_image: str) -> Iterator[Sandbox]:
+    """A fresh container in which nothing runs. It does not need the lab."""
+    with open_sandbox(engine.connect(), node_image) as opened:
+        yield opened
