@@ -71,8 +71,7 @@ class Data:
         lines = [
             f"{key}: {given[key]}" if (key := line.partition(":")[0]) in given else line for line in text.splitlines()
         ]
-        self._files.write(f"{self._path}/grastate.dat", ("\n".join(lines) + "\n").encode(), 0o640)
-        self._files.give(f"{self._path}/grastate.dat", self._user)
+        self._files.write(f"{self._path}/grastate.dat", ("\n".join(lines) + "\n").encode(), 0o640, user=self._user)
         # A server that founds a component forgets what InnoDB knew of its position, until the first member is in.
         self._files.write(f"{self._path}.position", f"{uuid} {seqno}".encode())
 
@@ -95,7 +94,7 @@ class Data:
         """
         path = f"{self._path}/{TC_LOG}"
         try:
-            if self._files.read(path).startswith(TC_LOG_MAGIC):
+            if self._files.head(path, len(TC_LOG_MAGIC)) == TC_LOG_MAGIC:
                 return ""
         except FileNotFoundError:
             return ""

@@ -225,8 +225,7 @@ class NdbMgmd(NdbNode):
         p = self.params
         for folder in (p.text("datadir"), p.text("log").rpartition("/")[0]):
             self.host.files.make_dir(folder, 0o750, p.text("user"))
-        self.host.files.write(self.config_path(), self.configuration().encode(), 0o640)
-        self.host.files.give(self.config_path(), p.text("user"))
+        self.host.files.write(self.config_path(), self.configuration().encode(), 0o640, user=p.text("user"))
 
     def listens_on(self) -> tuple[str, int]:
         return (self.address(), self.params.number("port"))

@@ -25,7 +25,7 @@ def read(host: Host, path: str) -> tuple[bytes, dict[str, object]]:
 
     refuse_open(host, path, "definitions")
     try:
-        content = host.files.read(path)
+        content = host.files.read_secret(path)
     except OSError as error:
         why = (error.strerror or str(error)).lower()
         raise OcfError(ERR_ARGS, f"{path} cannot be read: {why} (parameter definitions)") from None
@@ -68,8 +68,12 @@ def apply(agent: RabbitMQ, control: Control) -> list[str]:
     except OcfError as error:
         return [error.reason]
     mark, remembered = sha256(content).hexdigest().encode(), agent.state_path("definitions")
-    if files.exists(remembered) and files.read(remembered) == mark:
-        return []
+    try:
+        if files.read(remembered) == mark:
+            return []
+    except OSError:
+        # The checksum is missing or refused. Importing again replaces it.
+        pass
     try:
         _import(agent, control, content)
         if superseded(said) and any(row.get("user") == GUEST for row in control.rows("list_users")):
@@ -93,9 +97,8 @@ def _import(agent: RabbitMQ, control: Control, content: bytes) -> None:
     files = agent.host.files
     # Where nobody but root can put a link in its place.
     path = f"/run/quorate-{agent.context.instance}.definitions"
-    files.write(path, content)
+    files.write(path, content, user=agent.params.text("user"))
     try:
-        files.give(path, agent.params.text("user"))
         control.text("import_definitions", path)
     finally:
         files.remove(path)

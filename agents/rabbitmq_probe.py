@@ -50,7 +50,7 @@ def read_login(host: Host, path: str) -> Login:
     """
     refuse_open(host, path, "credentials_file")
     try:
-        text = host.files.read(path).decode("utf-8", "replace")
+        text = host.files.read_secret(path).decode("utf-8", "replace")
     except OSError as error:
         why = (error.strerror or str(error)).lower()
         raise OcfError(ERR_ARGS, f"{path} cannot be read: {why} (parameter credentials_file)") from None

@@ -9,6 +9,9 @@ import errno
 import os
 import time
 
+from quorate.lib.files import RealFiles, open_log
+from quorate.lib.paths import resolve
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -29,16 +32,32 @@ if TYPE_CHECKING:
         def sleep(self, seconds: float, /) -> None: ...
 
     class Files(Protocol):
-        """The file system. Reading what is not there raises FileNotFoundError."""
+        """The file system. Changes are on disk when a method returns.
 
-        def read(self, path: str) -> bytes: ...
-        def write(self, path: str, data: bytes, mode: int = 0o600) -> None:
-            """Replace *path* atomically."""
+        A missing file raises FileNotFoundError. A refused one raises :class:`quorate.lib.paths.UnsafePathError`.
+        """
+
+        def read(self, path: str) -> bytes:
+            """Read a regular file of at most 4 MiB. Whoever can replace it must be able to read it."""
+
+        def read_secret(self, path: str) -> bytes:
+            """Like ``read``, but accept a root-only file in a service user's directory. Never quote the content."""
+
+        def head(self, path: str, size: int) -> bytes:
+            """Like ``read``, but return only the first *size* bytes of a file of any length."""
+
+        def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
+            """Replace *path* atomically with a file owned by *user*. A link at *path* is replaced, not followed.
+
+            Without *user*, the file belongs to the directory's owner, and whoever can replace it can read it.
+            """
 
         def remove(self, path: str) -> None:
             """Remove a file; one that is not there is no error."""
 
-        def exists(self, path: str) -> bool: ...
+        def exists(self, path: str) -> bool:
+            """False only if *path* is known to be absent: a refused path exists."""
+
         def executable(self, path: str) -> bool: ...
         def mode(self, path: str) -> int: ...
         def listdir(self, path: str) -> list[str]: ...
@@ -53,7 +72,7 @@ if TYPE_CHECKING:
             """Make *user* and its group the owners of *path*."""
 
         def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
-            """The last *lines* lines after byte *since*; empty if there is no such file."""
+            """The last *lines* lines after byte *since*; empty if the file is missing or refused."""
 
         def size(self, path: str) -> int:
             """Bytes; 0 if there is no such file."""
@@ -139,113 +158,6 @@ class Result:
 TIMED_OUT = 124
 
 
-class RealFiles:
-    """Files of this machine."""
-
-    __slots__ = ()
-
-    def read(self, path: str) -> bytes:
-        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            chunks = []
-            while chunk := os.read(fd, 65536):
-                chunks.append(chunk)
-            return b"".join(chunks)
-        finally:
-            os.close(fd)
-
-    def write(self, path: str, data: bytes, mode: int = 0o600) -> None:
-        temporary = f"{path}.{os.getpid()}.new"
-        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
-        try:
-            try:
-                while data:
-                    data = data[os.write(fd, data) :]
-                os.fsync(fd)
-            finally:
-                os.close(fd)
-            os.rename(temporary, path)
-        except OSError:
-            # A full disk keeps what there was, and nothing of the attempt.
-            self.remove(temporary)
-            raise
-
-    def remove(self, path: str) -> None:
-        try:
-            os.unlink(path)
-        except FileNotFoundError:
-            pass
-
-    def exists(self, path: str) -> bool:
-        return os.path.exists(path)
-
-    def executable(self, path: str) -> bool:
-        return os.path.isfile(path) and os.access(path, os.X_OK)
-
-    def mode(self, path: str) -> int:
-        return os.stat(path).st_mode & 0o7777
-
-    def listdir(self, path: str) -> list[str]:
-        return os.listdir(path)
-
-    def make_dir(self, path: str, mode: int, user: str = "root") -> None:
-        if os.path.isdir(path):
-            return
-        os.makedirs(path, 0o755, exist_ok=True)
-        os.chmod(path, mode)
-        if user != "root":
-            self.give(path, user)
-
-    def link(self, path: str) -> str:
-        try:
-            return os.readlink(path)
-        except OSError:
-            return ""
-
-    def give(self, path: str, user: str) -> None:
-        import pwd
-
-        entry = pwd.getpwnam(user)
-        os.chown(path, entry.pw_uid, entry.pw_gid)
-
-    def rename(self, old: str, new: str) -> None:
-        os.rename(old, new)
-
-    def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
-        try:
-            fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        except OSError:
-            return []
-        try:
-            end = os.fstat(fd).st_size
-            start = max(end - 65536, since if since <= end else 0, 0)
-            os.lseek(fd, start, os.SEEK_SET)
-            text = os.read(fd, 65536).decode("utf-8", "replace")
-        finally:
-            os.close(fd)
-        return [line for line in text.splitlines() if line.strip()][-lines:]
-
-    def size(self, path: str) -> int:
-        try:
-            return os.stat(path).st_size
-        except OSError:
-            return 0
-
-    def free(self, path: str) -> int:
-        found = os.statvfs(path)
-        return found.f_bavail * found.f_frsize
-
-    def newest(self, folder: str) -> float:
-        latest = 0.0
-        for place, _, names in os.walk(folder):
-            for name in names:
-                try:
-                    latest = max(latest, os.lstat(f"{place}/{name}").st_mtime)
-                except FileNotFoundError:
-                    pass
-        return latest
-
-
 class RealHost:
     """The machine the agent runs on."""
 
@@ -323,14 +235,16 @@ class RealHost:
         """Start a daemon in a session of its own, its output appended to *log*; returns its pid."""
         import subprocess
 
-        with open(log, "ab") as sink:
+        # Popen changes directory while it is still root.
+        with resolve(f"{cwd}/") as directory, open(open_log(log, create=True), "ab") as sink:
+            os.set_blocking(sink.fileno(), True)
             process = subprocess.Popen(
                 argv,
                 stdin=subprocess.DEVNULL,
                 stdout=sink,
                 stderr=sink,
                 env=dict(env),
-                cwd=cwd,
+                cwd=directory.alias,
                 start_new_session=True,
                 umask=0o027,
                 **_as_user(user),
@@ -364,7 +278,13 @@ class RealHost:
         sock = _socket.socket(family, _socket.SOCK_STREAM)
         try:
             sock.settimeout(timeout)
-            sock.connect(address)
+            if isinstance(address, str):
+                with resolve(address) as server:
+                    # The server sees root's credentials, so a link must not lead to another user's server.
+                    server.require_ownership()
+                    sock.connect(server.alias)
+            else:
+                sock.connect(address)
         except TimeoutError:
             sock.close()
             raise OSError(errno.ETIMEDOUT, "no answer to the connection request") from None

@@ -9,6 +9,8 @@ from __future__ import annotations
 import os
 import time
 
+from quorate.lib.files import open_log
+
 # OCF's name, the one that Pacemaker 2 sets for agents, and Pacemaker's own.
 NAMES = ("HA_logfile", "HA_LOGFILE", "PCMK_logfile")
 DEBUG_NAMES = ("HA_debuglog", "HA_DEBUGLOG")
@@ -56,7 +58,7 @@ class Log:
         text = "".join(f"{stamp} {self.name}[{os.getpid()}] {word}: {line}\n" for line in message.splitlines())
         try:
             # Not created here: a log file that the cluster does not keep is not ours to make.
-            fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC)
+            fd = open_log(path)
         except OSError:
             return
         try:

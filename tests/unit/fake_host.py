@@ -110,11 +110,19 @@ class FakeFiles:
             raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
         return self.content[path]
 
-    def write(self, path: str, data: bytes, mode: int = 0o600) -> None:
+    def read_secret(self, path: str) -> bytes:
+        return self.read(path)
+
+    def head(self, path: str, size: int) -> bytes:
+        return self.read(path)[:size]
+
+    def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
         if path.rpartition("/")[0] not in self.folders:
             raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
         self.content[path] = data
         self.modes[path] = mode
+        if user:
+            self.give(path, user)
 
     def remove(self, path: str) -> None:
         self.content.pop(path, None)

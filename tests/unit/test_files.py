@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lib.host import RealFiles
+from quorate.lib.files import RealFiles
 
 
 def test_a_file_is_replaced_with_its_mode(tmp_path: Path) -> None:
@@ -27,7 +27,7 @@ def test_a_full_disk_keeps_what_there_was_and_nothing_else(
     path = tmp_path / "record"
     path.write_bytes(b"old")
 
-    def full(*_: object) -> int:
+    def full(*_: object, **__: object) -> int:
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(os, call, full)
