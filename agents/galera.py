@@ -171,7 +171,7 @@ class Galera(Clustered):
             *p.text("options").split(),
             *extra,
         ]
-        return Command([word for word in argv if word], log=p.text("log"))
+        return Command([word for word in argv if word], user=p.text("user"), log=p.text("log"))
 
     def prepare(self) -> None:
         for name in ("socket", "pid_file"):

@@ -314,6 +314,7 @@ class Start:
             [*command.argv, "--wsrep-recover", "--skip-log-error", "--skip-networking"],
             # What it has recovered, the server need not recover again: its own start needs little more.
             timeout=self._deadline.share(0.9).remaining(),
+            user=command.user,
             # Tagged, so that a stop finds it if this agent is killed meanwhile.
             env={"PATH": BASE_PATH, "LANG": "C.UTF-8", TAG: self._agent.context.instance},
         )

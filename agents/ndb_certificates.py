@@ -29,8 +29,15 @@ def inspect(agent: NdbData) -> None:
 
 
 def _ends(agent: NdbData, path: str, days: int) -> bool:
-    argv = ["openssl", "x509", "-noout", "-checkend", str(days * DAY), "-in", path]
-    result = agent.host.run(argv, timeout=agent.deadline.at_most(5.0))
+    try:
+        certificate = agent.host.files.read(path)
+    except OSError as error:
+        agent.log.info(f"monitor: {path} cannot be checked: {error.strerror}")
+        return False
+    argv = ["openssl", "x509", "-noout", "-checkend", str(days * DAY)]
+    result = agent.host.run(
+        argv, timeout=agent.deadline.at_most(5.0), user=agent.params.text("user"), stdin=certificate
+    )
     if result.rc and "will expire" not in result.out:
         agent.log.info(f"monitor: {path} cannot be checked: {result.words()}")
         return False

@@ -157,7 +157,7 @@ class NdbSql(NdbNode):
             "--default-storage-engine=ndbcluster",
             *p.text("options").split(),
         ]
-        return Command(argv, log=p.text("log"))
+        return Command(argv, user=p.text("user"), log=p.text("log"))
 
     def prepare(self) -> None:
         for name in ("socket", "log"):

@@ -403,4 +403,6 @@ class RabbitMQ(Clustered):
 
         # What is told to a stopped broker's data reads them as the broker would.
         environment = {**self.environment(), "ERL_AFLAGS": " ".join(undecided(alone=True))}
-        return Control(self.host, deadline or self.deadline, self.params.text("ctl"), environment)
+        return Control(
+            self.host, deadline or self.deadline, self.params.text("ctl"), environment, self.params.text("user")
+        )

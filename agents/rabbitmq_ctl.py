@@ -39,10 +39,12 @@ class Control:
     Every method raises ControlError.
     """
 
-    __slots__ = ("_deadline", "_environment", "_host", "_program")
+    __slots__ = ("_deadline", "_environment", "_host", "_program", "_user")
 
-    def __init__(self, host: Host, deadline: Deadline, program: str, environment: Mapping[str, str]) -> None:
+    def __init__(self, host: Host, deadline: Deadline, program: str, environment: Mapping[str, str], user: str) -> None:
         self._host = host
+        # Never root: the tools run code from files that the broker's user can write, such as ~/.erlang.
+        self._user = user
         self._deadline = deadline
         self._program = program
         self._environment = {"PATH": PATH, "LANG": "C.UTF-8", **environment}
@@ -82,5 +84,6 @@ class Control:
         return self._host.run(
             [program, "--quiet", "--timeout", str(max(1, int(_ANSWER * timeout))), *words],
             timeout=timeout,
+            user=self._user,
             env=self._environment,
         )

@@ -137,7 +137,7 @@ class RealFiles:
             return 0
 
     def free(self, path: str) -> int:
-        with resolve(path) as found:
+        with resolve(f"{path}/") as found:
             usage = os.statvfs(found.fd)
         return usage.f_bavail * usage.f_frsize
 
@@ -149,7 +149,7 @@ class RealFiles:
             return ""
 
     def listdir(self, path: str) -> list[str]:
-        with resolve(path) as directory:
+        with resolve(f"{path}/") as directory:
             return _list(directory)
 
     def newest(self, folder: str) -> float:
@@ -173,7 +173,7 @@ class RealFiles:
             return latest
 
         try:
-            with resolve(folder) as top:
+            with resolve(f"{folder}/") as top:
                 # A user's link to / must not make an action scan the whole host.
                 top.require_access(os.W_OK)
                 return scan(top, 0)

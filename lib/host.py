@@ -209,9 +209,12 @@ class RealHost:
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
                 env=None if env is None else dict(env),
+                cwd="/" if user else None,
                 start_new_session=True,
                 **_as_user(user),
             )
+        except KeyError:
+            return Result(126, "", f"{argv[0]}: user {user} does not exist")
         except FileNotFoundError:
             return Result(127, "", f"{argv[0]}: not found")
         except OSError as error:

@@ -70,14 +70,13 @@ def _secure(exchange: Exchange, certificate: str) -> Secured:
         raise Untrusted(f"{exchange.what} answers only who has a certificate, and there is none on this node")
     import ssl
 
-    from quorate.lib.secured import Secured
+    from quorate.lib.secured import Secured, load_identity
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # Certificates are of a kind of node, not of an address. The one that signed them is in the same file.
     context.check_hostname = False
     try:
-        context.load_verify_locations(f"{certificate}-cert")
-        context.load_cert_chain(f"{certificate}-cert", f"{certificate}-private-key")
+        load_identity(context, f"{certificate}-cert", f"{certificate}-private-key")
     except OSError as error:
         raise Untrusted(f"the certificate {certificate}-cert cannot be used: {error.strerror or error}") from None
     if "result: Ok" not in _ask(exchange, ("start tls",)):

@@ -5,8 +5,10 @@ Apart from the other probes, since `ssl` alone costs a monitor as much as everyt
 
 from __future__ import annotations
 
+import os
 import ssl
 
+from quorate.lib.files import RealFiles
 from quorate.lib.probe import ProbeError, Untrusted
 
 TYPE_CHECKING = False
@@ -17,6 +19,21 @@ if TYPE_CHECKING:
     from quorate.lib.probe import Exchange
 
     _Result = TypeVar("_Result")
+
+
+def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
+    """Load a PEM certificate chain and its key, and trust the CA in that chain. Raises OSError.
+
+    OpenSSL would follow any link and wait on a FIFO, so it gets a copy in memory instead of the paths.
+    """
+    files = RealFiles()
+    with open(os.memfd_create("identity"), "wb", buffering=0) as copy:
+        path = f"/proc/self/fd/{copy.fileno()}"
+        copy.write(files.read_secret(certificate))
+        context.load_verify_locations(path)
+        copy.write(b"\n" + files.read_secret(key))
+        # Without a password, OpenSSL prompts for one if the key is encrypted.
+        context.load_cert_chain(path, password="")
 
 
 class Secured:

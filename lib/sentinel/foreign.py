@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import os
-import stat
 
 from quorate.lib import process as processes
+from quorate.lib.files import RealFiles
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,18 +18,10 @@ LARGEST = 64
 def read_pid(path: str) -> int:
     """The pid that the file says; 0 for no file, and for anything that is not one number."""
     try:
-        fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        data = RealFiles().head(path, LARGEST + 1)
     except (OSError, ValueError):
         return 0
-    try:
-        what = os.fstat(fd)
-        if not stat.S_ISREG(what.st_mode) or what.st_size > LARGEST:
-            return 0
-        text = os.read(fd, LARGEST).strip()
-    except OSError:
-        return 0
-    finally:
-        os.close(fd)
+    text = data.strip() if len(data) <= LARGEST else b""
     return int(text) if text.isdigit() and len(text) < 10 else 0
 
 

@@ -361,6 +361,7 @@ class FakeHost:
     ) -> Result:
         self.ran.append(list(argv))
         self.environments.append(env)
+        self.last_stdin = stdin
         answer = self.commands.get(argv[0])
         if answer is None:
             return Result(127, "", f"{argv[0]}: not found")

@@ -177,9 +177,9 @@ def test_a_certificate_that_ends_soon_is_told_before_a_node_needs_it(site: Site)
     host = up(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     for kind in ("ndb-data-node", "ndb-api"):
-        host.files.put(f"/etc/mysql/ndb-tls/{kind}-cert")
+        host.files.put(f"/etc/mysql/ndb-tls/{kind}-cert", kind)
     # It says so on its standard output, and nothing but a number when the file is no certificate.
-    host.commands["openssl"] = lambda argv: Result(int("ndb-api" in argv[-1]), "Certificate will expire\n", "")
+    host.commands["openssl"] = lambda argv: Result(int(b"ndb-api" in host.last_stdin), "Certificate will expire\n", "")
     rc, reason = site.act(NdbData, "monitor", depth=10)
     assert (rc, reason.partition(" will expire")[0]) == (DEGRADED, "/etc/mysql/ndb-tls/ndb-api-cert")
     host.commands["openssl"] = Result(1, "", "unable to load certificate")
