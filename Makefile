@@ -159,6 +159,7 @@ install: ## Lay out a node under DESTDIR: the OCF agents, the sentinel and the p
 	install -m 0644 agents/*.py $(OCF)/lib/quorate/agents/
 	for agent in $(AGENTS); do install -m 0755 agents/launcher $(OCF)/resource.d/quorate/$$agent || exit 1; done
 	install -m 0755 agents/node-command $(DESTDIR)/usr/sbin/quorate-sentinel
+	install -m 0755 agents/recover-command $(DESTDIR)/usr/sbin/quorate-recover
 # A plugin for the services' SQLAlchemy, which finds it by its name: `?plugin=quorate_ndb` (docs/ndb.md).
 	install -D -m 0644 lib/tables/plugin.py $(SITE)/quorate_ndb.py
 	install -d $(SITE)/quorate_ndb-1.dist-info

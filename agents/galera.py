@@ -21,6 +21,10 @@ from quorate.lib.declare import Action, Parameter
 from quorate.lib.probe import ProbeError, accepts, refuses
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.recovery import RecoveryState
+
 STATUS = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN"
     " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid')"
@@ -35,8 +39,8 @@ class Galera(Clustered):
         "Runs MariaDB with Galera replication on every node, as a plain (not promotable) clone. The first node to "
         "start a new primary component is elected by the position that its data directory holds: every node publishes "
         "its own, and only the best of all bootstraps; the others join it. A node never bootstraps while another one "
-        "runs or bootstraps, nor while one that may have more data has not said what it holds, unless that stays away "
-        "for too long (parameter patience). The data directory is never deleted. The monitor asks "
+        "runs or bootstraps, nor while one that may have more data has not said what it holds, unless an operator "
+        "confirms it with quorate-recover. The data directory is never deleted. The monitor asks "
         "the server for its Galera state over the local socket, as a database user that the server knows by its "
         "system user: no password is needed, and none is kept."
     )
@@ -112,10 +116,10 @@ class Galera(Clustered):
         ),
         galera_silence.SILENCE,
         patience(
-            "After a total outage, a node that is not in Pacemaker's cluster is waited for as long as this "
-            "when it may have commits that no other has. Then the others go on without it, in a partition with quorum, "
-            "and the log says from which position. If that node turns out to have more it is kept out, with its data. "
-            "0 waits for ever."
+            "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
+            "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
+            "start without it after this time, which can lose acknowledged writes.",
+            default="0",
         ),
         Parameter(
             "log",
@@ -146,7 +150,7 @@ class Galera(Clustered):
         super().validate()
         datadir = self.params.text("datadir")
         # A state transfer empties the directory first, and may have been interrupted just then.
-        if not self.host.files.exists(f"{datadir}/mysql") and not self.data().joining:
+        if not self.data().initialised and not self.data().joining:
             raise OcfError(ERR_ARGS, f"{datadir} holds no initialised database on this host (parameter datadir)")
 
     # --- the server
@@ -192,6 +196,14 @@ class Galera(Clustered):
     def absent(self) -> Absent:
         return Absent(self.host, self.context.instance, self.params.seconds("patience"))
 
+    def recovery(self) -> RecoveryState:
+        from quorate.agents.recovery import RecoveryState
+
+        return RecoveryState(self.host, self.context.instance, self.node(), self.peers(), self.params.text("datadir"))
+
+    def found_stopped(self) -> None:
+        self.recovery().publish()
+
     # --- what is published
 
     def publish_position(self, position: Position) -> None:
@@ -218,9 +230,8 @@ class Galera(Clustered):
         except ProbeError as error:
             raise OcfError(ERR_GENERIC, error.seen) from None
         self.absent().forget()
-        # As long as the others' mark stands, the data must say that they were joined under it.
-        self.absent().joined(self.node())
-        self.data().found_running()
+        self.data().found_running(uuid)
+        self.recovery().publish()
         self.publish_position(Position(RUN, uuid))
         self.reload()
 

@@ -21,6 +21,8 @@ ID_LENGTH = 13
 ROOM = 16 * 1024 * 1024
 # The beginning of the log in which a server notes transactions between its engines.
 TC_LOG, TC_LOG_MAGIC = "tc.log", b"\xfe\x23\x05\x74"
+# Directories that mariadb-install-db, or the file system, creates in a datadir.
+SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
 
 
 class Saved:
@@ -45,40 +47,77 @@ class Data:
         self._user = user
 
     def saved(self) -> Saved | None:
-        """None for a data directory that never belonged to a cluster."""
-        text = self._read("/grastate.dat")
-        if text is None:
-            return None
-        found = Saved()
-        for key, value in _pairs(text):
-            if key == "uuid":
-                found.uuid = value
-            elif key == "seqno" and value.lstrip("-").isdigit():
-                found.seqno = int(value)
-            elif key == "safe_to_bootstrap":
-                found.safe = value == "1"
-        return found
+        """Parse ``grastate.dat``. Return None if it is missing or damaged, which says nothing about the data."""
+        fields = dict(_pairs(self._read("/grastate.dat") or ""))
+        position = parse_position(fields.get("uuid", ""), fields.get("seqno", ""))
+        # The flag is the last line: without it, the seqno may have lost digits.
+        safe = fields.get("safe_to_bootstrap")
+        return Saved(*position, safe == "1") if position and safe in ("0", "1") else None
+
+    def _write_saved(self, saved: Saved) -> None:
+        text = (
+            f"# GALERA saved state\nversion: 2.1\nuuid:    {saved.uuid}\nseqno:   {saved.seqno}\n"
+            f"safe_to_bootstrap: {saved.safe:d}\n"
+        )
+        self._files.write(f"{self._path}/grastate.dat", text.encode(), 0o640, user=self._user)
 
     def bless(self, uuid: str, seqno: int) -> None:
-        """Tell the server that it may bootstrap the history *uuid*, which it does from the position *seqno*.
+        """Prepare the files for a bootstrap from *uuid*:*seqno*.
 
-        It refuses where another node had left last, and begins a history of its own where it finds no UUID.
+        Galera refuses to bootstrap without ``safe_to_bootstrap``, and creates a new cluster if the file has no UUID.
         """
-        text = self._read("/grastate.dat")
-        if text is None:
-            return
-        given = {"safe_to_bootstrap": "1", "uuid": uuid}
-        lines = [
-            f"{key}: {given[key]}" if (key := line.partition(":")[0]) in given else line for line in text.splitlines()
-        ]
-        self._files.write(f"{self._path}/grastate.dat", ("\n".join(lines) + "\n").encode(), 0o640, user=self._user)
-        # A server that founds a component forgets what InnoDB knew of its position, until the first member is in.
-        self._files.write(f"{self._path}.position", f"{uuid} {seqno}".encode())
+        # MariaDB resets InnoDB's copy of the position during a bootstrap.
+        self._files.write(f"{self._path}.position", f"{uuid} {seqno}\n".encode())
+        saved = self.saved()
+        self._write_saved(Saved(uuid, saved.seqno if saved and saved.uuid == uuid else -1, safe=True))
+        self._files.remove(f"{self._path}.joining")
+        self.forget_view()
 
     def blessed(self) -> tuple[str, int] | None:
-        """The position of a server that was to bootstrap, and has not been seen to run since."""
-        words = (self._read(".position") or "").split()
-        return (words[0], int(words[1])) if len(words) == 2 else None
+        """Return the position of a bootstrap that was prepared but not seen to finish."""
+        text = self._read(".position") or ""
+        uuid, _, seqno = text.strip().partition(" ")
+        return parse_position(uuid, seqno) if text.endswith("\n") else None
+
+    def clear_safe_to_bootstrap(self) -> None:
+        """Record that another node has a later primary component."""
+        saved = self.saved()
+        if saved and saved.safe:
+            self._write_saved(Saved(saved.uuid, saved.seqno))
+
+    @property
+    def initialised(self) -> bool:
+        """Whether the system database exists."""
+        return self._files.exists(f"{self._path}/mysql")
+
+    def has_user_data(self) -> bool:
+        """Return whether there is any database that ``mariadb-install-db`` did not create. Raises OSError."""
+        for name in self._files.listdir(self._path):
+            if name in SYSTEM_DIRECTORIES or name.startswith("."):
+                continue
+            try:
+                entries = self._files.listdir(f"{self._path}/{name}")
+            except NotADirectoryError:
+                continue
+            except OSError:
+                return True
+            if entries and (name, entries) != ("test", ["db.opt"]):
+                return True
+        return False
+
+    def last_cluster(self) -> str:
+        """Return the UUID of the cluster that this node last joined or ran in, or :data:`NO_UUID`."""
+        for note in (".joining", ".cluster"):
+            if is_uuid(uuid := (self._read(note) or "").strip()):
+                return uuid
+        return NO_UUID
+
+    def discard(self, uuid: str) -> None:
+        """Mark the data, which belongs to cluster *uuid*, as an incomplete copy that the next SST may overwrite."""
+        self.begin_join(uuid)
+        self._write_saved(Saved())
+        # Its write sets must never be served to another node by IST.
+        self._files.remove(f"{self._path}/galera.cache")
 
     # --- a full disk
 
@@ -108,10 +147,11 @@ class Data:
         if self.joining:
             # Those that are sent a copy are members as well, and may have been the only ones that were left.
             return ()
-        own, members = _component(self._read("/gvwstate.dat") or self._read(".view") or "")
+        name = "/gvwstate.dat" if self._files.exists(f"{self._path}/gvwstate.dat") else ".view"
+        own, members = _component(self._read(name) or "")
         # The rest of an id changes with each start of its server, which writes its former view down again.
         mine, known = own[:ID_LENGTH], {member[:ID_LENGTH] for member in members}
-        return (mine, *sorted(known - {mine})) if mine and mine in known else ()
+        return (mine, *sorted(known - {mine})) if mine else ()
 
     def member(self) -> str:
         """The id by which the peers knew the last server, if it left without a word: else it takes the file away."""
@@ -138,32 +178,59 @@ class Data:
         """Whether the data may be an incomplete copy of a peer's."""
         return self._files.exists(f"{self._path}.joining")
 
-    def begin_join(self, mark: str = "") -> None:
-        """*mark* is from where the others went on without this node; empty if it belongs to them."""
+    def begin_join(self, uuid: str) -> None:
+        """Prepare the files for joining cluster *uuid*."""
         self.forget_view()
-        self._files.write(f"{self._path}.joining", mark.encode())
+        self.clear_safe_to_bootstrap()
+        if self.saved() is None:
+            # Galera aborts on some damaged files. Without one, it requests an SST.
+            self._files.remove(f"{self._path}/grastate.dat")
+        self._files.write(f"{self._path}.joining", uuid.encode())
         self._files.remove(f"{self._path}.position")
 
-    def joins_since(self) -> str:
-        """The mark under which the join began that has not been seen to succeed."""
-        return self._read(".joining") or ""
-
-    def found_running(self) -> None:
+    def found_running(self, uuid: str) -> None:
+        """Record that the server is a member of cluster *uuid*."""
         for note in ("joining", "position", "view"):
             self._files.remove(f"{self._path}.{note}")
+        if self.last_cluster() != uuid:
+            try:
+                self._files.write(f"{self._path}.cluster", uuid.encode())
+            except OSError:
+                # Without the record, unreadable data needs the operator's approval before an SST.
+                self._files.remove(f"{self._path}.cluster")
 
     def _read(self, name: str) -> str | None:
+        """Return the content of a state file, or None if it is missing or unreadable."""
         try:
             return self._files.read(f"{self._path}{name}").decode("utf-8", "replace")
-        except FileNotFoundError:
+        except OSError:
             return None
 
 
+def is_uuid(text: str) -> bool:
+    return [len(part) for part in text.split("-")] == [8, 4, 4, 4, 12] and not text.strip("0123456789abcdef-")
+
+
+def parse_position(uuid: str, seqno: str) -> tuple[str, int] | None:
+    """Return the UUID and seqno, or None unless they form a valid Galera position."""
+    numbered = seqno.isascii() and seqno.isdecimal() and len(seqno) < 19 and uuid != NO_UUID
+    return (uuid, int(seqno)) if is_uuid(uuid) and (numbered or seqno == "-1") else None
+
+
 def _component(text: str) -> tuple[str, tuple[str, ...]]:
-    """The server's own id, and the members' (its own among them), in the *text* of ``gvwstate.dat``."""
+    """Return the server's own id and all members' ids from ``gvwstate.dat``; both are empty if it is damaged.
+
+    A file that lost a member would prove, wrongly, that this member has nothing newer. The ids are also passed to
+    attrd and used in SQL on other nodes, so only UUIDs are accepted.
+    """
+    lines = text.splitlines()
+    if len(lines) < 6 or lines[-1] != "#vwend":
+        return "", ()
     found = _pairs(text)
-    own = next((value for key, value in found if key == "my_uuid"), "")
-    return own, tuple(value for key, value in found if key == "member")
+    if [key for key, _ in found] != ["my_uuid", "view_id", "bootstrap", *["member"] * (len(lines) - 5)]:
+        return "", ()
+    own, members = found[0][1], tuple(value for _, value in found[3:])
+    return (own, members) if own in members and all(map(is_uuid, members)) else ("", ())
 
 
 def _pairs(text: str) -> list[tuple[str, str]]:

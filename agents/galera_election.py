@@ -4,8 +4,9 @@ Each node publishes ONE value, so that what it says changes as a whole:
 
 * ``wait:UUID:SEQNO:STATE``: stopped; the position its data directory holds, and what state that is in: ``1`` it was the
   last to leave in good order, ``0`` it was not, ``f`` its disk has no room for a server, ``t`` it was killed within a
-  change of tables, ``x`` its data are a peer's that did not come whole. ``/A,B`` after it are the members of a killed
-  server's last primary component, itself first;
+  change of tables, ``x`` its data are a peer's that did not come whole, ``r`` the position is InnoDB's because
+  ``grastate.dat`` is missing or damaged, ``s`` it has databases but no Galera history, ``u`` its position is unknown.
+  ``/A,B`` after it are the members of a killed server's last primary component, itself first;
 * ``boot:UUID:SEQNO:STATE``: elected, and starting a new primary component;
 * ``join:UUID``: its server runs in order to join, so that its position changes; unknown until it runs or is stopped;
 * ``sync:UUID``: it is in the primary component, and gets what it does not have yet;
@@ -18,10 +19,8 @@ may bootstrap, and an elected node keeps saying so until it runs: two nodes neve
 when all that wait have withdrawn what they said of their last component: there is a later one now, which they may never
 come to see.
 
-A peer that says nothing is waited for, but for three cases: the last to leave in good order has everything; so have
-nodes that were killed in a primary component of their own, as long as they are most of the peers; and peers that were
-away for long enough are given up. Whoever is not waited for is *left behind*, at the position from which the others go
-on: until it has joined again it neither bootstraps nor is waited for, and it joins only if it has no more than that.
+A peer without a usable position is waited for, unless the others can prove that it has nothing newer, or the operator
+has accepted the loss. :mod:`quorate.agents.timeline` keeps it out if it returns with other transactions.
 """
 
 from __future__ import annotations
@@ -32,8 +31,9 @@ WAIT, BOOT, JOIN, SYNC, RUN, OUT = "wait", "boot", "join", "sync", "run", "out"
 GONE = "gone"
 # The states of data that are not in use.
 LAST, PLAIN, FULL, TORN, PARTIAL = "1", "0", "f", "t", "x"
+RECOVERED, STANDALONE, UNKNOWN = "r", "s", "u"
 # Who goes first of those whose data are equally new.
-_MERIT = {LAST: 3, PLAIN: 2, FULL: 1, TORN: 0}
+_MERIT = {LAST: 6, STANDALONE: 5, PLAIN: 4, FULL: 3, RECOVERED: 2, TORN: 1}
 
 
 class Position:
@@ -59,6 +59,16 @@ class Position:
     def fresh(self) -> bool:
         return self.uuid == NO_UUID
 
+    @property
+    def empty(self) -> bool:
+        """Whether the datadir is known to have nothing that an SST could destroy."""
+        return self.fresh and self.state not in (STANDALONE, UNKNOWN)
+
+    @property
+    def comparable(self) -> bool:
+        """Whether the server is stopped at a known seqno."""
+        return self.known and not self.fresh and self.state != UNKNOWN
+
     def encode(self) -> str:
         if not self.known:
             return f"{self.phase}:{self.uuid}"
@@ -81,72 +91,125 @@ class Position:
 class Decision:
     """What this node does next: ``join``, ``bootstrap``, ``wait`` or ``refuse``; *why* is for the operator.
 
-    *behind*: the peers that a bootstrap goes on without.
+    *behind* are the peers that a bootstrap leaves out. *unproven* means that a missing peer may have newer data: a
+    ``wait`` then needs that peer or the operator, and a ``bootstrap`` is forced.
     """
 
-    __slots__ = ("action", "behind", "why")
+    __slots__ = ("action", "behind", "unproven", "why")
 
-    def __init__(self, action: str, why: str, behind: tuple[str, ...] = ()) -> None:
+    def __init__(self, action: str, why: str, behind: tuple[str, ...] = (), *, unproven: bool = False) -> None:
         self.action = action
         self.why = why
         self.behind = behind
+        self.unproven = unproven
 
     def __repr__(self) -> str:
         return f"{self.action}: {self.why}"
 
 
 def decide(
-    me: str, peers: tuple[str, ...], said: dict[str, Position], *, quorate: bool, lost: frozenset[str] = frozenset()
+    me: str,
+    peers: tuple[str, ...],
+    states: dict[str, Position],
+    *,
+    quorate: bool,
+    lost: frozenset[str] = frozenset(),
+    diverged: frozenset[str] = frozenset(),
+    timeline_is_current: bool = True,
 ) -> Decision:
-    """What node *me* does, given what each of *peers* (in the configured order) has *said*.
+    """Decide what node *me* does next.
 
-    ``run`` must be given only for nodes whose group port has been seen to answer, ``gone`` for the others that say
-    so: a crashed node's last word stays published until Pacemaker has stopped it. Nodes that were left behind are no
-    *peers*, though they may have said something. *lost* are peers that have been away for too long.
+    Args:
+        me: This node's name.
+        peers: All nodes, in the configured order.
+        states: Each node's published state, with ``gone`` in place of ``run`` where the group port does not answer.
+        quorate: Whether this Pacemaker partition has quorum.
+        lost: Nodes whose newer data the operator accepts losing, by command or by timeout.
+        diverged: Nodes whose seqno belongs to an abandoned timeline.
+        timeline_is_current: Whether a forced bootstrap unknown to the best node can be ruled out.
     """
-    mine = said.get(me)
-    running = [name for name in said if name != me and said[name].phase == RUN]
+    return (
+        _join_running_cluster(me, states)
+        or _wait_for_quorum_and_bootstrap(me, states, quorate)
+        or _refuse_unrelated_data(states)
+        or _wait_for_servers_to_stop(states)
+        or _elect(me, peers, _candidates(states, diverged), lost, timeline_is_current)
+    )
+
+
+def _join_running_cluster(me: str, states: dict[str, Position]) -> Decision | None:
+    """Invariant: an SST only overwrites a datadir that is empty or belongs to the donor's cluster."""
+    running = [name for name in states if name != me and states[name].phase == RUN]
+    if not running:
+        return None
+    mine = states.get(me)
+    if mine is None:
+        return Decision("wait", "attrd has not confirmed this node's position yet")
+    if mine.fresh and not mine.empty:
+        return Decision("refuse", "Not joining: an SST would overwrite databases that have no Galera history")
     for name in running:
-        if mine and not mine.fresh and not said[name].fresh and mine.uuid != said[name].uuid:
-            # To join would be to have this node's data replaced by theirs.
-            return Decision("refuse", f"this node has data of cluster {mine.uuid}, {name} runs {said[name].uuid}")
-    if running:
-        return Decision("join", f"{running[0]} is in a primary component")
+        if not mine.fresh and not states[name].fresh and mine.uuid != states[name].uuid:
+            return Decision("refuse", f"Not joining: this node's data belongs to another cluster than that of {name}")
+    return Decision("join", f"{running[0]} is in a primary component")
+
+
+def _wait_for_quorum_and_bootstrap(me: str, states: dict[str, Position], quorate: bool) -> Decision | None:
+    """Invariant: at most one node bootstraps at a time, and only with quorum."""
     if not quorate:
         return Decision("wait", "this partition has no quorum")
-    if me not in peers:
-        return Decision("wait", "the others went on without this node, which can only join them")
-    booting = [name for name in peers if name != me and name in said and said[name].phase == BOOT]
-    if booting:
-        return Decision("wait", f"{booting[0]} is bootstrapping")
-    missing = tuple(name for name in peers if name not in said or not said[name].known)
-    present = [name for name in peers if name not in missing]
-    histories = {said[name].uuid for name in present if not said[name].fresh}
-    if len(histories) > 1:
-        # Sequence numbers of two clusters say nothing about each other: to choose would be to discard one of them.
-        named = ", ".join(f"{name} has {said[name].uuid}" for name in present if not said[name].fresh)
-        return Decision("refuse", f"the data directories come from different clusters: {named}")
-    outside = [name for name in missing if name in said and said[name].phase == OUT]
-    if outside:
-        return Decision("wait", f"{outside[0]} runs outside the primary component and must be stopped first")
-    unsaid = f"{', '.join(missing)} has not said yet what its data directory holds"
-    if not present:
-        return Decision("wait", unsaid)
-    # A fresh data directory has seqno -1; the order of the peers decides between equals.
-    best = max(present, key=lambda n: (said[n].seqno, _MERIT.get(said[n].state, 2), -peers.index(n)))
-    if missing and (
-        any(name in said for name in missing)
-        or said[best].fresh
-        or not (said[best].state == LAST or among_themselves(peers, present, said) or lost.issuperset(missing))
-    ):
-        return Decision("wait", unsaid)
-    if said[best].fresh and any(said[name].state == PARTIAL for name in present):
-        return Decision("wait", "no node that is here has whole data")
+    booting = [name for name in states if name != me and states[name].phase == BOOT]
+    return Decision("wait", f"{booting[0]} is bootstrapping") if booting else None
+
+
+def _refuse_unrelated_data(states: dict[str, Position]) -> Decision | None:
+    """Invariant: the agent never chooses between two databases that share no history."""
+    clusters = {state.uuid for state in states.values() if state.comparable}
+    if len(clusters) > 1:
+        return Decision("refuse", "Cannot bootstrap: the nodes' data belongs to different clusters")
+    standalone = sorted(name for name in states if states[name].state == STANDALONE)
+    if len(standalone) > 1 and not clusters:
+        return Decision("refuse", f"Cannot bootstrap: {' and '.join(standalone)} each have standalone databases")
+    return None
+
+
+def _wait_for_servers_to_stop(states: dict[str, Position]) -> Decision | None:
+    """Invariant: no bootstrap while a server may still be changing its data."""
+    for name, state in states.items():
+        if state.phase == OUT:
+            return Decision("wait", f"{name} runs outside the primary component and must be stopped first")
+    active = [name for name, state in states.items() if not state.known]
+    return Decision("wait", f"{', '.join(active)} has not reported its position yet") if active else None
+
+
+def _candidates(states: dict[str, Position], diverged: frozenset[str]) -> dict[str, Position]:
+    """Return the nodes whose data can be ranked. The others count as absent, never as empty."""
+    unranked = (UNKNOWN, STANDALONE) if any(state.comparable for state in states.values()) else (UNKNOWN,)
+    return {name: state for name, state in states.items() if name not in diverged and state.state not in unranked}
+
+
+def _elect(
+    me: str, peers: tuple[str, ...], candidates: dict[str, Position], lost: frozenset[str], timeline_is_current: bool
+) -> Decision:
+    """Invariant: the bootstrap node has every committed transaction, except those that only *lost* nodes have."""
+    present = [name for name in peers if name in candidates]
+    missing = tuple(name for name in peers if name not in candidates)
+    waiting = Decision("wait", f"Cannot bootstrap: {', '.join(missing)} may have newer data", unproven=True)
+    if all(state.empty for state in candidates.values()):
+        if missing:
+            return waiting
+        if any(state.state == PARTIAL for state in candidates.values()):
+            return Decision("wait", "every node is empty or has an incomplete SST")
+    best = max(
+        present, key=lambda n: (not candidates[n].empty, candidates[n].seqno, _MERIT.get(candidates[n].state, 0))
+    )
+    left_last = timeline_is_current and candidates[best].state == LAST
+    proven = not missing or left_last or (timeline_is_current and among_themselves(peers, present, candidates))
+    if not proven and not lost.issuperset(missing):
+        return waiting
     if best != me:
-        return Decision("wait", f"{best} has the newest data ({said[best].seqno}) and bootstraps")
-    why = f"this node has the newest data ({said[me].seqno}) of {', '.join(present)}"
-    # The last to leave knows that nobody has more.
-    return Decision("bootstrap", why, () if said[me].state == LAST else missing)
+        return Decision("wait", f"{best} has the newest data ({candidates[best].seqno}) and bootstraps")
+    why = f"this node has the newest data ({candidates[me].seqno}) of {', '.join(present)}"
+    return Decision("bootstrap", why, () if left_last else missing, unproven=not proven)
 
 
 def among_themselves(peers: tuple[str, ...], present: list[str], said: dict[str, Position]) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from signal import SIGKILL
 
+from quorate.agents.galera_data import parse_position
 from quorate.agents.galera_departure import Departure
 from quorate.agents.galera_election import (
     BOOT,
@@ -13,9 +14,12 @@ from quorate.agents.galera_election import (
     NO_UUID,
     PARTIAL,
     PLAIN,
+    RECOVERED,
     RUN,
+    STANDALONE,
     SYNC,
     TORN,
+    UNKNOWN,
     WAIT,
     Decision,
     Position,
@@ -27,6 +31,8 @@ from quorate.agents.galera_election import (
     unheard,
 )
 from quorate.agents.peers import HURRY
+from quorate.agents.recovery import Condition, DataState
+from quorate.agents.timeline import Survey
 from quorate.lib.daemon import BASE_PATH
 from quorate.lib.deadline import Deadline
 from quorate.lib.host import TIMED_OUT
@@ -48,6 +54,9 @@ _STATES = {
     FULL: "on a full disk",
     TORN: "killed within a change of tables",
     PARTIAL: "an incomplete copy of a peer's",
+    RECOVERED: "read from InnoDB, because grastate.dat is missing or damaged",
+    STANDALONE: "databases without Galera history",
+    UNKNOWN: "position unknown",
 }
 # Seconds to wait for peers that nobody starts while this start is under way: it ends, and all start together.
 PATIENCE = 15.0
@@ -71,6 +80,7 @@ class Start:
         self._me = agent.node()
         self._data = agent.data()
         self._absent = agent.absent()
+        self._recovery = agent.recovery()
         # Whether what is published says that this node's server is starting.
         self._under_way = False
         # Whether a primary component was seen, which only has to be joined.
@@ -92,54 +102,82 @@ class Start:
         agent, clock = self._agent, self._host.clock
         if aside := self._data.set_torn_log_aside():
             self._log.warning(f"start: a log that a full disk had cut short was moved to {aside}")
-        mine = self.position()
+        mine = self._read_and_report()
         if self._data.crowded and mine.state in (LAST, PLAIN):
             mine = Position(WAIT, mine.uuid, mine.seqno, FULL, mine.view)
         self._say(mine)
         self._log.info(f"start: this node's data is at {mine.uuid}:{mine.seqno} ({_STATES[mine.state]})")
-        # Those that can be elected, and are waited for.
-        peers = tuple(name for name in agent.peers() if not self._absent.left_behind(name))
+        peers = tuple(agent.peers())
         before = obstacle = ""
         hopeful = clock.monotonic()
         while True:
             said = agent.said()
             running = [name for name, position in said.items() if name != self._me and position.phase == RUN]
             self._component = bool(running)
+            if self._me in said and said[self._me].encode() != mine.encode():
+                # What an earlier start published must not decide whether this data may be overwritten.
+                del said[self._me]
             decision = self._decide(peers, said)
             now = clock.monotonic()
             if decision.action == "join" or not forsaken(self._me, peers, said):
                 hopeful = now
             patience = HURRY if obstructed(self._me, said) else PATIENCE
-            if now - hopeful > patience:
-                why = obstacle or decision.why
-                raise OcfError(ERR_GENERIC, f"nothing to join or bootstrap for {patience:.0f} s: {why}")
+            if now - hopeful > patience and decision.action != "refuse" and (obstacle or decision.action == "wait"):
+                raise self._timeout(decision, f"nothing to join or bootstrap for {patience:.0f} s", obstacle)
             if repr(decision) != before:
                 self._log.info(f"start: {decision}")
                 before = repr(decision)
             if decision.action == "refuse":
-                raise OcfError(ERR_GENERIC, decision.why)
+                raise self._recovery.needs_operator(decision.why)
+            if decision.action == "join":
+                self._recovery.require_not_diverged(self._recovery.timeline_of(running))
             if decision.action != "wait":
                 self._await_room()
             obstacle = self.claim(peers, mine, said) if decision.action == "bootstrap" else ""
             if decision.action == "bootstrap" and not obstacle:
                 return
-            if mine.view and any(p.phase in (BOOT, RUN) for name, p in said.items() if name != self._me):
-                self._data.forget_view()
-                mine = Position(WAIT, mine.uuid, mine.seqno, mine.state)
-                self._say(mine)
+            mine = self._follow_leaders(mine, said, joining=decision.action == "join")
             if decision.action == "join" and Departure(agent).accepted(running) and self._is_next(said):
-                if self.join(mine):
+                if self.join(mine, said[running[0]].uuid):
                     return
                 self._turns.clear()
                 # Its data may have moved while it tried.
-                mine = self.position()
+                mine = self._read_and_report()
                 self._say(mine)
                 hopeful = clock.monotonic()
             if self._deadline.remaining() < 2 * ELECTION_POLL:
-                raise OcfError(
-                    ERR_GENERIC, f"waited {self._deadline.length:.0f} s to join or bootstrap: {decision.why}"
-                )
+                raise self._timeout(decision, f"waited {self._deadline.length:.0f} s to join or bootstrap")
             clock.sleep(ELECTION_POLL)
+
+    def _timeout(self, decision: Decision, summary: str, obstacle: str = "") -> OcfError:
+        if decision.action == "wait" and decision.unproven:
+            return self._recovery.needs_operator(decision.why)
+        return OcfError(ERR_GENERIC, f"{summary}: {obstacle or decision.why}")
+
+    def _follow_leaders(self, mine: Position, states: dict[str, Position], *, joining: bool) -> Position:
+        """Acknowledge a peer's new primary component: drop this node's claims to be the last, and follow its timeline.
+
+        Returns:
+            This node's state, published again if it changed.
+        """
+        leaders = [name for name, state in states.items() if name != self._me and state.phase in (BOOT, RUN)]
+        if not leaders:
+            return mine
+        if mine.view:
+            self._data.forget_view()
+        state = mine.state
+        target = self._recovery.timeline_of(name for name in leaders if not joining or states[name].phase == RUN)
+        same_cluster = mine.fresh or all(states[name].uuid == mine.uuid for name in leaders)
+        # A bootstrap may still be abandoned: until it runs, only a later fork is taken over.
+        extends = same_cluster and target[-1:] > self._recovery.timeline()[-1:]
+        if (joining or extends) and target != self._recovery.timeline() and self._recovery.can_follow(target):
+            self._data.clear_safe_to_bootstrap()
+            self._recovery.switch_to(target)
+            state = PLAIN if state == LAST else state
+        if mine.view or state != mine.state:
+            mine = Position(WAIT, mine.uuid, mine.seqno, state)
+            self._say(mine)
+        return mine
 
     def _await_room(self) -> None:
         """A server that is to serve on a full disk may break what is there. Raises OcfError if the disk stays full."""
@@ -153,9 +191,25 @@ class Start:
         self._under_way = position.phase != WAIT
         self._agent.publish_position(position)
 
-    def _decide(self, peers: tuple[str, ...], said: dict[str, Position]) -> Decision:
-        lost = self._absent.lost(name for name in peers if name not in said)
-        return decide(self._me, peers, said, quorate=self._host.attributes.quorate(), lost=lost)
+    def _survey(self, states: dict[str, Position]) -> Survey:
+        return self._recovery.survey({name: state.seqno for name, state in states.items() if state.comparable})
+
+    def _decide(self, peers: tuple[str, ...], states: dict[str, Position]) -> Decision:
+        survey = self._survey(states)
+        timed_out = self._absent.lost(name for name in peers if name not in states)
+        lost = self._recovery.approved_absent(survey.position)
+        # A timeout never creates a new cluster, nor a fork that too few nodes would record.
+        if survey.position >= 0 and 2 * len(timed_out) <= len(peers):
+            lost |= timed_out
+        return decide(
+            self._me,
+            peers,
+            states,
+            quorate=self._host.attributes.quorate(),
+            lost=lost,
+            diverged=survey.diverged,
+            timeline_is_current=survey.is_current,
+        )
 
     # --- bootstrap
 
@@ -191,14 +245,35 @@ class Start:
             self._log.warning(f"start: not bootstrapping, {why}")
             return why
         if decision.behind:
-            names = ", ".join(decision.behind)
-            self._log.warning(f"start: going on from {mine.uuid}:{mine.seqno} without {names} and what only they have")
-            self._absent.leave_behind(decision.behind, f"{mine.uuid}:{mine.seqno}")
+            self._record_fork(decision, said)
         self.bootstrap(mine)
         return ""
 
+    def _record_fork(self, decision: Decision, states: dict[str, Position]) -> None:
+        """Store the new timeline. For a forced bootstrap, wait until every participant has stored it too."""
+        mine = states[self._me]
+        target = self._survey(states).fork(decision.behind)
+        self._recovery.switch_to(target)
+        where = f"from {mine.uuid}:{mine.seqno} without {', '.join(decision.behind)}"
+        if not decision.unproven:
+            self._log.info(f"start: bootstrapping {where}, which left the primary component earlier")
+            return
+        self._log.warning(f"start: forced bootstrap {where}; later transactions there may be lost")
+        deadline = Deadline(self._host.clock, self._deadline.at_most(PATIENCE))
+        while True:
+            stored = self._recovery.timelines()
+            pending = [name for name in states if name not in decision.behind and stored.get(name) != target]
+            if not pending:
+                return
+            if deadline.passed():
+                raise OcfError(
+                    ERR_GENERIC, f"Timed out waiting for {', '.join(pending)} to record the forced bootstrap"
+                )
+            self._host.clock.sleep(ELECTION_POLL / 2)
+
     def bootstrap(self, mine: Position) -> None:
         """Start the server as the first of a primary component, from the position of its data."""
+        self._recovery.publish()
         self._data.bless(mine.uuid, mine.seqno)
         options = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_at(mine))
         self._agent.spawn(self._agent.server_command(*options))
@@ -218,21 +293,15 @@ class Start:
                 return False
         return True
 
-    def join(self, mine: Position) -> bool:
-        """Join the peers. False if they were gone before we were in; the server is stopped then."""
+    def join(self, mine: Position, cluster: str) -> bool:
+        """Join the cluster with UUID *cluster*. False if it disappeared meanwhile; the server is stopped then."""
         agent, clock = self._agent, self._host.clock
         # From here on the data moves: a position published earlier must not decide who is ahead of whom.
         self._say(Position(JOIN, mine.uuid))
-        mark = self._absent.left_behind(self._me)
-        uuid, _, seqno = mark.partition(":")
-        # What it has more since it joined them under this very mark, it has from them.
-        if mine.uuid == uuid and mine.seqno > int(seqno) and self._data.joins_since() != mark:
-            where = f"the others went on from {seqno} without this node, whose data go to {mine.seqno}"
-            aside = f"save what is missing there, then move {agent.params.text('datadir')} aside"
-            raise OcfError(ERR_GENERIC, f"{where}: {aside}")
-        self._data.begin_join(mark)
-        # Torn data have no position to go on from: the server asks for a whole copy.
-        where_from = () if mine.state == TORN else _start_at(mine)
+        self._recovery.publish()
+        self._data.begin_join(cluster)
+        # Without a start position the server requests an SST, as an operator who deletes grastate.dat expects.
+        where_from = () if mine.state in (TORN, RECOVERED) else _start_at(mine)
         agent.spawn(agent.server_command(self._cluster_address(), *where_from))
         alone_since = member_at = clock.monotonic()
         inside = False
@@ -282,27 +351,60 @@ class Start:
 
     # --- the position of the data
 
+    def _read_and_report(self) -> Position:
+        """Read the position, discard the data if the operator has approved that, and publish the report."""
+        failure = None
+        try:
+            mine = self.position()
+        except Unreadable as error:
+            mine, failure = Position(WAIT, self._data.last_cluster(), state=UNKNOWN), error
+        if not mine.empty and self._recovery.discard_approved(_data_state(mine)):
+            self._log.warning(f"start: discarding the data at {mine.uuid}:{mine.seqno}, as the operator confirmed")
+            self._data.discard(mine.uuid)
+            mine, failure = Position(WAIT, state=PARTIAL), None
+        self._recovery.publish(_data_state(mine))
+        if failure:
+            raise failure
+        return mine
+
     def position(self) -> Position:
-        """What the data directory holds; asks the server to recover it where the last end was not in good order."""
-        saved = self._data.saved()
-        if saved is None:
-            return Position(WAIT)
-        # The server takes its UUID out of the file while tables are changed, and while it is sent a peer's data.
-        torn = saved.uuid == NO_UUID
-        if torn and self._data.joining:
+        """Return what the datadir holds. InnoDB is asked unless ``grastate.dat`` records a clean shutdown.
+
+        Raises:
+            Unreadable: InnoDB recovery failed, and nothing suggests that an SST is wanted.
+            OcfError: The recovery was interrupted.
+        """
+        data, saved = self._data, self._data.saved()
+        # Galera removes the UUID from the file during DDL and during an SST.
+        intact = saved is not None and saved.uuid != NO_UUID
+        if saved and not intact and data.joining:
             return Position(WAIT, state=PARTIAL)
-        uuid, seqno = saved.uuid, saved.seqno
+        cluster = saved.uuid if saved and intact else data.last_cluster()
+        try:
+            uuid, seqno = (saved.uuid, saved.seqno) if saved and saved.seqno >= 0 else self._recover(cluster)
+        except Unreadable as error:
+            if intact or data.crowded or cluster == NO_UUID:
+                raise
+            self._log.warning(f"start: {error.reason}")
+            return Position(WAIT, state=PARTIAL) if data.joining else Position(WAIT, cluster, state=UNKNOWN)
+        if seqno < 0 and saved and (interrupted_bootstrap := data.blessed()):
+            uuid, seqno = interrupted_bootstrap
+            intact = intact and seqno >= 0
         if seqno < 0:
-            try:
-                uuid, seqno = self._recover(uuid)
-            except Unreadable as error:
-                if not torn or self._data.crowded:
-                    raise
-                self._log.warning(f"start: the data are no whole copy: {error.reason}")
-                return Position(WAIT, state=PARTIAL)
-            if uuid == NO_UUID:
-                uuid, seqno = self._data.blessed() or (uuid, seqno)
-        return Position(WAIT, uuid, seqno, LAST if saved.safe else TORN if torn else PLAIN, self._data.view())
+            return self._without_position(cluster if intact else NO_UUID)
+        if saved is None and data.joining and uuid == cluster:
+            # InnoDB's files may have arrived before the rest of an SST.
+            return Position(WAIT, state=PARTIAL)
+        state = RECOVERED if saved is None else LAST if saved.safe else PLAIN if intact else TORN
+        return Position(WAIT, uuid, seqno, state, data.view())
+
+    def _without_position(self, cluster: str) -> Position:
+        """Classify a datadir in which InnoDB has no position. *cluster* is the UUID in ``grastate.dat``, if any."""
+        if not self._data.has_user_data():
+            return Position(WAIT, state=PARTIAL if self._data.joining and not self._data.initialised else PLAIN)
+        if cluster == NO_UUID:
+            return Position(WAIT, state=STANDALONE)
+        return Position(WAIT, state=PARTIAL) if self._data.joining else Position(WAIT, cluster, state=UNKNOWN)
 
     def _recover(self, uuid: str) -> tuple[str, int]:
         """The position that InnoDB's own log gives after a crash. Raises Unreadable if the server cannot tell.
@@ -322,9 +424,8 @@ class Start:
             _, marker, value = line.partition("Recovered position:")
             if marker:
                 found, _, number = value.strip().partition(":")
-                number = number.partition(",")[0]
-                if number.lstrip("-").isdigit():
-                    return found, int(number)
+                if position := parse_position(found, number.partition(",")[0]):
+                    return position
         if result.rc in CUT_SHORT:
             raise OcfError(
                 ERR_GENERIC,
@@ -336,6 +437,13 @@ class Start:
 
 class Unreadable(OcfError):
     """The server has come to an end with its data, and does not know their position."""
+
+
+def _data_state(position: Position) -> DataState:
+    if position.comparable:
+        return DataState(Condition.USABLE, position.uuid, position.seqno)
+    conditions = {STANDALONE: Condition.STANDALONE, UNKNOWN: Condition.UNREADABLE}
+    return DataState(conditions.get(position.state, Condition.EMPTY))
 
 
 def _start_at(position: Position) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.ndb import CERTIFICATES, MANAGEMENT_PORT, PREFIX, USER, NdbNode, Unmanaged
-from quorate.agents.peers import PEERS, Clustered
+from quorate.agents.peers import PEERS, Clustered, patience
 from quorate.lib import ndb_config
 from quorate.lib.daemon import Command
 from quorate.lib.deadline import Deadline
@@ -15,6 +15,7 @@ from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.absent import Absent
+    from quorate.agents.recovery import RecoveryState
 
 # Just after its own start a management node has not heard of anybody: 0.35 s were seen.
 SECOND_LOOK = 0.5
@@ -27,8 +28,8 @@ class NdbData(NdbNode):
         "Runs ndbmtd on every node, as a plain clone. A node whose peers serve joins them, however long it takes to "
         "be brought up to date within the start's timeout. After a total outage the nodes say what their directories "
         "hold, and start together; without a node that stays away they start as soon as their system files prove that "
-        "it holds nothing newer, and otherwise when it has been waited for as long as the parameter patience says, "
-        "with a warning of what may be missing; always with quorum. A directory without data joins, or forms a new "
+        "it holds nothing newer, and otherwise when an operator "
+        "confirms it with quorate-recover; always with quorum. A directory without data joins, or forms a new "
         "cluster when all are without. Nothing is ever deleted, and --initial is never given. The monitor asks the "
         "management nodes, and takes their being away for no failure."
     )
@@ -70,17 +71,11 @@ class NdbData(NdbNode):
             maximum=ndb_config.MOST_REPLICAS,
             longdesc="How many data nodes hold each row, as for the agent ndb-mgmd.",
         ),
-        Parameter(
-            "patience",
-            "time",
-            "60s",
-            shortdesc="Wait for a node that may hold newer data",
-            minimum=0,
-            maximum=86400,
-            longdesc="After a total outage, how long a node is waited for that stays away and may have gone on alone "
-            "after the others. Then the others start without it, if they have quorum; what only it holds is lost, and "
-            "the log says so. When it comes back it can only join them. 0 waits for ever.",
-            reloadable=True,
+        patience(
+            "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
+            "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
+            "start without it after this time, which can lose acknowledged writes.",
+            default="0",
         ),
         CERTIFICATES,
         Parameter(
@@ -182,6 +177,14 @@ class NdbData(NdbNode):
         from quorate.agents.absent import Absent
 
         return Absent(self.host, self.context.instance, self.params.seconds("patience"))
+
+    def recovery(self) -> RecoveryState:
+        from quorate.agents.recovery import RecoveryState
+
+        return RecoveryState(self.host, self.context.instance, self.node(), self.peers(), self.params.text("datadir"))
+
+    def found_stopped(self) -> None:
+        self.recovery().publish()
 
     # --- what is published
 

@@ -12,8 +12,7 @@ Each node publishes ONE value, so that what it says changes as a whole:
   TAKE tells one start of the node from the next;
 * ``run:MARK``: part of a cluster that serves; MARK is that of the configuration it was given.
 
-Whom the others went on without, though it may have held newer data, is *left behind* until it has joined again: what it
-holds counts for nothing, and it begins nothing.
+A node whose directory cannot be read, or whose data has diverged (:mod:`quorate.agents.timeline`), counts as absent.
 
 A checkpoint in which a node did not take part, while others did, proves that it was down by then; and as it can only
 come back by joining them, they have everything that it has. Who was there to the end may have gone on alone, and may
@@ -89,20 +88,17 @@ def _number(text: str) -> int | None:
 class Decision:
     """What this node does next: ``join``, ``start``, ``wait`` or ``refuse``; *why* is for the operator.
 
-    ``join``: a cluster runs. ``start``: begin, and tell NDB not to wait for the nodes in *without*. *missed* says what
-    may be missing then, and is empty where nothing can be; *behind* are the nodes that may have it.
+    ``join``: a cluster runs. ``start``: begin, and tell NDB not to wait for the nodes in *without*. *unproven* means
+    that a missing node may have newer data: a ``wait`` then needs that node or the operator, and a ``start`` is forced.
     """
 
-    __slots__ = ("action", "behind", "missed", "why", "without")
+    __slots__ = ("action", "unproven", "why", "without")
 
-    def __init__(
-        self, action: str, why: str, without: tuple[str, ...] = (), missed: str = "", behind: tuple[str, ...] = ()
-    ) -> None:
+    def __init__(self, action: str, why: str, without: tuple[str, ...] = (), *, unproven: bool = False) -> None:
         self.action = action
-        self.behind = behind
         self.why = why
         self.without = without
-        self.missed = missed
+        self.unproven = unproven
 
     def __repr__(self) -> str:
         return f"{self.action}: {self.why}"
@@ -111,58 +107,77 @@ class Decision:
 def decide(
     me: str,
     groups: tuple[tuple[str, ...], ...],
-    said: dict[str, Word],
+    states: dict[str, Word],
     *,
     quorate: bool,
-    left: frozenset[str] = frozenset(),
+    diverged: frozenset[str] = frozenset(),
+    timeline_is_current: bool = True,
 ) -> Decision:
-    """What data node *me* does, given what each node of *groups* has *said*; its own word must have come back.
+    """Decide what data node *me* does next.
 
-    The nodes of one group hold the same rows. ``run`` must be given only for nodes that a management node sees started,
-    ``gone`` for others that say so. *left* are those that were left behind.
+    Args:
+        me: This node's name.
+        groups: The node groups. The nodes of one group hold the same rows.
+        states: Each node's published state, with ``gone`` in place of ``run`` where no management node sees it started.
+        quorate: Whether this Pacemaker partition has quorum.
+        diverged: Nodes whose checkpoints belong to an abandoned timeline.
+        timeline_is_current: Whether a forced start unknown to the node with the newest data can be ruled out.
     """
     nodes = [node for group in groups for node in group]
-    running = [node for node in nodes if node != me and node in said and said[node].phase == RUN]
+    running = [node for node in nodes if node != me and node in states and states[node].phase == RUN]
     if running:
         return Decision("join", f"{running[0]} serves")
     if not quorate:
         return Decision("wait", "this partition has no quorum")
-    if me in left:
-        return Decision("wait", "the others went on without this node, which can only join them")
-    here = [node for node in nodes if node in said and said[node].phase == WAIT and node not in left]
-    if me not in here:
-        return Decision("wait", "the cluster has not taken this node's word yet")
-    split = forked({node: said[node] for node in here})
-    if split:
-        return Decision(
-            "refuse",
-            f"{split[0]} and {split[1]} both went on without the other: to start one is to discard what the other has",
-        )
-    missing = tuple(node for node in nodes if node not in here)
+    if me not in states or states[me].phase != WAIT:
+        return Decision("wait", "attrd has not confirmed this node's position yet")
+    present = {
+        node: state
+        for node, state in states.items()
+        if state.phase == WAIT and state.newest != UNREADABLE and node not in diverged
+    }
+    if me not in present:
+        cause = "data has diverged from its peers" if me in diverged else "system files cannot be read"
+        return Decision("wait", f"Cannot start: this node's {cause}", unproven=True)
+    if split := forked(present):
+        return Decision("refuse", f"Split brain: {split[0]} and {split[1]} each ran without the other")
+    missing = tuple(node for node in nodes if node not in present)
     if not missing:
         return Decision("start", "every data node is here")
+    return (
+        _wait_for_every_group(groups, present)
+        or (_start_if_proven(nodes, present, missing) if timeline_is_current else None)
+        or _start_if_loss_accepted(states, present, missing)
+    )
+
+
+def _wait_for_every_group(groups: tuple[tuple[str, ...], ...], present: dict[str, Word]) -> Decision | None:
+    """Invariant: a partial start has a copy of every row, so it never creates an empty cluster."""
+    for group in groups:
+        if not any(node in present and present[node].newest > EMPTY for node in group):
+            return Decision("wait", f"none of {', '.join(group)} is available with data")
+    return None
+
+
+def _start_if_proven(nodes: list[str], present: dict[str, Word], missing: tuple[str, ...]) -> Decision | None:
+    """Invariant: every node that took part in the newest known checkpoint is present with its data."""
+    newest = max(state.newest for state in present.values())
+    latest = [state for state in present.values() if state.newest == newest]
+    participants = [node for node in nodes if not all(node in state.down for state in latest)]
+    if all(node in present and present[node].newest > EMPTY for node in participants):
+        return Decision("start", f"{', '.join(missing)} went down before the others", missing)
+    return None
+
+
+def _start_if_loss_accepted(states: dict[str, Word], present: dict[str, Word], missing: tuple[str, ...]) -> Decision:
+    """Invariant: a start that can lose data needs the operator's consent for every missing node."""
     names = ", ".join(missing)
-    holders = [node for node in here if said[node].newest > EMPTY]
-    if not holders:
-        return Decision("wait", f"nobody here has data, and {names} has not said yet what it holds")
-    bare = [group for group in groups if not any(node in holders for node in group)]
-    if bare:
-        return Decision("wait", f"nobody of {', '.join(bare[0])} is here with data")
-    newest = max(said[node].newest for node in holders)
-    latest = [said[node] for node in holders if said[node].newest == newest]
-    unreadable = any(said[node].newest == UNREADABLE for node in here)
-    to_the_end = [node for node in nodes if node not in left and not all(node in word.down for word in latest)]
-    proven = not unreadable and all(node in holders for node in to_the_end)
-    doubtful = [] if proven else [node for node in missing if node not in left]
-    if not doubtful:
-        return Decision("start", f"{names} went down before the others, or was left behind", missing)
-    names = ", ".join(doubtful)
-    given_up = frozenset(node for each in here for node in said[each].given_up)
-    # Of a node that has just died Pacemaker will tell more.
-    if all(node in given_up and node not in said for node in doubtful):
-        missed = f"what {names} may have taken alone, after checkpoint {newest}"
-        return Decision("start", f"{names} has been waited for long enough", missing, missed, tuple(doubtful))
-    return Decision("wait", f"{names} may hold newer data (here they go to checkpoint {newest})")
+    given_up = {node for state in present.values() for node in state.given_up}
+    # Pacemaker is about to restart a node that has just died.
+    restarting = any(node in states and states[node].phase != WAIT for node in missing)
+    if given_up.issuperset(missing) and not restarting:
+        return Decision("start", f"no longer waiting for {names}", missing, unproven=True)
+    return Decision("wait", f"Cannot start: {names} may have newer data", unproven=not restarting)
 
 
 def forked(said: dict[str, Word]) -> tuple[str, str] | None:

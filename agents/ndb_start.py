@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from quorate.agents import ndb_renew
 from quorate.agents.ndb import Unmanaged
-from quorate.agents.ndb_restart import GONE, RUN, UNREADABLE, WAIT, Decision, Word, decide, forsaken, obstructed
+from quorate.agents.ndb_restart import EMPTY, GONE, RUN, UNREADABLE, WAIT, Decision, Word, decide, forsaken, obstructed
 from quorate.agents.peers import HURRY
+from quorate.agents.recovery import Condition, DataState
+from quorate.agents.timeline import Survey
 from quorate.lib import ndb_config, ndb_sysfile
 from quorate.lib.deadline import Deadline
-from quorate.lib.ndb_mgm import STARTED, State
+from quorate.lib.ndb_mgm import AWAY, STARTED, State
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -39,7 +41,7 @@ class Start:
         self._began = agent.host.clock.monotonic()
         self._states: dict[int, State] = {}
         self._absent = agent.absent()
-        self._left: frozenset[str] = frozenset()
+        self._recovery = agent.recovery()
 
     def run(self) -> None:
         """Join or begin as the published words of all say; returns when the data node has started."""
@@ -51,31 +53,36 @@ class Start:
             said = self._said()
             decision = self._decide(said)
             now = clock.monotonic()
-            if decision.action != "wait" or not forsaken(self._me, self._peers, said):
+            if decision.action != "wait" or not (decision.unproven or forsaken(self._me, self._peers, said)):
                 hopeful = now
             # Without a management node to ask, those that serve look like dead ones.
             hope = HURRY if self._states and obstructed(self._me, said) else HOPE
             if now - hopeful > hope:
-                raise OcfError(ERR_GENERIC, f"nothing to join or start for {hope:.0f} s: {decision.why}")
+                raise self._timeout(decision, f"nothing to join or start for {hope:.0f} s")
             if repr(decision) != before:
                 self._log.info(f"start: {decision}")
                 before = repr(decision)
             if decision.action == "refuse":
-                raise OcfError(ERR_GENERIC, decision.why)
+                raise self._recovery.needs_operator(decision.why)
             if decision.action != "wait":
+                self._choose_timeline(decision, said)
                 if self._come_up(decision):
                     return
                 hopeful = clock.monotonic()
             if self._deadline.remaining() < 2 * POLL:
-                raise OcfError(ERR_GENERIC, f"waited {self._deadline.length:.0f} s to join or start: {decision.why}")
+                raise self._timeout(decision, f"waited {self._deadline.length:.0f} s to join or start")
             clock.sleep(POLL)
+
+    def _timeout(self, decision: Decision, summary: str) -> OcfError:
+        if decision.action == "wait" and decision.unproven:
+            return self._recovery.needs_operator(decision.why)
+        return OcfError(ERR_GENERIC, f"{summary}: {decision.why}")
 
     # --- what is said
 
     def _speak(self) -> None:
         """Publish what this node's directory holds, now that nothing changes it."""
         agent = self._agent
-        self._left = frozenset(node for node in self._peers if self._absent.left_behind(node))
         names = ndb_config.names(agent.first, self._peers)
         own = agent.own_id()
         folder = agent.params.text("datadir")
@@ -97,6 +104,12 @@ class Start:
             self._word = Word(WAIT, system.last.get(own, 0), down, take=take)
             away = f", made without {', '.join(sorted(down))}" if down else ""
             self._log.info(f"start: this node's data go to checkpoint {self._word.newest}{away}")
+        if self._word.newest != EMPTY and self._recovery.discard_approved(_data_state(self._word)):
+            path = f"{folder}/ndb_{own}_fs"
+            self._host.files.rename(path, f"{path}.discarded-{take}")
+            self._log.warning(f"start: moved the data to {path}.discarded-{take}, as the operator confirmed")
+            self._word = Word(WAIT, EMPTY, take=take)
+        self._recovery.publish(_data_state(self._word))
         agent.publish(self._word.encode())
 
     def _said(self) -> dict[str, Word]:
@@ -124,8 +137,39 @@ class Start:
                 said[node] = Word(GONE)
         return said
 
+    def _survey(self, states: dict[str, Word]) -> Survey:
+        return self._recovery.survey({node: state.newest for node, state in states.items() if state.newest > EMPTY})
+
+    def _choose_timeline(self, decision: Decision, states: dict[str, Word]) -> None:
+        """Store the timeline that the data node is about to follow. Raises OcfError if its data has diverged."""
+        if decision.action == "join":
+            target = self._recovery.timeline_of(node for node, state in states.items() if state.phase == RUN)
+        else:
+            survey = self._survey(states)
+            target = survey.fork(decision.without) if decision.unproven else survey.timeline
+            if decision.unproven:
+                where = f"from checkpoint {survey.position} without {', '.join(decision.without)}"
+                self._log.warning(f"start: forced start {where}; later transactions there may be lost")
+        self._recovery.require_not_diverged(target)
+        self._recovery.switch_to(target)
+
+    def _adopt_cluster_timeline(self) -> None:
+        """Store a fork that a peer decided on after this data node was launched. Never raises."""
+        try:
+            self._said()
+            names = ndb_config.names(self._agent.first, self._peers)
+            members = [names[n] for n, state in self._states.items() if n in names and state.status not in AWAY]
+            self._recovery.switch_to(self._recovery.timeline_of([self._me, *members]))
+        except OcfError as error:
+            self._log.warning(f"start: cannot compare timelines with the peers: {error.reason}")
+
     def _decide(self, said: dict[str, Word]) -> Decision:
-        given_up = self._given_up(said)
+        survey = self._survey(said)
+        timed_out = self._given_up(said)
+        given_up = self._recovery.approved_absent(survey.position)
+        # A timeout never creates a fork that too few nodes would record.
+        if 2 * len(timed_out) <= len(self._peers):
+            given_up |= timed_out
         if given_up != self._word.given_up:
             word = self._word
             self._word = Word(WAIT, word.newest, word.down, given_up, word.take)
@@ -133,7 +177,14 @@ class Start:
             if given_up:
                 self._log.warning(f"start: {', '.join(sorted(given_up))} is not waited for any longer")
         quorate = self._host.attributes.quorate()
-        return decide(self._me, self._agent.groups(), said, quorate=quorate, left=self._left)
+        return decide(
+            self._me,
+            self._agent.groups(),
+            said,
+            quorate=quorate,
+            diverged=survey.diverged,
+            timeline_is_current=survey.is_current,
+        )
 
     def _given_up(self, said: dict[str, Word]) -> frozenset[str]:
         """The nodes that have been silent for as long as the operator wants to wait."""
@@ -142,22 +193,19 @@ class Start:
         # One whose every start fails says each time that it is about to.
         waiting = [node for node in others if node in said and said[node].phase == WAIT]
         waited_for = self._absent.waited_for(silent, waiting)
-        return self._word.given_up if self._host.clock.monotonic() - self._began < HEARING else waited_for
+        return frozenset() if self._host.clock.monotonic() - self._began < HEARING else waited_for
 
     # --- the data node
 
     def _come_up(self, decision: Decision) -> bool:
         """Start the data node as decided. False if it must be decided anew."""
         agent, clock = self._agent, self._host.clock
-        if decision.missed:
-            self._log.warning(f"start: without {', '.join(decision.without)}; {decision.missed}, is lost")
-            # Before anything new is written: they must never be taken for the newest again.
-            self._absent.leave_behind(decision.behind, str(self._word.newest))
         agent.spawn(agent.node_command(decision.without))
         hopeful = clock.monotonic()
         while True:
             seen = agent.attempt()
             if not seen:
+                self._adopt_cluster_timeline()
                 ndb_renew.note(agent)
                 # Even if the others cannot be told, there is no reason to end a node that serves.
                 agent.tell_running()
@@ -186,6 +234,12 @@ class Start:
         return state is None or (state.status != STARTED and state.phase <= GATHERING)
 
 
+def _data_state(state: Word) -> DataState:
+    if state.newest > EMPTY:
+        return DataState(Condition.USABLE, position=state.newest)
+    return DataState(Condition.EMPTY if state.newest == EMPTY else Condition.UNREADABLE)
+
+
 def in_vain(begun: Decision, now: Decision) -> bool:
     """Whether a node that *begun* so waits for others that do not come, as it is decided *now*."""
     return now.action in ("wait", "refuse") or not set(now.without) <= set(begun.without)
@@ -193,7 +247,6 @@ def in_vain(begun: Decision, now: Decision) -> bool:
 
 def found_running(agent: NdbData) -> None:
     """The data node serves: the others are told, and the patience with who is away starts anew."""
-    absent = agent.absent()
-    absent.forget()
-    absent.joined(agent.node())
+    agent.absent().forget()
+    agent.recovery().publish()
     agent.publish(f"{RUN}:{ndb_renew.given(agent)}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.lib.daemon import RUN, Daemon
 from quorate.lib.declare import Parameter
-from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, SUCCESS, OcfError
+from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -25,17 +25,18 @@ PEERS = Parameter(
 HURRY = 3.0
 
 
-def patience(longdesc: str) -> Parameter:
+def patience(longdesc: str, default: str = "10m") -> Parameter:
     """How long a service that lost all its nodes waits for one that stays away; *longdesc* says what happens then."""
     return Parameter(
         "patience",
         "time",
-        "10m",
+        default,
         shortdesc="Patience with an absent node",
         minimum=0,
         maximum=86400,
-        longdesc=longdesc,
+        longdesc=f"{longdesc} An invalid value counts as 0.",
         reloadable=True,
+        safest="0",
     )
 
 
@@ -120,8 +121,16 @@ class Clustered(Daemon):
         """Exists while the peers may not know that the service runs; the next monitor that finds it well tells them."""
         return f"{RUN}/{self.context.instance}.untold"
 
+    def found_stopped(self) -> None:
+        """Publish what the peers need to know even if Pacemaker, whose probe this is, never starts the service here."""
+
     def monitor(self, depth: int) -> Rc:
         rc, files = super().monitor(depth), self.host.files
+        if rc == NOT_RUNNING and self.context.probe and self.context.node:
+            try:
+                self.found_stopped()
+            except OcfError as error:
+                self.log.info(f"monitor: {error.reason}")
         owes = rc == SUCCESS and not self.context.probe and files.exists(self.untold_path())
         # One that comes back inside its cluster says so itself, and has more to do.
         if owes and not files.exists(self.outside_path()):

@@ -68,6 +68,7 @@ PARAMETERS = (
         longdesc="With mirror=exactly: on how many nodes a queue has a copy, the first included.",
         minimum=2,
         maximum=99,
+        safest="99",
         reloadable=True,
     ),
     Parameter(
@@ -141,6 +142,7 @@ PARAMETERS = (
         "more than 30 % of the stop's time; 0 is no wait.",
         minimum=0,
         maximum=600,
+        safest="600s",
         reloadable=True,
     ),
     Parameter(

@@ -24,6 +24,8 @@ class Parameter:
 
     ``fill`` names what the CIB generator writes when the topology does not give a value:
     ``"peers"`` is the list of the cluster nodes, ``"n1=10.0.0.1 n2=10.0.0.2"``.
+
+    ``safest`` marks a parameter that protects data: this value, not the default, replaces an invalid one.
     """
 
     __slots__ = (
@@ -36,6 +38,7 @@ class Parameter:
         "name",
         "reloadable",
         "required",
+        "safest",
         "shortdesc",
         "type",
         "unique_group",
@@ -56,6 +59,7 @@ class Parameter:
         minimum: int | None = None,
         maximum: int | None = None,
         fill: str = "",
+        safest: str | None = None,
     ) -> None:
         self.name = name
         self.type: ParameterType = type
@@ -69,6 +73,7 @@ class Parameter:
         self.minimum = minimum
         self.maximum = maximum
         self.fill = fill
+        self.safest = safest
 
 
 class Action:

@@ -75,18 +75,23 @@ def read(files: Files, folder: str, node: int) -> System:
     own = f"{folder}/ndb_{node}_fs"
     found = System({})
     unread = ""
+    has_sysfile = False
     for disk in ("D1", "D2"):
         path = f"{own}/{disk}/DBDIH/P0.sysfile"
         try:
             system = decode(files.read(path))
         except FileNotFoundError:
             continue
+        has_sysfile = True
         if system is None:
             unread = path
         elif system.last.get(node, 0) > found.last.get(node, 0):
             found = system
     if not found.last and unread:
         raise ValueError(f"{unread} cannot be read")
+    if not has_sysfile and _has_tables(files, own):
+        # NDB would take this for an initial start, and erase the directory.
+        raise ValueError(f"{own} has tables but no DBDIH/P0.sysfile")
     return found if _suffices(files, own) else System({})
 
 
@@ -97,6 +102,17 @@ def strangers(files: Files, folder: str, node: int) -> list[str]:
     except FileNotFoundError:
         return []
     return [] if f"ndb_{node}_fs" in found else sorted(found)
+
+
+def _has_tables(files: Files, own: str) -> bool:
+    """Return whether the node's file system has a local checkpoint or a table's fragment list."""
+    for directory in ("LCP/0", "LCP/1", "D1/DBDIH", "D2/DBDIH"):
+        try:
+            if files.listdir(f"{own}/{directory}"):
+                return True
+        except FileNotFoundError:
+            continue
+    return False
 
 
 def _suffices(files: Files, own: str) -> bool:

@@ -86,6 +86,10 @@ class Params:
             problem = problem_with(parameter, text) if text else ""
             if problem and not (lenient or (tolerant and parameter.reloadable)):
                 raise OcfError(ERR_CONFIGURED, f"parameter {parameter.name} {problem}")
+            if problem and parameter.safest is not None:
+                self.ignored.append(f"parameter {parameter.name} {problem}; using the safest value, {parameter.safest}")
+                # Those who pass the given values on, as to the sentinel, must not fall back to the default either.
+                text, problem = parameter.safest, ""
             if problem:
                 self.ignored.append(f"parameter {parameter.name} {problem}; its default is in force")
             if not text or problem:

@@ -153,7 +153,7 @@ def test_a_node_that_does_not_come_back_is_given_up(unpowered: Lab, password: st
         assert took > ABSENCE
         assert found == 150
         assert history(lab, "n1") == history(lab, "n2") == before
-        assert f"without {GONE}" in "".join(log(lab, node, "going on from") for node in LEFT)
+        assert f"without {GONE}" in "".join(log(lab, node, "forced bootstrap") for node in LEFT)
         write(lab, "n1", password, 50)
         # It has nothing that the others lack, and takes over their data.
         lab.power_on(GONE)

@@ -13,6 +13,7 @@ import pytest
 from tests.lab import certificates, commits, downtime, migrations
 from tests.lab.alone import alone
 from tests.lab.by_hand import fails_while_held, maintained, pass_the_tester
+from tests.lab.recovery import recover, wait_for_exit_reason, wait_until
 
 from quorate.lab import apt, bringup, engine, images, layout, mysql_cluster, ndb, paths, run, scenarios, whole
 from quorate.lab.checker import VALID
@@ -271,7 +272,7 @@ def test_a_backup_made_without_a_data_node_brings_back_what_was_dropped(cluster:
 
 @pytest.mark.timeout(1800)
 def test_a_total_outage_that_one_node_does_not_come_back_from(cluster: Lab) -> None:
-    """Its data may be newer, so the others wait for it as long as the agent's patience says (60 s)."""
+    """Its data may be newer, so the others wait for it until the operator confirms, and then keep it out."""
     lab, (*others, gone) = cluster, cluster.nodes
     lab.exec(gone, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
     ask(lab, gone, "CREATE DATABASE kept; CREATE TABLE kept.rows_written (id INT PRIMARY KEY) ENGINE=NDB")
@@ -279,18 +280,21 @@ def test_a_total_outage_that_one_node_does_not_come_back_from(cluster: Lab) -> N
         ask(lab, gone, "INSERT INTO kept.rows_written VALUES (1), (2), (3)")
         # A commit is on disk with the next global checkpoint.
         time.sleep(5)
-        for node in lab.nodes:
-            lab.power_off(node)
         for node in others:
-            lab.power_on(node)
-        begun = time.monotonic()
-        while not ask(lab, others[0], "SELECT 1 FROM kept.rows_written LIMIT 1", check=False):
-            assert time.monotonic() - begun < 480, "the others do not serve without it"
-            time.sleep(1)
-        took = time.monotonic() - begun
-        print(f"served again without {gone} after {took:.0f} s")
-        assert took > 60
-        ask(lab, others[0], "INSERT INTO kept.rows_written VALUES (4)")
+            lab.exec(gone, ["crm_resource", "--ban", "--resource", "ndb-data-clone", "--node", node])
+            lab.settle(180)
+        ask(lab, gone, "INSERT INTO kept.rows_written VALUES (99)")
+        time.sleep(5)
+        lab.power_off(gone)
+        lab.exec(others[0], ["crm_resource", "--clear", "--resource", "ndb-data-clone"], timeout=60)
+        wait_for_exit_reason(lab, f"{gone} may have newer data. Run: quorate-recover ndb-data")
+        assert f"MAY BE LOST: every transaction committed on {gone}" in recover(lab, "ndb-data")
+        insert = "REPLACE INTO kept.rows_written VALUES (4); SELECT 1"
+        wait_until("the others accept writes", lambda: ask(lab, others[0], insert, check=False))
+        lab.power_on(gone)
+        wait_for_exit_reason(lab, "Data diverged from the cluster")
+        recover(lab, "ndb-data", "--discard", gone)
+        lab.exec(gone, ["sh", "-c", f"rm -r {ndb_config.DATA_FOLDER}/*.discarded-*"])
     finally:
         lab.power_on(gone)
         lab.wait_online(120)

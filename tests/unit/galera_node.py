@@ -88,6 +88,18 @@ def others_say(cluster: FakeCluster, seqno: int) -> None:
         cluster.write(name, "quorate-galera", Position(WAIT, U, seqno).encode())
 
 
+def others_probed(cluster: FakeCluster) -> None:
+    """Pacemaker has probed the resource on n2 and n3, but does not start it there."""
+    for name in ("n2", "n3"):
+        GaleraNode(cluster, name).act("monitor", probe=True)
+
+
+def gvwstate(own: str, *others: str) -> str:
+    """``gvwstate.dat``, as Galera 26.4 writes it."""
+    members = "".join(f"member: {each} 0\n" for each in (own, *others))
+    return f"my_uuid: {own}\n#vwbeg\nview_id: 3 {own} 5\nbootstrap: 0\n{members}#vwend\n"
+
+
 def started(cluster: FakeCluster) -> GaleraNode:
     """n1, which had the newest data and runs; the others wait for it."""
     node = GaleraNode(cluster)

@@ -8,8 +8,8 @@ from typing import NoReturn
 
 import pytest
 from calling import act, context
-from fake_host import AMQP_START, FakeCluster, FakeHost, FakeProcess, FakeSocket
-from galera_node import PEERS, GaleraNode, U, others_say, started
+from fake_host import AMQP_START, FakeCluster, FakeHost, FakeSocket
+from galera_node import PEERS, GaleraNode, U, gvwstate, others_probed, others_say, started
 from rabbit_node import RabbitNode, say
 
 from quorate.agents.dashboard import Dashboard
@@ -19,9 +19,10 @@ from quorate.agents.rabbitmq import RabbitMQ
 from quorate.lib.deadline import Deadline
 from quorate.lib.host import Result
 from quorate.lib.params import Params
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, SUCCESS, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, SUCCESS
 
 NAMES = ("n1", "n2", "n3")
+A, B = "aaaaaaaa-aaaa-11f1-8a87-1ad28211fd64", "bbbbbbbb-bbbb-11f1-8a87-1ad28211fd64"
 
 
 # --- galera
@@ -49,7 +50,11 @@ def test_the_newest_bootstraps_marks_itself_safe_and_says_so(cluster: FakeCluste
     assert "--wsrep-cluster-address=gcomm://" in argv
     assert b"safe_to_bootstrap: 1" in node.host.files.content["/var/lib/mysql/grastate.dat"]
     assert node.host.files.owners["/var/lib/mysql/grastate.dat"] == "mysql"
-    assert [value for _, _, value in cluster.history[2:]] == [f"wait:{U}:12:0", f"boot:{U}:12:0", f"run:{U}"]
+    assert [value for _, name, value in cluster.history[2:] if name == "quorate-galera"] == [
+        f"wait:{U}:12:0",
+        f"boot:{U}:12:0",
+        f"run:{U}",
+    ]
 
 
 def test_the_older_waits_and_joins(cluster: FakeCluster) -> None:
@@ -90,7 +95,7 @@ def test_a_joiner_says_when_it_is_in_the_component(cluster: FakeCluster) -> None
     node.grastate(10, 0)
     cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
-    view = "my_uuid: aaaaaaaa-aaaa-1\nmember: aaaaaaaa-aaaa-1 0\n"
+    view = gvwstate(A)
 
     def comes_in(process: object) -> None:
         cluster.clock.at(1, lambda: node.host.files.put("/var/lib/mysql/gvwstate.dat", view))
@@ -98,7 +103,7 @@ def test_a_joiner_says_when_it_is_in_the_component(cluster: FakeCluster) -> None
 
     node.host.behave = comes_in  # type: ignore[assignment]
     assert node.act("start") == (SUCCESS, "")
-    told = [value for _, _, value in cluster.history[1:]]
+    told = [value for _, name, value in cluster.history[1:] if name == "quorate-galera"]
     assert told == [f"wait:{U}:10:0", f"join:{U}", f"sync:{U}", f"run:{U}"]
 
 
@@ -107,13 +112,14 @@ def test_a_start_that_nobody_lets_in_says_whom_it_waited_for(cluster: FakeCluste
     node.grastate(10, 0)
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert "n2, n3 has not said yet" in reason
+    assert reason == "Cannot bootstrap: n2, n3 may have newer data. Run: quorate-recover galera"
     assert node.host.spawned == []
 
 
 def test_a_start_without_quorum_bootstraps_nothing(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 1)
+    others_probed(cluster)
     cluster.partition(["n1"], ["n2", "n3"])
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
@@ -124,8 +130,7 @@ def test_a_start_without_quorum_bootstraps_nothing(cluster: FakeCluster) -> None
 def test_two_that_were_killed_together_go_on_without_a_third_that_was_gone(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(42, 0)
-    members = "member: aaaaaaaa-aaaa-1 0\nmember: bbbbbbbb-bbbb-1 0\n"
-    node.host.files.put("/var/lib/mysql/gvwstate.dat", f"my_uuid: aaaaaaaa-aaaa-1\n{members}")
+    node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A, B))
     cluster.partition(["n1", "n2"], ["n3"])
     cluster.write("n2", "quorate-galera", f"wait:{U}:41:0/bbbbbbbb-bbbb,aaaaaaaa-aaaa")
     spawned: list[int] = []
@@ -134,7 +139,7 @@ def test_two_that_were_killed_together_go_on_without_a_third_that_was_gone(clust
     assert node.act("start") == (SUCCESS, "")
     assert spawned == [0], "n2 had not taken notice that there is a later component"
     assert "--wsrep-new-cluster" in node.host.spawned[0]
-    assert cluster.permanent["n3", "quorate-galera-left-behind"] == f"{U}:42"
+    assert node.host.files.content["/var/lib/mysql.timeline"] == b"[1@42@n3]\n"
     assert "without n3" in str(node.log.lines)
 
 
@@ -153,43 +158,13 @@ def test_one_whose_data_were_read_last_does_not_wait_for_those_that_gave_up(clus
 def test_a_stranger_on_a_peer_s_group_port_is_named_and_not_waited_for_long(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 1)
+    others_probed(cluster)
     node.host.serve(("10.0.0.3", 4567))
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=300)
     assert (rc, reason) == (ERR_GENERIC, "nothing to join or bootstrap for 15 s: n3 has port 4567 open")
     assert cluster.clock.now - before < 17
     assert node.host.spawned == []
-
-
-@pytest.mark.parametrize("fails", ["the server", "the attribute"])
-def test_who_comes_back_behind_the_others_may_fail_and_try_again(cluster: FakeCluster, fails: str) -> None:
-    """What it got from them meanwhile is more than it had when they went on without it, and nothing of its own."""
-    node = GaleraNode(cluster)
-    node.grastate(40, 0)
-    cluster.permanent["n1", "quorate-galera-left-behind"] = f"{U}:42"
-    cluster.write("n2", "quorate-galera", f"run:{U}")
-    node.host.serve(("10.0.0.2", 4567))
-
-    def dies_within_the_transfer(process: FakeProcess) -> None:
-        node.grastate(55, 0)
-        process.end(1)
-
-    remember = node.host.attributes.remember
-
-    def times_out(*_: str) -> None:
-        node.host.attributes.remember = remember  # type: ignore[method-assign]
-        raise OcfError(ERR_GENERIC, "crm_attribute did not end within 10.0 s")
-
-    if fails == "the server":
-        node.host.behave = dies_within_the_transfer  # type: ignore[assignment]
-    else:
-        node.host.attributes.remember = times_out  # type: ignore[method-assign]
-    assert node.act("start", timeout=300)[0] == ERR_GENERIC
-    node.act("stop")
-    node.grastate(55, 0)
-    node.host.behave = lambda process: node.answer()
-    assert node.act("start", timeout=300) == (SUCCESS, "")
-    assert cluster.permanent["n1", "quorate-galera-left-behind"] == ""
 
 
 def test_after_a_crash_the_server_is_asked_for_its_position(cluster: FakeCluster) -> None:
@@ -370,7 +345,7 @@ def test_a_node_whose_disk_is_full_lets_another_that_is_as_new_go_first(cluster:
     """Also if it was killed, and the other waits for it to take notice of the new component."""
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    node.host.files.put("/var/lib/mysql/gvwstate.dat", "my_uuid: aaaaaaaa-aaaa-1\nmember: aaaaaaaa-aaaa-1 0\n")
+    node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
     node.host.files.room = 1024
     others_say(cluster, 12)
     cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"boot:{U}:12:0"))
@@ -458,7 +433,7 @@ def test_a_server_outside_is_failed_at_once_when_all_its_peers_are_dead(cluster:
     [
         ("out", "n3 runs outside the primary component and must be stopped first"),
         # Its group port does not answer.
-        ("run", "n3 has not said yet what its data directory holds"),
+        ("run", "n3 has not reported its position"),
     ],
 )
 def test_a_start_beside_a_server_that_must_be_stopped_first_ends_soon(
@@ -506,7 +481,7 @@ def test_a_server_that_left_without_a_word_stays_away_until_its_peers_have_given
     joined: list[float] = []
     node.host.behave = lambda process: (joined.append(cluster.clock.now), node.answer())
     assert node.act("start") == (SUCCESS, "")
-    node.host.files.put("/var/lib/mysql/gvwstate.dat", "my_uuid: 1\n")
+    node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
     assert node.act("stop") == (SUCCESS, "")
     stopped = cluster.clock.now
     cluster.clock.sleep(2)
@@ -530,12 +505,6 @@ def test_a_server_that_left_without_a_word_stays_away_until_its_peers_have_given
 DEAD = "4d238d00-fdf9-11f1-b791-27a4b4e3f567"
 
 
-def component(own: str, *others: str) -> str:
-    """``gvwstate.dat``, as Galera 26.4 writes it."""
-    members = "".join(f"member: {each} 0\n" for each in (own, *others))
-    return f"my_uuid: {own}\n#vwbeg\nview_id: 3 {own} 5\nbootstrap: 0\n{members}#vwend\n"
-
-
 ALIVE, THIRD = "5ec2324f-fdf9-11f1-b546-8f2270db2c39", "640b61ed-fdf9-11f1-83ab-e77c0708d5bd"
 
 
@@ -543,7 +512,7 @@ def member(cluster: FakeCluster, name: str, *view: str) -> GaleraNode:
     """A node whose server runs, the members of its *view* being itself and others."""
     node = GaleraNode(cluster, name)
     node.answer()
-    node.host.files.put("/var/lib/mysql/gvwstate.dat", component(*view))
+    node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(*view))
     return node
 
 
@@ -566,14 +535,14 @@ def killed(cluster: FakeCluster) -> GaleraNode:
     node.grastate(10, 0)
     others_run(cluster, node)
     assert node.act("start") == (SUCCESS, "")
-    node.host.files.put("/var/lib/mysql/gvwstate.dat", component(DEAD, ALIVE, THIRD))
+    node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(DEAD, ALIVE, THIRD))
     assert node.act("stop") == (SUCCESS, "")
     return node
 
 
 def test_a_server_that_died_is_given_up_at_once_and_joins_again(cluster: FakeCluster, survivor: GaleraNode) -> None:
     node = killed(cluster)
-    view = component(ALIVE, THIRD)
+    view = gvwstate(ALIVE, THIRD)
     cluster.clock.at(0.3, lambda: survivor.host.files.put("/var/lib/mysql/gvwstate.dat", view))
     before = cluster.clock.now
     stopped(survivor, "n1")
@@ -694,19 +663,21 @@ def test_who_fails_to_start_is_waited_for_by_nobody(cluster: FakeCluster) -> Non
     """Pacemaker starts it again only when the others' starts have ended."""
     database, broker = GaleraNode(cluster), RabbitNode(cluster)
     database.grastate(10, 1)
+    others_probed(cluster)
     database.host.behave = lambda process: process.end(1)  # type: ignore[attr-defined]
     assert database.act("start")[0] == ERR_GENERIC
     assert database.said() is None
     broker.host.files.put(f"{broker.data}/cluster_nodes.config", "x")
     broker.host.behave = lambda process: process.end(1)  # type: ignore[attr-defined]
     assert broker.act("start")[0] == ERR_GENERIC
-    assert cluster.views["n2"] == {}
+    assert ("quorate-rabbitmq", "n1") not in cluster.views["n2"]
 
 
 def test_an_election_is_held_again_over_what_was_heard_meanwhile(cluster: FakeCluster) -> None:
     """The last to leave need not wait for the others; one that says just then that it holds more goes first."""
     node = GaleraNode(cluster)
     node.grastate(10, 1)
+    others_probed(cluster)
     newer = Position(WAIT, U, 20).encode()
     heard = node.host.attributes.set
 

@@ -66,10 +66,10 @@ def test_who_was_in_the_last_component(host: FakeHost, data: Data) -> None:
 
 
 def test_a_member_that_was_still_sent_its_copy_says_nothing_of_its_component(host: FakeHost, data: Data) -> None:
-    data.begin_join()
+    data.begin_join(U)
     host.files.put(f"{FOLDER}/gvwstate.dat", VIEW)
     assert data.view() == ()
-    data.found_running()
+    data.found_running(U)
     assert len(data.view()) == 2
 
 
@@ -88,12 +88,12 @@ def test_a_node_killed_within_a_change_of_tables_is_not_taken_for_an_empty_one(h
 
 def test_an_interrupted_copy_of_a_peer_is_nothing_to_begin_with(host: FakeHost, data: Data) -> None:
     host.files.put(f"{FOLDER}/grastate.dat", saved(NO_UUID, -1))
-    data.begin_join()
+    data.begin_join(U)
     assert Start(agent(host)).position().encode() == f"wait:{NO_UUID}:-1:x"
     assert host.ran == []
-    data.found_running()
+    data.found_running(U)
     host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
-    assert Start(agent(host)).position().encode() == f"wait:{NO_UUID}:-1:x"
+    assert Start(agent(host)).position().encode() == f"wait:{U}:-1:u"
 
 
 def test_a_server_killed_as_it_founds_a_component_keeps_its_position(host: FakeHost, data: Data) -> None:
@@ -118,16 +118,37 @@ def test_only_what_is_out_of_the_cluster_for_long_enough_is_given_up(host: FakeH
     assert absent.lost(["n3"]) == frozenset(), "nobody has looked for minutes: it may have been back"
 
 
-def test_who_was_left_behind_with_more_data_is_not_overwritten(host: FakeHost) -> None:
-    host.files.put(f"{FOLDER}/grastate.dat", saved(U, 43))
-    absent = agent(host).absent()
-    absent.leave_behind(["n1"], f"{U}:42")
-    assert absent.left_behind("n1") == f"{U}:42"
-    assert absent.left_behind("n2") == ""
-    host.cluster.write("n2", "quorate-galera", f"run:{U}")
-    host.serve(("10.0.0.2", 4567))
-    with pytest.raises(OcfError, match="went on from 42 without this node, whose data go to 43: save what is missing"):
-        agent(host).launch()
-    assert host.spawned == []
-    absent.joined("n1")
-    assert absent.left_behind("n1") == ""
+def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, data: Data) -> None:
+    state = saved(U, 1234, 1)
+    for length in range(len(state) - 1):
+        host.files.put(f"{FOLDER}/grastate.dat", state[:length])
+        assert Start(agent(host)).position().encode() == f"wait:{U}:42:r"
+    for length in range(len(VIEW) - 1):
+        host.files.put(f"{FOLDER}/gvwstate.dat", VIEW[:length])
+        assert (data.view(), data.member()) == ((), "")
+
+
+@pytest.mark.parametrize("member", ["12\0\0", "x';DROP/**/DATABASE/**/nova;'"])
+def test_member_ids_must_be_uuids(host: FakeHost, data: Data, member: str) -> None:
+    host.files.put(f"{FOLDER}/gvwstate.dat", VIEW.replace("d9ebe839-faf5-11f1-8a87-1ad28211fd64", member))
+    assert (data.member(), data.members()) == ("", ())
+
+
+@pytest.mark.parametrize("grastate", [None, "", "\0" * 100, saved(NO_UUID, -1, 1)])
+@pytest.mark.parametrize(
+    ("file", "empty"), [("sys/x.frm", True), ("test/db.opt", True), ("test/t.ibd", False), ("shop/t.MYD", False)]
+)
+def test_only_a_datadir_without_user_databases_is_empty(
+    host: FakeHost, grastate: str | None, file: str, empty: bool
+) -> None:
+    host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {NO_UUID}:-1\n")
+    host.files.put(f"{FOLDER}/{file}")
+    if grastate is not None:
+        host.files.put(f"{FOLDER}/grastate.dat", grastate)
+    assert Start(agent(host)).position().empty is empty
+
+
+def test_unreadable_data_of_unknown_origin_is_not_empty(host: FakeHost) -> None:
+    host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
+    with pytest.raises(OcfError, match="corrupted page"):
+        Start(agent(host)).position()

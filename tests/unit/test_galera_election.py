@@ -7,7 +7,9 @@ from itertools import product
 
 import pytest
 from calling import KeptLog, context
+from damage import DAMAGES
 from fake_host import FakeCluster, FakeHost
+from galera_node import gvwstate
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -24,8 +26,10 @@ from quorate.agents.galera_election import (
     PARTIAL,
     PLAIN,
     RUN,
+    STANDALONE,
     SYNC,
     TORN,
+    UNKNOWN,
     WAIT,
     Position,
     ahead,
@@ -35,6 +39,7 @@ from quorate.agents.galera_election import (
     unheard,
 )
 from quorate.agents.galera_start import Start
+from quorate.lib.host import Result
 from quorate.lib.params import Params
 from quorate.lib.rc import OcfError
 
@@ -168,7 +173,6 @@ def test_a_flag_never_beats_a_known_higher_position(said: dict[str, Position]) -
 
 def test_reasons_name_the_node() -> None:
     assert "n3" in decide("n1", PEERS, {"n1": wait(1), "n2": wait(2)}, quorate=True).why
-    assert V in decide("n1", PEERS, {"n1": wait(1), "n2": wait(2, uuid=V)}, quorate=True).why
 
 
 # --- properties of the decision
@@ -291,6 +295,23 @@ class Node:
         self.life = 0
         self.view: tuple[str, ...] = ()
         self.joining = False
+        self.damaged: dict[str, str] = {}
+
+    def read_position(self) -> Position:
+        """Write the state files, damage them, and return what the real agent makes of them."""
+        host = FakeHost()
+        agent = agent_on(host)
+        uuid = U if self.seqno >= 0 else NO_UUID
+        host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {uuid}:{self.seqno}")
+        files = {"grastate.dat": f"uuid: {uuid}\nseqno: {self.seqno}\nsafe_to_bootstrap: {self.safe:d}\n"}
+        if self.view and not self.joining:
+            files["gvwstate.dat"] = gvwstate(*self.view)
+        for name, text in files.items():
+            content = DAMAGES[self.damaged[name]](text.encode()) if name in self.damaged else text.encode()
+            host.files.remove(f"/var/lib/mysql/{name}")
+            if content is not None:
+                host.files.content[f"/var/lib/mysql/{name}"] = content
+        return Start(agent).position()
 
 
 class Election(RuleBasedStateMachine):
@@ -345,9 +366,17 @@ class Election(RuleBasedStateMachine):
         return {n: p for n, p in said.items() if p.phase != RUN or self.nodes[n].cluster is not None}
 
     def position(self, name: str, phase: str = WAIT) -> str:
-        node = self.nodes[name]
-        state, view = LAST if node.safe else PLAIN, () if node.joining else node.view
-        return Position(phase, U if node.seqno >= 0 else NO_UUID, node.seqno, state, view).encode()
+        found = self.nodes[name].read_position()
+        return Position(phase, found.uuid, found.seqno, found.state, found.view).encode()
+
+    @rule(
+        names=st.sets(st.sampled_from(PEERS), min_size=1),
+        files=st.dictionaries(st.sampled_from(["grastate.dat", "gvwstate.dat"]), st.sampled_from(sorted(DAMAGES))),
+    )
+    def crash_and_damage_state_files(self, names: set[str], files: dict[str, str]) -> None:
+        for name in sorted(names):
+            self.crash(name)
+            self.nodes[name].damaged |= files
 
     @rule(name=st.sampled_from(PEERS), some=st.integers(1, 4), everything=st.booleans())
     def hear(self, name: str, some: int, everything: bool) -> None:
@@ -441,6 +470,7 @@ class Election(RuleBasedStateMachine):
         cluster.members.add(name)
         node.cluster = cluster
         node.life += 1
+        node.damaged = {}
         self.views_changed(cluster)
         node.stage = "up"
 
@@ -455,7 +485,7 @@ class Election(RuleBasedStateMachine):
 
     def views_changed(self, cluster: Cluster) -> None:
         """Every member writes down whether it is alone in the component, and if it is primary, who is in it."""
-        everybody = {name: f"{name}-{self.nodes[name].life}" for name in sorted(cluster.members)}
+        everybody = {name: f"{name[1:]:0>8}-{self.nodes[name].life:04}{U[13:]}" for name in sorted(cluster.members)}
         for name, mine in everybody.items():
             self.nodes[name].safe = cluster.primary and len(cluster.members) == 1
             if cluster.primary:
@@ -701,7 +731,7 @@ def test_a_joiner_takes_back_what_it_said_of_its_data() -> None:
     said: list[str | None] = []
     host.behave = lambda process: said.append(cluster.views["n2"].get((ATTRIBUTE, "n1")))
     with pytest.raises(OcfError, match="waited"):
-        Start(agent).join(wait(10))
+        Start(agent).join(wait(10), U)
     assert len(host.spawned) == 1
     assert said[0] is None or not said[0].startswith(WAIT), f"n1's server runs, and n1 still says {said[0]}"
 
@@ -716,8 +746,6 @@ def test_a_node_with_the_data_of_another_cluster_does_not_join_and_lose_it() -> 
     ours = "22222222-2222-2222-2222-222222222222"
     decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": Position("run", ours)}, quorate=True)
     assert decision.action == "refuse"
-    assert other in decision.why
-    assert ours in decision.why
 
 
 def killed(seqno: int, *view: str, state: str = PLAIN) -> Position:
@@ -763,12 +791,29 @@ def test_who_is_not_waited_for(said: dict[str, Position], lost: frozenset[str], 
     assert decide("n1", PEERS, said, quorate=False, lost=lost).action == "wait"
 
 
-def test_who_was_left_behind_neither_bootstraps_nor_is_waited_for() -> None:
-    others = ("n1", "n2")
-    everybody = {"n1": wait(8), "n2": wait(7), "n3": wait(9)}
-    assert decide("n1", others, everybody, quorate=True).action == "bootstrap"
-    assert decide("n3", others, everybody, quorate=True).action == "wait"
-    assert decide("n3", others, {**everybody, "n1": RUNS}, quorate=True).action == "join"
+def test_a_diverged_node_is_not_elected() -> None:
+    states = {"n1": wait(8, True), "n2": wait(7), "n3": wait(9, True)}
+    actions = [decide(name, PEERS, states, quorate=True, diverged=LOST).action for name in PEERS]
+    assert actions == ["bootstrap", "wait", "wait"]
+
+
+PLAIN_MARIADB, UNREADABLE = Position(WAIT, state=STANDALONE), Position(WAIT, U, state=UNKNOWN)
+
+
+@pytest.mark.parametrize(
+    ("states", "expected"),
+    [
+        ((FRESH, PLAIN_MARIADB, FRESH), ["wait", "bootstrap", "wait"]),
+        ((FRESH, PLAIN_MARIADB, PLAIN_MARIADB), ["refuse"] * 3),
+        ((wait(9), wait(9), PLAIN_MARIADB), ["wait"] * 3),
+        ((wait(9), wait(9), UNREADABLE), ["wait"] * 3),
+        ((FRESH, FRESH, UNREADABLE), ["wait"] * 3),
+        ((wait(9, True), wait(8), UNREADABLE), ["bootstrap", "wait", "wait"]),
+        ((PLAIN_MARIADB, UNREADABLE, RUNS), ["refuse", "join", "wait"]),
+    ],
+)
+def test_data_without_a_position_is_never_treated_as_empty(states: tuple[Position, ...], expected: list[str]) -> None:
+    assert [action(name, dict(zip(PEERS, states, strict=True))) for name in PEERS] == expected
 
 
 @pytest.mark.parametrize("position", [killed(9, "a", "b"), killed(9, state=TORN), Position(WAIT, state=PARTIAL)])

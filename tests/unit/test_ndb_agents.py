@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 from calling import KeptLog, act, context
 from fake_host import FakeCluster, FakeHost, FakeProcess, FakeSocket
+from ndb_files import sysfile
 
+from quorate.agents import recover_command
 from quorate.agents.ndb_data import NdbData
 from quorate.agents.ndb_mgmd import NdbMgmd
 from quorate.agents.ndb_sql import NdbSql
@@ -23,17 +25,6 @@ BIN = "/opt/mysql-cluster/bin"
 DATA = "/var/lib/mysql-cluster/data"
 
 
-def sysfile(newest: int, *, down: dict[int, int] | None = None) -> bytes:
-    """The system file of data nodes 11, 12 and 13, as one of 9.7 writes it."""
-    down = down or {}
-    kinds = [3] * 10 + [9 if node in down else 0 for node in (11, 12, 13)]
-    words = [0] * 2
-    for at, kind in enumerate(kinds):
-        words[at // 8] |= kind << (at % 8 * 4)
-    head = [13, 0, len(down), 0, 3, 0, 4, newest - 9, newest - 9, newest, 2, 0]
-    return b"NDBSYSF2" + b"".join(word.to_bytes(4, "little") for word in [*head, *words, *down.values(), 0])
-
-
 class Site:
     """Three nodes with a management node each, which say of the data nodes what *states* holds."""
 
@@ -49,6 +40,7 @@ class Site:
         for program in ("ndb_mgmd", "ndbmtd", "mysqld"):
             host.files.put(f"{BIN}/{program}", mode=0o755)
         host.files.put("/var/lib/mysql-cluster/sql/mysql.ibd")
+        host.files.folders.add("/var/lib/mysql-cluster")
         for address in ADDRESSES.values():
             host.sockets[address, 1186] = lambda: Management(self)
         host.behave = lambda process: self.data_node_begins(name, process)
@@ -194,7 +186,7 @@ def test_all_together_begin_without_being_told_whom_not_to_wait_for(site: Site) 
     (argv,) = site.hosts["n1"].spawned
     assert "--ndb-connectstring=10.0.0.1:1186,10.0.0.2:1186,10.0.0.3:1186" in argv
     assert not any("nowait" in word or "initial" in word for word in argv)
-    words = [word or "" for node, _, word in site.cluster.history if node == "n1"]
+    words = [word or "" for node, name, word in site.cluster.history if (node, name) == ("n1", "quorate-ndb-data")]
     assert [word.partition(":")[0] for word in words] == ["wait", "run"]
     assert words[0].endswith(":50::")
 
@@ -225,9 +217,9 @@ def test_one_that_may_hold_more_is_waited_for_as_long_as_the_operator_says(site:
     assert attempts == 3
     assert 50 <= site.cluster.clock.now - began < 50 + 25 + HEARING
     assert "--nowait-nodes=13" in site.hosts["n1"].spawned[0]
-    assert any("what n3 may have taken alone, after checkpoint 90, is lost" in line for line in site.log.lines)
+    assert any("forced start from checkpoint 90 without n3" in line for line in site.log.lines)
     assert "/run/quorate/ndb-data.absent" not in site.hosts["n1"].files.content
-    assert site.cluster.permanent["n3", "quorate-ndb-data-left-behind"] == "90"
+    assert site.hosts["n1"].files.content[f"{DATA}.timeline"] == b"[1@90@n3]\n"
 
 
 def test_a_start_ends_soon_where_pacemaker_has_another_to_recover(site: Site) -> None:
@@ -279,7 +271,7 @@ def test_a_data_node_that_waits_in_vain_is_ended_and_asks_again(site: Site) -> N
     host.behave = lambda process: None
     site.cluster.clock.at(3, lambda: site.says("n3", None))
     rc, reason = site.act(NdbData, "start")
-    assert (rc, "n3 may hold newer data" in reason) == (ERR_GENERIC, True)
+    assert (rc, "n3 may have newer data" in reason) == (ERR_GENERIC, True)
     assert all(process.gone for process in host.processes.values())
 
 
@@ -414,7 +406,7 @@ def test_a_node_whose_every_start_fails_is_given_up_by_the_others(site: Site) ->
     while site.act(NdbData, "start", patience="60s", timeout=600)[0] != SUCCESS:
         assert site.cluster.clock.now - began < 200
         tries()
-    assert any("n2 has been waited for long enough" in line for line in site.log.lines)
+    assert any("no longer waiting for n2" in line for line in site.log.lines)
     assert site.cluster.permanent["n2", "quorate-ndb-data-left-behind"] == "50"
 
 
@@ -428,15 +420,30 @@ def test_an_absence_of_long_ago_does_not_count(site: Site) -> None:
     assert site.hosts["n1"].spawned == []
 
 
-def test_who_was_left_behind_can_only_join(site: Site) -> None:
-    site.holds("n3", 90, n1=70, n2=80)
-    site.cluster.permanent["n3", "quorate-ndb-data-left-behind"] = "80"
-    rc, reason = site.act(NdbData, "start", "n3")
-    assert (rc, "which can only join them" in reason) == (ERR_GENERIC, True)
-    assert site.hosts["n3"].spawned == []
-    site.states |= {11: "STARTED", 12: "STARTED"}
-    assert site.act(NdbData, "start", "n3") == (SUCCESS, "")
-    assert site.cluster.permanent["n3", "quorate-ndb-data-left-behind"] == ""
+def test_a_diverged_data_node_neither_starts_nor_joins_until_it_is_discarded(site: Site) -> None:
+    host = site.hosts["n1"]
+    site.holds("n1", 200, n2=90, n3=90)
+    site.hosts["n2"].files.put(f"{DATA}.timeline", "[1@90@n1]")
+    act(NdbData, site.hosts["n2"], "monitor", PEERS, instance="ndb-data", probe=True, node="n2")
+    assert site.act(NdbData, "start")[1].endswith("Run: quorate-recover ndb-data")
+    site.states[12] = "STARTED"
+    site.says("n2", "run:1")
+    assert site.act(NdbData, "start")[1].startswith("Data diverged")
+    assert host.spawned == []
+    site.cluster.clock.at(1, lambda: site.act(NdbData, "start"))
+    assert recover_command.run(["ndb-data", "--discard", "n1", "--yes"], site.hosts["n3"]) == 0
+    assert len(host.spawned) == 1
+    assert any("ndb_11_fs.discarded-" in path for path in host.files.content)
+
+
+@pytest.mark.parametrize("given", [{}, {"patience": "48h"}, {"patience": "soon"}])
+def test_data_nodes_wait_for_an_absent_node_unless_a_valid_timeout_is_set(site: Site, given: dict[str, str]) -> None:
+    site.holds("n1", 90)
+    site.says("n2", "wait:1:90::")
+    for _ in range(10):
+        assert site.act(NdbData, "start", **given)[1].endswith("Run: quorate-recover ndb-data")
+        site.cluster.clock.sleep(200)
+    assert site.hosts["n1"].spawned == []
 
 
 # --- the SQL node

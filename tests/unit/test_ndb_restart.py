@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import random
+from typing import Any
 
 import pytest
+from damage import DAMAGES
+from fake_host import FakeFiles
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+from ndb_files import sysfile
 
 from quorate.agents.ndb_restart import GONE, RUN, UNREADABLE, WAIT, Decision, Word, decide, forked, forsaken
+from quorate.agents.timeline import Survey, Timeline, can_follow
+from quorate.agents.timeline import newest as newest_timeline
+from quorate.lib import ndb_sysfile
 
 NODES = ("n1", "n2", "n3")
 ONE_GROUP = (NODES,)
@@ -21,8 +28,8 @@ def at(newest: int, given_up: str = "", **down: int) -> Word:
     return Word(WAIT, newest, down, frozenset(given_up.split()))
 
 
-def decision(me: str, said: dict[str, Word], quorate: bool = True, left: frozenset[str] = frozenset()) -> Decision:
-    return decide(me, ONE_GROUP, said, quorate=quorate, left=left)
+def decision(me: str, said: dict[str, Word], quorate: bool = True, **timelines: Any) -> Decision:
+    return decide(me, ONE_GROUP, said, quorate=quorate, **timelines)
 
 
 # --- literal cases
@@ -34,7 +41,7 @@ def decision(me: str, said: dict[str, Word], quorate: bool = True, left: frozens
         # All are here: NDB finds the newest data itself, and forms a new cluster of empty directories.
         ({"n1": at(9), "n2": at(8), "n3": at(7)}, "start", ()),
         ({"n1": at(0), "n2": at(0), "n3": at(0)}, "start", ()),
-        ({"n1": at(0), "n2": at(9), "n3": at(UNREADABLE)}, "start", ()),
+        ({"n1": at(0), "n2": at(9), "n3": at(UNREADABLE)}, "wait", ()),
         # Somebody serves.
         ({"n1": at(9), "n2": RUNS}, "join", ()),
         ({"n1": at(0), "n2": at(5), "n3": RUNS}, "join", ()),
@@ -69,9 +76,8 @@ def test_decisions(said: dict[str, Word], action: str, without: tuple[str, ...])
 
 
 def test_only_what_was_not_proven_is_called_missing() -> None:
-    assert decision("n1", {"n1": at(90, n3=20), "n2": at(90, n3=20)}).missed == ""
-    found = decision("n1", {"n1": at(90, given_up="n3"), "n2": at(90)})
-    assert found.missed == "what n3 may have taken alone, after checkpoint 90"
+    assert not decision("n1", {"n1": at(90, n3=20), "n2": at(90, n3=20)}).unproven
+    assert decision("n1", {"n1": at(90, given_up="n3"), "n2": at(90)}).unproven
 
 
 def test_without_quorum_nobody_begins_but_joining_is_free() -> None:
@@ -94,7 +100,7 @@ def test_each_group_needs_somebody_with_data() -> None:
     groups = (("n1", "n2"), ("n3", "n4"))
     said = {"n1": at(9, n3=5, n4=5), "n2": at(9, n3=5, n4=5)}
     found = decide("n1", groups, said, quorate=True)
-    assert (found.action, found.why) == ("wait", "nobody of n3, n4 is here with data")
+    assert (found.action, found.why) == ("wait", "none of n3, n4 is available with data")
     said["n3"] = at(9, n4=5)
     said["n1"] = said["n2"] = at(9, n4=5)
     assert decide("n1", groups, said, quorate=True).without == ("n4",)
@@ -172,8 +178,22 @@ class Node:
         self.seen = 0
         self.take = 0
         self.given_up: frozenset[str] = frozenset()
-        self.left: frozenset[str] = frozenset()
+        self.timeline: Timeline = ()
+        self.damage = ""
         self.without: frozenset[str] = frozenset()
+
+    def read_checkpoint(self) -> int:
+        """Return what the real parser makes of this node's system file, which may be damaged."""
+        if not self.damage:
+            return self.checkpoint
+        files = FakeFiles({})
+        files.put("/data/ndb_11_fs/LCP/0/T2F0.ctl")
+        if (content := DAMAGES[self.damage](sysfile(self.checkpoint + 9))) is not None:
+            files.content["/data/ndb_11_fs/D1/DBDIH/P0.sysfile"] = content
+        try:
+            return ndb_sysfile.read(files, "/data", 11).last.get(11, 0)
+        except ValueError:
+            return UNREADABLE
 
 
 class Restarts(RuleBasedStateMachine):
@@ -194,7 +214,6 @@ class Restarts(RuleBasedStateMachine):
         self.clusters: list[Cluster] = []
         self.next = 0
         self.written_off: frozenset[int] = frozenset()
-        self.left: frozenset[str] = frozenset()
 
     @initialize(up=st.booleans())
     def begin(self, up: bool) -> None:
@@ -251,28 +270,41 @@ class Restarts(RuleBasedStateMachine):
     def speak(self, name: str) -> None:
         node = self.nodes[name]
         self.next += 1
-        node.take, node.given_up, node.left = self.next, frozenset(), self.left
+        node.take, node.given_up = self.next, frozenset()
         node.stage = "spoken"
-        self.write(name, Word(WAIT, node.checkpoint, node.down, take=node.take))
+        self.write(name, Word(WAIT, node.read_checkpoint(), node.down, take=node.take))
 
     @rule(name=names)
     def give_up(self, name: str) -> None:
         """It has waited long enough for whom it has not heard."""
         node = self.nodes[name]
-        if node.stage == "spoken":
-            node.given_up = frozenset(NODES) - self.view(name).keys() - {name}
-            self.write(name, Word(WAIT, node.checkpoint, node.down, node.given_up, node.take))
+        silent = frozenset(NODES) - self.view(name).keys() - {name}
+        if node.stage == "spoken" and len(silent) == 1:
+            node.given_up = silent
+            self.write(name, Word(WAIT, node.read_checkpoint(), node.down, node.given_up, node.take))
 
     def decide(self, name: str) -> None:
         node = self.nodes[name]
-        found = decision(name, self.view(name), left=node.left)
+        states = self.view(name)
+        timelines = {other: self.nodes[other].timeline for other in states}
+        survey = Survey(3, timelines, {other: state.newest for other, state in states.items() if state.newest > 0})
+        found = decision(name, states, diverged=survey.diverged, timeline_is_current=survey.is_current)
         if found.action == "join":
-            node.stage = "joining"
+            target = newest_timeline(timelines[other] for other in states if states[other].phase == RUN)
+            if not node.checkpoint or can_follow(node.timeline, None if node.damage else node.checkpoint, target):
+                node.stage, node.timeline = "joining", target
         elif found.action == "start":
             node.stage = "waiting"
             node.without = frozenset(found.without)
-            self.left |= frozenset(found.behind)
-            self.written_off |= self.on_disk(*found.behind) - self.on_disk(*({*NODES} - {*found.behind}))
+            node.timeline = survey.fork(found.without) if found.unproven else survey.timeline
+            if found.unproven:
+                self.written_off |= self.on_disk(*found.without) - self.on_disk(*({*NODES} - {*found.without}))
+
+    @rule(name=names, damage=st.sampled_from(sorted(DAMAGES)))
+    def crash_and_damage_system_file(self, name: str, damage: str) -> None:
+        self.crash([name], True)
+        if self.nodes[name].checkpoint:
+            self.nodes[name].damage = damage
 
     def gather(self) -> None:
         """NDB begins when everybody is there that nobody excuses."""
@@ -286,6 +318,7 @@ class Restarts(RuleBasedStateMachine):
             for name in waiting:
                 self.nodes[name].stage = "joining"
             return
+        assert not any(self.nodes[name].damage for name in waiting), "NDB may erase a directory that it cannot read"
         first = max(sorted(waiting), key=lambda name: self.nodes[name].checkpoint)
         newest = self.nodes[first]
         lost = self.on_disk(*NODES) - newest.commits - self.written_off
@@ -294,8 +327,9 @@ class Restarts(RuleBasedStateMachine):
         cluster = Cluster(newest.checkpoint, newest.commits, last)
         self.clusters.append(cluster)
         cluster.members = set(waiting)
-        self.left -= waiting
+        timeline = newest_timeline(self.nodes[name].timeline for name in waiting)
         for name in waiting:
+            self.nodes[name].timeline = timeline
             self.nodes[name].stage = "running"
             self.write(name, RUNS)
         self.checkpoints()
@@ -311,7 +345,7 @@ class Restarts(RuleBasedStateMachine):
             self.speak(name)
             return
         # From now until it has everything, its disk is nothing to start from.
-        node.checkpoint, node.down, node.commits = 0, {}, frozenset()
+        node.checkpoint, node.down, node.commits, node.damage = 0, {}, frozenset(), ""
         node.stage = "copying"
 
     @rule(name=names, said=st.booleans())
@@ -320,7 +354,7 @@ class Restarts(RuleBasedStateMachine):
         cluster = next((cluster for cluster in self.clusters if cluster.members), None)
         if node.stage == "copying" and cluster:
             cluster.members.add(name)
-            self.left -= {name}
+            node.timeline = newest_timeline(self.nodes[member].timeline for member in cluster.members)
             node.stage = "running"
             self.checkpoints()
             if said:
@@ -373,14 +407,18 @@ class Restarts(RuleBasedStateMachine):
         assert sum(bool(cluster.members) for cluster in self.clusters) <= 1
 
     def teardown(self) -> None:
-        """However it came here: stop all, start all, and they serve together."""
+        """However it came here: stop all, start all, and they serve together, except for a diverged node."""
         for name in NODES:
+            self.nodes[name].damage = ""
             self.crash([name], True)
         for _ in range(5):
             self.go_on(list(NODES), True)
             for name in NODES:
                 self.copied(name, True)
-        assert any(cluster.members == set(NODES) for cluster in self.clusters)
+        serving = [name for name in NODES if self.home(name)]
+        assert len(serving) >= 2
+        for name in set(NODES).difference(serving):
+            assert self.nodes[name].timeline != self.nodes[serving[0]].timeline
 
 
 Restarts.TestCase.settings = settings(max_examples=60, stateful_step_count=40, deadline=None)
@@ -394,7 +432,7 @@ def walk(seed: int) -> None:
     machine.begin(chance.random() < 0.5)
     for _ in range(40):
         some = chance.choices(NODES, k=chance.randint(1, 4))
-        event = chance.choice("hhgggggcCkrx")
+        event = chance.choice("hhgggggcCkrxd")
         if event == "h":
             machine.hear(some[0], len(some), chance.random() < 0.5)
         elif event == "g":
@@ -405,6 +443,8 @@ def walk(seed: int) -> None:
             machine.checkpoints()
         elif event == "k":
             machine.copied(some[0], chance.random() < 0.5)
+        elif event == "d":
+            machine.crash_and_damage_system_file(some[0], chance.choice(sorted(DAMAGES)))
         elif event == "x":
             machine.give_up(some[0])
         else:
@@ -430,7 +470,7 @@ def test_the_machine_knows_a_lost_commit(monkeypatch: pytest.MonkeyPatch) -> Non
         return machine
 
     assert last_one_stays_away().nodes["n1"].stage == "spoken"
-    monkeypatch.setitem(globals(), "decision", lambda me, said, left: Decision("start", "", tuple({*NODES} - {*said})))
+    monkeypatch.setitem(globals(), "decision", lambda me, said, **_: Decision("start", "", tuple({*NODES} - {*said})))
     with pytest.raises(AssertionError, match="is on a disk"):
         last_one_stays_away()
 
@@ -445,7 +485,7 @@ def test_a_history_that_was_written_off_is_not_taken_up_again() -> None:
         machine.checkpoints()
     machine.crash(["n3"], True)
     # The others have waited for it, and go on.
-    machine.go_on(["n1", "n2"], True)
+    machine.go_on(["n1", "n2"] * 2, True)
     machine.give_up("n1")
     machine.go_on(["n1", "n2"], True)
     assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "off"]
@@ -456,7 +496,7 @@ def test_a_history_that_was_written_off_is_not_taken_up_again() -> None:
     machine.crash(list(NODES), True)
     history = machine.nodes["n1"].commits
     machine.go_on(list(NODES) * 2, True)
-    assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "joining"]
+    assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "spoken"]
     assert machine.clusters[-1].commits == history
 
 
@@ -469,7 +509,7 @@ def test_one_that_was_left_behind_begins_nothing_though_it_hears_nobody() -> Non
         machine.commit()
         machine.checkpoints()
     machine.crash(["n3"], True)
-    machine.go_on(["n1", "n2"], True)
+    machine.go_on(["n1", "n2"] * 2, True)
     machine.give_up("n1")
     machine.go_on(["n1", "n2"], True)
     for _ in range(9):

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.lab.release import needs_mirrors
+from tests.lab.tables import without_data
 
 from quorate.lab import archive, audit, run
 from quorate.lab.checker import INVALID, VALID
@@ -114,7 +115,7 @@ def reunite(lab: Lab) -> None:
         lab.exec(first, ["crm_resource", "--ban", "--resource", "galera-clone", "--node", node])
     for node in others:
         wait(lambda node=node: not galera(lab, node), 120)
-        lab.exec(node, ["sh", "-c", "cd /var/lib/mysql && rm -f grastate.dat gvwstate.dat galera.cache"])
+        without_data(lab, node)
     for size, node in enumerate(others, 2):
         lab.exec(first, ["crm_resource", "--clear", "--resource", "galera-clone", "--node", node])
         wait(lambda node=node, size=size: galera(lab, node) == ["Primary", str(size), "Synced"], 180)

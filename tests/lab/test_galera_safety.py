@@ -1,0 +1,128 @@
+"""Galera keeps its data when state files are lost, a standalone server is converted, or a node has diverged."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+from tests.lab.recovery import recover, wait_for_exit_reason, wait_until
+from tests.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
+
+from quorate.lab import whole
+from quorate.lab.cluster import Lab
+from quorate.lab.workloads.probes import prepare_database
+
+GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
+LOAD_DUMP_STANDALONE = """
+mariadbd --user=mysql --wsrep-on=OFF --skip-networking --innodb-flush-log-at-trx-commit=0 >/dev/null 2>&1 &
+until mariadb -e 'SELECT 1' >/dev/null 2>&1; do sleep 0.2; done
+mariadb </var/tmp/all.sql
+kill $!; wait; rm /var/tmp/all.sql
+"""
+
+
+@pytest.fixture
+def password(lab: Lab) -> Iterator[str]:
+    """The password of the user of an empty test table."""
+    yield prepare_database(lab)
+    lab.exec("n1", ["crm_resource", "--clear", "--resource", "galera-clone"])
+    lab.cleanup()
+
+
+def is_running(lab: Lab, node: str) -> bool:
+    return lab.exec(node, ["pgrep", "-x", "mariadbd"], check=False).rc == 0
+
+
+def ban(lab: Lab, *nodes: str) -> None:
+    for node in nodes:
+        lab.exec("n1", ["crm_resource", "--ban", "--resource", "galera-clone", "--node", node])
+    wait_until("the banned servers have stopped", lambda: not any(is_running(lab, node) for node in nodes))
+
+
+def allow(lab: Lab, *nodes: str) -> None:
+    for node in nodes:
+        lab.exec("n1", ["crm_resource", "--clear", "--resource", "galera-clone", "--node", node])
+
+
+@contextmanager
+def same_cluster_afterwards(lab: Lab) -> Iterator[None]:
+    query = ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_state_uuid'"]
+    before = lab.exec("n1", query).out
+    yield
+    whole.wait_whole(lab)
+    one_primary_component(lab)
+    assert lab.exec("n1", query).out == before
+
+
+def test_the_newest_node_bootstraps_without_its_grastate_file(lab: Lab, password: str) -> None:
+    with same_cluster_afterwards(lab):
+        ban(lab, "n2", "n3")
+        write(lab, "n1", password, 50)
+        with stopped(lab):
+            lab.exec("n1", ["rm", GRASTATE])
+            allow(lab, "n2", "n3")
+    assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
+
+
+@pytest.mark.long
+def test_the_cluster_recovers_with_all_state_files_truncated(lab: Lab, password: str) -> None:
+    write(lab, "n2", password, 50)
+    with same_cluster_afterwards(lab):
+        for node in lab.nodes:
+            lab.exec(node, ["sh", "-c", f"pkill -STOP -x mariadbd; truncate -s 0 {GRASTATE} {GVWSTATE}"])
+        kill(lab, *lab.nodes)
+    assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("damage", ["true", "dd if=/dev/zero of=/var/lib/mysql/ibdata1 bs=1M count=4 conv=notrunc"])
+def test_deleting_grastate_forces_an_sst(lab: Lab, password: str, damage: str) -> None:
+    write(lab, "n1", password, 50)
+    with same_cluster_afterwards(lab):
+        lab.exec("n3", ["mariadb", "-e", "SET wsrep_on=OFF; CREATE DATABASE only_on_n3"])
+        ban(lab, "n3")
+        lab.exec("n3", ["sh", "-c", f"rm {GRASTATE}; {damage}"])
+        allow(lab, "n3")
+    assert rows(lab, "n3", password) == 50
+    assert "only_on_n3" not in lab.exec("n3", ["mariadb", "-e", "SHOW DATABASES"]).out
+
+
+@pytest.mark.long
+def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, password: str) -> None:
+    write(lab, "n2", password, 50)
+    ignored = " ".join(f"--ignore-table=mysql.wsrep_{name}" for name in ("cluster", "cluster_members", "streaming_log"))
+    lab.exec("n2", ["sh", "-c", f"mariadb-dump --all-databases --single-transaction {ignored} >/var/tmp/all.sql"])
+    with stopped(lab):
+        for node in lab.nodes:
+            without_data(lab, node)
+        lab.exec("n2", ["sh", "-ec", LOAD_DUMP_STANDALONE], timeout=180)
+    whole.wait_whole(lab)
+    one_primary_component(lab)
+    assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
+
+
+@pytest.mark.long
+def test_a_forced_bootstrap_needs_confirmation_and_keeps_the_diverged_node_out(lab: Lab, password: str) -> None:
+    with same_cluster_afterwards(lab):
+        ban(lab, "n1", "n2")
+        write(lab, "n3", password, 5)
+        with stopped(lab):
+            ban(lab, "n3")
+            allow(lab, "n1", "n2")
+        wait_for_exit_reason(lab, "n3 may have newer data. Run: quorate-recover galera")
+        assert lab.exec("n1", ["quorate-recover", "galera"], stdin="no\n", check=False).rc == 1
+        assert not is_running(lab, "n1")
+        assert "MAY BE LOST: every transaction committed on n3" in recover(lab, "galera")
+        lab.settle(180)
+        write(lab, "n1", password, 12)
+
+        # Bare node definitions, as the generator writes them, erase all permanent node attributes.
+        nodes = "".join(f"node {number}: {node}\n" for number, node in enumerate(lab.nodes, 1))
+        lab.exec("n1", ["crm", "-F", "configure", "load", "update", "-"], stdin=nodes)
+        allow(lab, "n3")
+        wait_for_exit_reason(lab, "Data diverged from the cluster")
+        assert not is_running(lab, "n3")
+        assert "diverged" in recover(lab, "galera")
+        recover(lab, "galera", "--discard", "n3")
+    assert [rows(lab, node, password) for node in lab.nodes] == [12] * 3

@@ -1,0 +1,14 @@
+"""Files of an NDB data node."""
+
+from __future__ import annotations
+
+
+def sysfile(newest: int, *, down: dict[int, int] | None = None) -> bytes:
+    """The system file of data nodes 11, 12 and 13, as one of 9.7 writes it."""
+    down = down or {}
+    kinds = [3] * 10 + [9 if node in down else 0 for node in (11, 12, 13)]
+    words = [0] * 2
+    for at, kind in enumerate(kinds):
+        words[at // 8] |= kind << (at % 8 * 4)
+    head = [13, 0, len(down), 0, 3, 0, 4, newest - 9, newest - 9, newest, 2, 0]
+    return b"NDBSYSF2" + b"".join(word.to_bytes(4, "little") for word in [*head, *words, *down.values(), 0])
