@@ -31,6 +31,7 @@ ROOT = Path(__file__).parents[2]
 PYTHON = "/usr/bin/python3" if os.access("/usr/bin/python3", os.X_OK) else sys.executable
 NAMES = sorted(BY_NAME)
 COMMAND = "usr/sbin/quorate-sentinel"
+COMMANDS = (COMMAND, "usr/sbin/quorate-recover")
 SITE = "usr/lib/python3/dist-packages"
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a"
 # Each of these alone costs a good part of an interpreter's start, or more.
@@ -142,7 +143,7 @@ def test_exactly_the_expected_tree(tree: Path) -> None:
     sources = {"usr/lib/ocf/lib/quorate/__init__.py"}
     for folder in ("lib", "lib/sentinel", "agents"):
         sources |= {f"usr/lib/ocf/lib/quorate/{folder}/{path.name}" for path in (ROOT / folder).glob("*.py")}
-    expected = sources | {f"usr/lib/ocf/resource.d/quorate/{name}" for name in NAMES} | {COMMAND}
+    expected = sources | {f"usr/lib/ocf/resource.d/quorate/{name}" for name in NAMES} | {*COMMANDS}
     for source in sources:
         folder, _, file = source.rpartition("/")
         expected.add(f"{folder}/__pycache__/{file.removesuffix('.py')}.{tag}.pyc")
@@ -156,7 +157,7 @@ def test_modes(tree: Path) -> None:
     for path in tree.rglob("*"):
         if path.is_file():
             executable = path.parent.name == "quorate" and path.parent.parent.name == "resource.d"
-            executable = executable or path == tree / COMMAND
+            executable = executable or str(path.relative_to(tree)) in COMMANDS
             assert path.stat().st_mode & 0o777 == (0o755 if executable else 0o644), path
 
 

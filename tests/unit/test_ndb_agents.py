@@ -407,7 +407,7 @@ def test_a_node_whose_every_start_fails_is_given_up_by_the_others(site: Site) ->
         assert site.cluster.clock.now - began < 200
         tries()
     assert any("no longer waiting for n2" in line for line in site.log.lines)
-    assert site.cluster.permanent["n2", "quorate-ndb-data-left-behind"] == "50"
+    assert site.hosts["n1"].files.content[f"{DATA}.timeline"] == b"[1@50@n2]\n"
 
 
 def test_an_absence_of_long_ago_does_not_count(site: Site) -> None:
