@@ -29,7 +29,7 @@ def parse_ports(text: str) -> list[int]:
     """The ports of ``25672 4567``; none of ``0``. Raises OcfError(ERR_CONFIGURED)."""
     words = text.split()
     # A rule of the packet filter takes no more.
-    if len(words) > 15 or not all(word.isdecimal() and int(word) < 65536 for word in words):
+    if len(words) > 15 or not all(word.isdecimal() and len(word) <= 5 and int(word) < 65536 for word in words):
         raise OcfError(ERR_CONFIGURED, f"parameter isolated_ports must hold up to 15 ports, not '{text}'")
     return [port for port in map(int, words) if port]
 

@@ -8,7 +8,7 @@ import sys
 from quorate.lib.agent import Agent, Context
 from quorate.lib.log import Log
 from quorate.lib.params import Params
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_UNIMPLEMENTED, SUCCESS, OcfError, Rc
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_UNIMPLEMENTED, NOT_RUNNING, SUCCESS, OcfError, Rc
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,6 +18,10 @@ PREFIX = "OCF_RESKEY_"
 META = "OCF_RESKEY_CRM_meta_"
 # These must work on a node that lacks the service, its files or its parameters.
 WITHOUT_VALIDATION = ("stop", "monitor", "notify", "reload-agent")
+# In bytes. Names become part of file names, which need room for a suffix.
+MAX_NAME_LENGTH = 200
+# The limit of poll(2).
+MAX_TIMEOUT_MS = 2**31 - 1
 
 
 def usage(agent: type[Agent]) -> str:
@@ -37,31 +41,52 @@ def api_version(environ: dict[str, str]) -> str:
     return "1.1"
 
 
+def is_valid_name(name: str) -> bool:
+    """Return whether a resource or node name can be used as a file name and as a single word."""
+    if not name.isprintable() or " " in name or "/" in name:
+        return False
+    return name not in ("", ".", "..") and len(name.encode()) <= MAX_NAME_LENGTH
+
+
+def require_utf8(agent: type[Agent], given: dict[str, str]) -> None:
+    """Raise OcfError(ERR_ARGS) if a parameter contains bytes that are not UTF-8."""
+    for parameter in agent.parameters:
+        try:
+            given.get(parameter.name, "").encode()
+        except UnicodeError:
+            raise OcfError(ERR_ARGS, f"Parameter {parameter.name} is not valid UTF-8") from None
+
+
 def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> Context:
     """What *environ* says about this call. Raises OcfError(ERR_ARGS) for numbers that are none."""
+    interval = environ.get(f"{META}interval", "")
+    probe = action == "monitor" and interval == "0"
     depth_text = environ.get("OCF_CHECK_LEVEL", "") or "0"
     if action not in ("monitor", "validate-all"):
         # Only these have levels; a stop must not fail for a word that does not concern it.
         depth_text = "0"
     if not (depth_text.isascii() and depth_text.isdecimal() and len(depth_text) < 10):
-        raise OcfError(ERR_ARGS, f"OCF_CHECK_LEVEL must be a number, not '{depth_text}'")
+        if not probe:
+            raise OcfError(ERR_ARGS, f"OCF_CHECK_LEVEL must be a number, not '{depth_text}'")
+        depth_text = "0"
     depth = int(depth_text)
     timeout = environ.get(f"{META}timeout", "")
-    seconds = int(timeout) / 1000 if timeout.isdecimal() and int(timeout) else agent.action_timeout(action, depth)
+    milliseconds = int(timeout) if timeout.isdecimal() and len(timeout) <= 10 else 0
+    seconds = min(milliseconds, MAX_TIMEOUT_MS) / 1000 or agent.action_timeout(action, depth)
     instance = environ.get("OCF_RESOURCE_INSTANCE", "") or agent.name
-    interval = environ.get(f"{META}interval", "")
+    node = environ.get(f"{META}on_node", "")
     return Context(
         host,
-        Log(f"{agent.name}({instance})", environ),
+        Log(f"{agent.name}({instance})" if is_valid_name(instance) else agent.name, environ),
         # An anonymous clone's instances are 'name:0', 'name:1'; on its node each is just the service.
         instance=instance.partition(":")[0],
         action=action,
         timeout=seconds,
         depth=depth,
         depth_given="OCF_CHECK_LEVEL" in environ,
-        probe=action == "monitor" and interval == "0",
+        probe=probe,
         recurring=action == "monitor" and interval not in ("", "0"),
-        node=environ.get(f"{META}on_node", ""),
+        node=node if is_valid_name(node) else "",
     )
 
 
@@ -71,6 +96,13 @@ def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
     # OCF 1.1: validate-all at check level 0 judges what can be judged on any host; unset means the whole check.
     parameters_only = action == "validate-all" and context.depth_given and context.depth == 0
     lenient = context.probe or action in ("stop", "notify")
+    if not is_valid_name(context.instance):
+        if lenient:
+            # Nothing can have been started under this name.
+            return NOT_RUNNING if context.probe else SUCCESS
+        raise OcfError(ERR_ARGS, f"Invalid resource name: use at most {MAX_NAME_LENGTH} bytes, without spaces or '/'")
+    if not lenient:
+        require_utf8(agent, given)
     params = Params(agent.parameters, given, lenient=lenient, tolerant=action != "validate-all")
     if action in ("start", "reload-agent"):
         for problem in params.ignored:
@@ -126,6 +158,10 @@ def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -
     except OcfError as error:
         (log.warning if error.rc >= DEGRADED else log.error)(f"{action}: {error.reason}")
         return error.rc, error.reason
+    except OSError as error:
+        reason = f"{error.strerror}: {error.filename}" if error.filename else str(error)
+        log.error(f"{action}: {reason}")
+        return ERR_GENERIC, reason
     except Exception as error:
         import traceback
 

@@ -46,7 +46,7 @@ class Log:
         import syslog
 
         # What was read from a file may hold what UTF-8 cannot say.
-        message = message.encode("utf-8", "backslashreplace").decode()
+        message = message.encode("utf-8", "backslashreplace").decode().replace("\0", "\\0")
         syslog.openlog(self.name, syslog.LOG_PID, syslog.LOG_DAEMON)
         for line in message.splitlines():
             syslog.syslog(level, f"{word}: {line}")

@@ -106,7 +106,7 @@ def http_status(host: Host, address: tuple[str, int], path: str, deadline: Deadl
         while b"\n" not in line and len(line) < 4096:
             line += exchange.receive(256)
     fields = line.split(b"\n", 1)[0].split()
-    if len(fields) < 2 or not fields[0].startswith(b"HTTP/") or not fields[1].isdigit():
+    if len(fields) < 2 or not fields[0].startswith(b"HTTP/") or not fields[1].isdigit() or len(fields[1]) != 3:
         raise ProbeError(f"{address[0]}:{address[1]} answers, but not in HTTP")
     return int(fields[1])
 
