@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.gated import GATE, gate_of
-from quorate.lib.daemon import Command, Daemon
+from quorate.lib.daemon import BASE_PATH, Command, Daemon
 from quorate.lib.deadline import Deadline
 from quorate.lib.declare import Action, Parameter
 from quorate.lib.probe import ProbeError, http_status
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 # Debian's control script reads the environment from a shell file; exec keeps the pid that we wrote down.
 SOURCE_AND_RUN = '. "$1" && exec "$2" -f "$3" -DFOREGROUND'
+DUMP_SETTINGS = '. "$1" && exec "$2" -f "$3" -t -DDUMP_RUN_CFG'
 
 
 class Dashboard(Daemon):
@@ -108,13 +109,34 @@ class Dashboard(Daemon):
         self.host.files.make_dir("/run/apache2", 0o755)
         self.host.files.make_dir("/run/lock", 0o1777)
         self.host.files.make_dir("/run/lock/apache2", 0o755, "www-data")
-        # Left by a server that was killed. Where another process has that number now, Apache takes it for itself.
-        self.host.files.remove("/run/apache2/apache2.pid")
+        self._remove_stale_pid_file()
+
+    def _remove_stale_pid_file(self) -> None:
+        """Remove the pid file of our configuration unless it names a running Apache.
+
+        Apache refuses to start if any process has reused the pid of a killed server.
+        """
+        from quorate.lib.ownership import running_programs
+
+        timeout = self.deadline.share(0.3).remaining()
+        settings = self.host.run(self._shell_command(DUMP_SETTINGS), timeout=timeout, env={"PATH": BASE_PATH})
+        path = settings.out.partition('PidFile: "')[2].partition('"\n')[0]
+        try:
+            pid = int(self.host.files.read(path))
+        except (OSError, ValueError):
+            return
+        servers = running_programs(self.host, (self.params.text("binary"), "apache2", "httpd"), "root")
+        executable = self.host.file_id(f"/proc/{pid}/exe")
+        # mod_perl changes the process name.
+        is_our_binary = bool(executable) and executable == self.host.file_id(self.params.text("binary"))
+        if not is_our_binary and all(server.pid != pid for server in servers):
+            self.host.files.remove(path)
+
+    def _shell_command(self, script: str) -> list[str]:
+        return ["/bin/sh", "-c", script, "sh", *map(self.params.text, ("envvars", "binary", "config"))]
 
     def command(self) -> Command:
-        p = self.params
-        argv = ["/bin/sh", "-c", SOURCE_AND_RUN, "sh", p.text("envvars"), p.text("binary"), p.text("config")]
-        return Command(argv, log=p.text("log"))
+        return Command(self._shell_command(SOURCE_AND_RUN), log=self.params.text("log"))
 
     def address(self) -> tuple[str, int]:
         return (self.params.text("bind"), self.params.number("port"))

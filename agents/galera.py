@@ -19,6 +19,7 @@ from quorate.lib.daemon import Command
 from quorate.lib.deadline import Deadline
 from quorate.lib.declare import Action, Parameter
 from quorate.lib.probe import ProbeError, accepts, refuses
+from quorate.lib.process import Process
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -30,6 +31,8 @@ STATUS = (
     " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid')"
 )
 PEER_TIMEOUT = 1.0
+# MariaDB holds write locks on these files in its data directory.
+LOCK_FILES = ("aria_log_control", "ibdata1")
 
 
 class Galera(Clustered):
@@ -143,6 +146,8 @@ class Galera(Clustered):
     # A start that waits for its peers in vain ends as a failure, to make room for theirs: a few of these are part of a
     # recovery, and no reason to keep a member away.
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
+    supervisors = ("mysqld_safe", "mariadbd-safe")
+    probes_tcp_port = False
 
     # --- validation
 
@@ -183,6 +188,19 @@ class Galera(Clustered):
 
     def listens_on(self) -> tuple[str, int]:
         return ("127.0.0.1", self.params.number("port"))
+
+    def servers_on_data(self) -> list[Process]:
+        from quorate.lib.ownership import servers_in
+
+        programs = (self.params.text("binary"), "mariadbd", "mysqld")
+        return servers_in(self.host, self.params.text("datadir"), programs, self.service_user(), LOCK_FILES)
+
+    def data_users(self) -> list[Process]:
+        """Include offline tools such as aria_chk, which prevent a start but are not ours to stop."""
+        from quorate.lib.ownership import write_lock_holders
+
+        paths = [f"{self.params.text('datadir')}/{name}" for name in LOCK_FILES]
+        return self.servers_on_data() or write_lock_holders(self.host, paths)
 
     def launch(self) -> None:
         from quorate.agents.galera_start import Start
@@ -253,15 +271,13 @@ class Galera(Clustered):
 
     # --- servers that leave
 
-    def stop(self) -> None:
-        ran = bool(self.record() or self.members(None))
-        try:
-            self.data().keep_view()
-        except OSError as error:
-            self.log.warning(f"stop: {error.filename} cannot be written: {error.strerror}")
-        super().stop()
+    def before_stop(self) -> None:
+        self.best_effort("saving the last primary view", self.data().keep_view, 0.1)
+        super().before_stop()
+
+    def after_stop(self, *, was_running: bool) -> None:
         # After a start that came to nothing the last server's file is there too, and says nothing of now.
-        if ran:
+        if was_running:
             from quorate.agents.galera_departure import Departure
 
             Departure(self).note()

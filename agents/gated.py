@@ -21,8 +21,8 @@ GATE = Parameter(
 )
 
 
-def gate_of(agent: Daemon, port: int) -> Gate:
+def gate_of(agent: Daemon, port: int, bind: str = "") -> Gate:
     """The gate of an agent that has the parameter."""
     from quorate.lib.gate import Gate
 
-    return Gate(agent.host, agent.log, agent.context.instance, port)
+    return Gate(agent.host, agent.log, agent.context.instance, port, bind)

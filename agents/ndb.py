@@ -14,6 +14,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from quorate.lib.process import Process
+
 PREFIX = "/opt/mysql-cluster/bin"
 # Seconds for one management node's answer, which takes less than a millisecond: there are others to ask.
 PATIENCE = 1.0
@@ -44,6 +46,9 @@ class NdbNode(Clustered):
 
     first = 0
     kind = ""
+    # Process names of this node type, and the files that it locks in its data directory.
+    programs: tuple[str, ...] = ()
+    lock_files: tuple[str, ...] = ()
     # The parameter that names the management nodes' port.
     management_parameter = "management_port"
 
@@ -60,6 +65,12 @@ class NdbNode(Clustered):
         """This node's id in the cluster."""
         address = self.address()
         return self.first + list(self.peers().values()).index(address)
+
+    def servers_on_data(self) -> list[Process]:
+        from quorate.lib.ownership import servers_in
+
+        programs = (self.params.text("binary"), *self.programs)
+        return servers_in(self.host, self.params.text("datadir"), programs, self.service_user(), self.lock_files)
 
     def before_stop(self) -> None:
         """Nothing was published, unless a subclass did."""

@@ -122,6 +122,8 @@ class NdbData(NdbNode):
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
     first = ndb_config.DATA
     kind = "ndb-data-node"
+    programs = ("ndbd", "ndbmtd")
+    probes_tcp_port = False
 
     # --- validation
 

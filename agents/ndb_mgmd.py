@@ -174,6 +174,7 @@ class NdbMgmd(NdbNode):
     )
     first = ndb_config.MANAGEMENT
     kind = "ndb-mgm-server"
+    programs = ("ndb_mgmd",)
     management_parameter = "port"
 
     def validate(self) -> None:

@@ -122,6 +122,10 @@ class NdbSql(NdbNode):
     )
     first = ndb_config.SQL
     kind = "ndb-api"
+    programs = ("mysqld",)
+    lock_files = ("ibdata1",)
+    supervisors = ("mysqld_safe",)
+    probes_tcp_port = False
 
     def validate(self) -> None:
         super().validate()

@@ -8,18 +8,20 @@ from quorate.lib import process as processes
 from quorate.lib.daemon import RUN, Command
 from quorate.lib.deadline import Deadline
 from quorate.lib.declare import Action
-from quorate.lib.probe import ProbeError, accepts, amqp_start, knock
+from quorate.lib.probe import Exchange, ProbeError, accepts, amqp_start, knock
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, SUCCESS, OcfError, Rc
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.absent import Absent
     from quorate.agents.rabbitmq_ctl import Control
-    from quorate.lib.process import Record
+    from quorate.lib.process import Process, Record
 
 PEER_TIMEOUT = 1.0
 # Where Erlang machines on a node find each other.
 EPMD_PORT = 4369
+# https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#get-all-registered-names-from-epmd
+EPMD_NAMES_REQUEST = b"\x00\x01n"
 
 
 class RabbitMQ(Clustered):
@@ -301,8 +303,41 @@ class RabbitMQ(Clustered):
             self.host.kill(held.pid, processes.SIGKILL)
         super()._end(record, deadline)
 
-    def stop(self) -> None:
-        super().stop()
+    def servers_on_data(self) -> list[Process]:
+        from quorate.lib import ownership
+
+        host = self.host
+        machines = ownership.running_programs(host, ("beam.smp", "beam"), self.service_user())
+        brokers = [p for p in machines if b"\0-s\0rabbit\0boot\0" in ownership.read_proc(host, p.pid, "cmdline")]
+        if all(ownership.claimed_instance(host, p.pid) == self.context.instance for p in brokers):
+            # The usual case must not depend on the configuration being readable.
+            return [p for p in brokers if ownership.in_our_pid_namespace(host, p.pid)]
+        try:
+            directory, log_name = self.data_path(), f"/{self.broker(self.node())}.log"
+        except (OcfError, OSError, ValueError) as error:
+            self.log.debug(f"Cannot determine the data directory: {error}")
+            return []
+
+        def writes_our_log(pid: int) -> bool:
+            paths = ownership.open_files(host, pid)
+            return ownership.in_our_pid_namespace(host, pid) and any(log_name in path for path in paths)
+
+        # A paused broker, or one after stop_app, has closed its data files.
+        return [p for p in brokers if ownership.has_open_file_in(host, p.pid, directory) or writes_our_log(p.pid)]
+
+    def helpers_in_use(self) -> bool:
+        """Return whether another Erlang node is, or may be, registered with epmd."""
+        deadline = Deadline(self.host.clock, self.deadline.at_most(PEER_TIMEOUT))
+        try:
+            with Exchange(self.host, ("127.0.0.1", EPMD_PORT), deadline) as exchange:
+                exchange.send(EPMD_NAMES_REQUEST)
+                # Four bytes of port number, then one line per node.
+                exchange.exactly(5)
+        except ProbeError as error:
+            return error.silent
+        return True
+
+    def after_stop(self, *, was_running: bool) -> None:
         self._forget_findings()
         for name in ("port", "distribution_port"):
             port = self.params.number(name)

@@ -137,7 +137,7 @@ class UwsgiApi(Daemon):
         return ("127.0.0.1" if bind == "0.0.0.0" else bind, self.params.number("port"))
 
     def gate(self) -> Gate:
-        return gate_of(self, self.address()[1])
+        return gate_of(self, self.address()[1], self.params.text("bind"))
 
     def listens_on(self) -> tuple[str, int]:
         return self.address()

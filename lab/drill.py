@@ -46,10 +46,12 @@ import sys, time
 sys.path.insert(0, "/usr/lib/ocf/lib")
 from quorate.lib.daemon import RUN
 from quorate.lib.host import RealHost
-from quorate.lib.process import Record, members
+from quorate.lib.ownership import members
+from quorate.lib.process import Record
 host = RealHost()
 record = Record.decode(host.files.read(f"{{RUN}}/{service}.pid"))
-find = lambda: [p for p in members(host, "{service}", record) if p.comm != "epmd"]
+known = members(host, "{service}", record)
+find = lambda: [p for p in members(host, "{service}", record, known=known) if p.comm != "epmd"]
 killed = set()
 # Until nothing is left: a main process that lives a moment longer than its worker starts another one, and a killed
 # database takes and serves connections' bytes from its sockets until its last thread has ended.

@@ -11,6 +11,8 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_R
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from quorate.lib.gate import Gate
 
 RUN = "/run/quorate"
@@ -23,6 +25,12 @@ GIVEN_UP = 8.0
 DRAIN = 3.0
 SIGN_OF_LIFE = 1.0
 POLL = 0.2
+# Seconds between checks for the first listening socket of a service. Clients that connect meanwhile are not rejected.
+LISTEN_POLL = 0.01
+# Seconds that a start waits for a server that was started outside the agent.
+EXTERNAL_SERVER_TIMEOUT = 30.0
+# Fractions of a stop's remaining time: for the graceful handover, and for any other optional step.
+HANDOVER_SHARE, STEP_SHARE = 0.6, 0.4
 BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -53,8 +61,12 @@ class Daemon(Agent):
     # Parameters every daemon agent has are declared by each agent: binary, probe_timeout.
     binary_parameter = "binary"
     # Helpers that a service leaves behind on purpose and that hold none of its work (Erlang's port mapper):
-    # they end with a stop, but alone they are not the service.
+    # alone they are not the service. A stop terminates them unless another program uses them.
     helpers: tuple[str, ...] = ()
+    # Wrappers that would restart a manually started server after a stop has killed it.
+    supervisors: tuple[str, ...] = ()
+    # Whether probe_service() connects to listens_on(), where another user's program could answer instead.
+    probes_tcp_port = True
     # Whether the node's sentinel, where one runs, watches this service between two monitors.
     watched = True
     # What the service answers, or that it does not, may be its backend's doing: which, its monitor finds out, and the
@@ -65,6 +77,8 @@ class Daemon(Agent):
     exchange_every = 1
 
     _logs_before: dict[str, int] = {}
+    # Set during a start if the addresses to block are not known until the service listens.
+    _pending_gate: Gate | None = None
     _looks = 0
     _doubtful = True
     # Set by every glance.
@@ -85,6 +99,7 @@ class Daemon(Agent):
     def launch(self) -> None:
         """Bring the service up; returns when it answers. The default starts the command and waits."""
         self.spawn(self.command())
+        self._block_port_once_listening()
         self.await_answer(self.deadline)
 
     def inspect(self) -> None:
@@ -112,7 +127,18 @@ class Daemon(Agent):
         """The service runs, and has not said so."""
 
     def before_stop(self) -> None:
-        """Ahead of the first signal. Must not raise."""
+        """Prepare a graceful shutdown. An error or a timeout here is logged and does not fail the stop."""
+
+    def after_stop(self, *, was_running: bool) -> None:
+        """Clean up after the service has exited. An error or a timeout here is logged and does not fail the stop."""
+
+    def servers_on_data(self) -> list[Process]:
+        """Return the servers that use this resource's data, whoever started them. Parameters may be invalid."""
+        return []
+
+    def helpers_in_use(self) -> bool:
+        """Return whether another program depends on the helpers. Called after the service has exited."""
+        return False
 
     # --- what the sentinel asks
 
@@ -140,7 +166,7 @@ class Daemon(Agent):
         """What is wrong with the service; only whether it accepts a connection at *where*, if that is given."""
         try:
             if where is None:
-                self.probe_service(deadline)
+                self._check_health(deadline)
                 self._well = True
             else:
                 # That it accepts takes nothing back of what the last whole exchange found.
@@ -172,13 +198,13 @@ class Daemon(Agent):
         record = self.record()
         process = processes.look_recorded(self.host, record) if record else None
         if process is None:
-            process = self._without_main(record)
+            process = self._adopt_external_server() or self._without_main(record)
             if process is None:
                 return NOT_RUNNING
         if process.stopped:
             raise OcfError(ERR_GENERIC, f"{process.comm} (pid {process.pid}) is held stopped by a signal")
         try:
-            self.probe_service(self.probe_deadline())
+            self._check_health(self.probe_deadline())
         except ProbeError as error:
             found = self.diagnose(error)
             if self.context.probe and found.rc == DEGRADED:
@@ -204,10 +230,19 @@ class Daemon(Agent):
             self.await_answer(self.deadline)
             self.tell_running()
             return
+        if server := self._adopt_external_server():
+            try:
+                self.await_answer(Deadline(self.host.clock, self.deadline.at_most(EXTERNAL_SERVER_TIMEOUT)))
+            except OcfError as error:
+                reason = f"Data directory is in use by {processes.describe([server])}, started outside the cluster"
+                raise OcfError(ERR_GENERIC, f"{reason}: {error.reason}") from None
+            self.tell_running()
+            return
         left = self.members(record)
         if left:
             self.log.warning(f"start: ending what an earlier instance left: {processes.describe(left)}")
             self._end(record)
+        self.require_datadir_unused()
         where = self.listens_on()
         if where and accepts(self.host, where, 1.0):
             raise OcfError(
@@ -221,10 +256,13 @@ class Daemon(Agent):
         except KeyError as error:
             raise OcfError(ERR_INSTALLED, f"there is no such user on this host: {error}") from None
         gate = self.gate()
+        if gate is not None:
+            gate.open(self.deadline)
         if gate is None or not self.params.flag("gate"):
             self.launch()
         else:
-            gate.close(self.deadline)
+            if not gate.close(self.deadline):
+                self._pending_gate = gate
             try:
                 self.launch()
             finally:
@@ -234,33 +272,138 @@ class Daemon(Agent):
                 raise OcfError(
                     ERR_GENERIC, "the service is up, but the rule that keeps clients away could not be taken away"
                 )
+        self._save_worker_uids()
         self._register()
         self.log.info(f"start: up after {self.deadline.length - self.deadline.remaining():.1f} s")
 
     def stop(self) -> None:
+        """Terminate the service, and fail only if one of its processes remains: a failed stop fences the node.
+
+        Subclasses extend :meth:`before_stop` and :meth:`after_stop`, never this method.
+        """
         # Before anything else: from here on an end is no failure.
-        self._withdraw()
+        self.best_effort("notifying the sentinel", self._withdraw)
+        if self._main_process() is None:
+            self.best_effort("recording an external server", self._adopt_external_server)
         record = self.record()
-        self.before_stop()
+        was_running = bool(record) or any(p.comm not in self.helpers for p in self.members(None))
+        self.best_effort("preparing the shutdown", self.before_stop, HANDOVER_SHARE)
         gate = self.gate()
-        if gate is None:
+        if gate is not None:
+            self.best_effort("draining connections", lambda: self._let_clients_finish(gate, record))
+        try:
             self._end(record)
-        else:
-            try:
-                try:
-                    self._let_clients_finish(gate, record)
-                except (OcfError, OSError) as error:
-                    # A node without free ports, for one: the service must end all the same.
-                    self.log.warning(f"stop: not waiting for the clients: {error}")
-                self._end(record)
-            finally:
-                gate.open(self.deadline)
-        self.host.files.remove(self.record_path())
+        finally:
+            if gate is not None:
+                self.best_effort("unblocking the port", lambda: gate.open(self.deadline), 1.0)
+        self.best_effort("removing the pid file", self._remove_record)
+        self.best_effort("cleaning up", lambda: self.after_stop(was_running=was_running))
 
     def reloaded(self) -> None:
         self._register()
 
     # --- the parts they are made of
+
+    def best_effort(self, description: str, step: Callable[[], object], share: float = STEP_SHARE) -> None:
+        """Run *step* for at most *share* of the remaining time. Log any failure instead of raising it."""
+        try:
+            self.host.call_with_timeout(step, max(0.05, self.deadline.remaining() * share))
+        except Exception as error:
+            self.log.warning(f"{self.context.action}: continuing after an error while {description}: {error}")
+
+    def service_user(self) -> str:
+        """Return the account that the main process runs under."""
+        return self.params.text("user") if any(p.name == "user" for p in self.parameters) else "root"
+
+    def data_users(self) -> list[Process]:
+        """Return the processes beside which no server may be started."""
+        return self.servers_on_data()
+
+    def require_datadir_unused(self) -> None:
+        """Raise OcfError(ERR_GENERIC) if any server, including our own, is using this resource's data."""
+        if users := self.data_users():
+            raise OcfError(ERR_GENERIC, f"Data directory is in use by {processes.describe(users)}: stop it first")
+
+    def _main_process(self) -> Process | None:
+        record = self.record()
+        return processes.look_recorded(self.host, record) if record else None
+
+    def _external_servers(self) -> list[Process]:
+        """Return the servers on our data that no agent started."""
+        from quorate.lib.ownership import claimed_instance
+
+        return [server for server in self.servers_on_data() if not claimed_instance(self.host, server.pid)]
+
+    def _adopt_external_server(self) -> Process | None:
+        """Record and return a server on our data that was started manually or by the init system, if there is one."""
+        servers = self._external_servers()
+        # NDB's angel process has the same name as the data node that it supervises.
+        parents = {server.parent for server in servers}
+        server = min((s for s in servers if s.pid not in parents), key=lambda s: s.start, default=None)
+        if server:
+            self._adopt(server, "it uses this resource's data but was started outside the cluster")
+        return server
+
+    def _adopt(self, process: Process, reason: str) -> None:
+        self.log.warning(f"{self.context.action}: adopting {processes.describe([process])}: {reason}")
+        try:
+            self.host.files.make_dir(RUN, 0o700)
+            self.host.files.write(self.record_path(), Record(process.pid, process.start).encode())
+        except OSError as error:
+            # The next action finds the process in the same way.
+            self.log.warning(f"{self.context.action}: {self.record_path()} cannot be written: {error.strerror}")
+
+    def _member_uids(self) -> set[int]:
+        return {uid for p in self.members(self.record()) for uid in processes.user_ids(self.host, p.pid)}
+
+    def _worker_uids_path(self) -> str:
+        return f"{RUN}/{self.context.instance}.uids"
+
+    def _save_worker_uids(self) -> None:
+        """Record the accounts that a root service has switched to, to recognise its workers if they are orphaned."""
+        if self.service_user() == "root":
+            try:
+                self.host.files.write(self._worker_uids_path(), b" ".join(b"%d" % uid for uid in self._member_uids()))
+            except OSError as error:
+                self.log.warning(f"start: {self._worker_uids_path()} cannot be written: {error.strerror}")
+
+    def _worker_uids(self) -> list[int] | None:
+        try:
+            return [int(uid) for uid in self.host.files.read(self._worker_uids_path()).split()]
+        except (OSError, ValueError):
+            return None
+
+    def _remove_record(self) -> None:
+        self.host.files.remove(self.record_path())
+        self.host.files.remove(self._worker_uids_path())
+
+    def _check_health(self, deadline: Deadline) -> None:
+        """Probe the service. Raises ProbeError, also if the answer came from another account's socket."""
+        try:
+            self.probe_service(deadline)
+        finally:
+            self._require_own_listener()
+
+    def _require_own_listener(self) -> None:
+        where = self.listens_on() if self.probes_tcp_port else None
+        record = self.record() if where else None
+        if where is None or record is None:
+            return
+        address, port = where
+        listeners = self.host.listeners(port)
+        # The kernel prefers an exact address to the wildcard.
+        owners = {each.uid for each in listeners if each.address == address}
+        owners = owners or {each.uid for each in listeners if each.address == "0.0.0.0"}
+        if owners and not owners & {0, *processes.user_ids(self.host, record.pid)} and not owners & self._member_uids():
+            raise ProbeError(f"port {port} on {address} is held by another program (uid {min(owners)})", refused=True)
+
+    def _block_port_once_listening(self) -> None:
+        gate, where = self._pending_gate, self.listens_on()
+        while gate and where and not self.deadline.passed() and (main := self._main_process()):
+            if accepts(self.host, where, self.deadline.at_most(1.0)):
+                gate.close(self.deadline, main.pid)
+                return
+            self.host.clock.sleep(LISTEN_POLL)
 
     def _let_clients_finish(self, gate: Gate, record: Record | None) -> None:
         """Refuse new clients, and wait until those who are connected have gone; not if nobody would answer them."""
@@ -271,7 +414,7 @@ class Daemon(Agent):
             self.probe_service(Deadline(self.host.clock, self.deadline.at_most(SIGN_OF_LIFE)))
         except ProbeError:
             return
-        gate.close(self.deadline.share(0.1))
+        gate.close(self.deadline.share(0.1), process.pid)
         left = gate.drain(Deadline(self.host.clock, self.deadline.at_most(DRAIN)))
         if left:
             self.log.info(f"stop: {left} connections had not ended after {DRAIN:.0f} s")
@@ -322,14 +465,25 @@ class Daemon(Agent):
         except OSError:
             return None
 
-    def members(self, record: Record | None) -> list[Process]:
-        return processes.members(self.host, self.context.instance, record)
+    def members(self, record: Record | None, known: Iterable[Process] = ()) -> list[Process]:
+        """Return all processes of this resource, including those of *known* that still exist."""
+        from quorate.lib import ownership
+
+        user = self.service_user()
+        external = self._external_servers()
+        if external and self.supervisors:
+            parents = {server.parent for server in external}
+            external += [p for p in ownership.running_programs(self.host, self.supervisors, user) if p.pid in parents]
+        return ownership.members(
+            self.host, self.context.instance, record, user, worker_uids=self._worker_uids(), known=[*known, *external]
+        )
 
     def probe_deadline(self) -> Deadline:
         return Deadline(self.host.clock, self.deadline.at_most(self.params.seconds("probe_timeout")))
 
     def spawn(self, command: Command) -> None:
         """Start the daemon and write down who it is."""
+        self.require_datadir_unused()
         self._logs_before = {path: self.host.files.size(path) for path in (self.output_path(), command.log) if path}
         env = {"PATH": BASE_PATH, "LANG": "C.UTF-8", TAG: self.context.instance, **command.env}
         try:
@@ -364,7 +518,7 @@ class Daemon(Agent):
             how = "" if status is None else f" with status {status}" if status >= 0 else f" on signal {-status}"
             raise OcfError(ERR_GENERIC, f"the service ended while starting{how}{self.last_words()}")
         try:
-            self.probe_service(self.probe_deadline())
+            self._check_health(self.probe_deadline())
         except ProbeError as error:
             if self.diagnose(error).rc == DEGRADED:
                 return ""
@@ -391,8 +545,24 @@ class Daemon(Agent):
         self._end(self.record(), Deadline(self.host.clock, self.deadline.at_most(GIVEN_UP)))
 
     def _end(self, record: Record | None, deadline: Deadline | None = None) -> None:
-        main = record.pid if record else 0
-        processes.end(self.host, lambda: self.members(record), main, deadline or self.deadline, GENTLE)
+        until = deadline or self.deadline
+        found: list[Process] = []
+
+        def find(*, helpers: bool) -> list[Process]:
+            # A process stays ours while it exits, even after it has closed its files or lost its parent.
+            found[:] = self.members(record, found)
+            return [process for process in found if (process.comm in self.helpers) == helpers]
+
+        def end_unused_helpers() -> None:
+            for helper in found:
+                if helper.stopped:
+                    self.host.kill(helper.pid, processes.SIGCONT)
+            if not self.helpers_in_use():
+                processes.end(self.host, lambda: find(helpers=True), 0, until.share(STEP_SHARE), GENTLE)
+
+        processes.end(self.host, lambda: find(helpers=False), record.pid if record else 0, until, GENTLE)
+        if found:
+            self.best_effort("terminating helper processes", end_unused_helpers)
 
     def _without_main(self, record: Record | None) -> Process | None:
         """No recorded main process lives. None if nothing else does either; raises if remains do.
@@ -405,12 +575,6 @@ class Daemon(Agent):
         leaders = [p for p in left if p.session == p.pid and not p.dead]
         if record is None and leaders:
             leader = min(leaders, key=lambda p: p.start)
-            self.log.warning(f"monitor: took up {leader.comm} (pid {leader.pid}) again, its record was lost")
-            try:
-                self.host.files.make_dir(RUN, 0o700)
-                self.host.files.write(self.record_path(), Record(leader.pid, leader.start).encode())
-            except OSError as error:
-                # The next look finds it just so.
-                self.log.warning(f"monitor: {self.record_path()} cannot be written: {error.strerror}")
+            self._adopt(leader, "its pid file was lost")
             return leader
         raise OcfError(ERR_GENERIC, f"the main process is gone, but {processes.describe(left)} is left")

@@ -14,9 +14,11 @@ from quorate.lib.paths import resolve
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from subprocess import Popen
     from typing import Protocol, TypedDict
+
+    from quorate.lib.listeners import Listener
 
     class Socket(Protocol):
         def settimeout(self, value: float | None, /) -> None: ...
@@ -135,6 +137,18 @@ if TYPE_CHECKING:
         def kill(self, pid: int, signal: int) -> None:
             """Send a signal; a process that is gone is no error."""
 
+        def user_id(self, user: str) -> int | None:
+            """Return the uid that :meth:`spawn` would use for *user*, or None if there is no such account."""
+
+        def file_id(self, path: str) -> str:
+            """Return device and inode of *path* in the format of ``/proc/locks``, or "" if it is inaccessible."""
+
+        def listeners(self, port: int) -> list[Listener]:
+            """Return the TCP sockets that listen on *port*."""
+
+        def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
+            """Call *function* in the main thread. Interrupt it and raise TimeoutError after *seconds*."""
+
         def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
             """A connected stream socket: a path is a UNIX socket, a pair is IPv4 and port. Raises OSError."""
 
@@ -156,6 +170,10 @@ class Result:
 
 
 TIMED_OUT = 124
+
+
+class _Interrupted(BaseException):
+    """Raised by the timer of ``call_with_timeout``. The interrupted code must not be able to catch it by accident."""
 
 
 class RealHost:
@@ -228,6 +246,9 @@ class RealHost:
                 pass
             process.wait()
             return Result(TIMED_OUT, "", f"{argv[0]} did not end within {timeout:.1f} s")
+        except _Interrupted:
+            self.kill(-process.pid, signal.SIGKILL)
+            raise
         finally:
             for pipe in (process.stdin, process.stdout, process.stderr):
                 if pipe:
@@ -273,6 +294,48 @@ class RealHost:
         except ProcessLookupError:
             pass
 
+    def user_id(self, user: str) -> int | None:
+        if not user or user == "root":
+            return os.geteuid()
+        import pwd
+
+        try:
+            return pwd.getpwnam(user).pw_uid
+        except (KeyError, ValueError):
+            return None
+
+    def file_id(self, path: str) -> str:
+        try:
+            status = os.stat(path)
+        except (OSError, ValueError):
+            return ""
+        return f"{os.major(status.st_dev):02x}:{os.minor(status.st_dev):02x}:{status.st_ino}"
+
+    def listeners(self, port: int) -> list[Listener]:
+        from quorate.lib.listeners import query
+
+        return query(port)
+
+    def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
+        import signal
+
+        def interrupt(*_: object) -> None:
+            raise _Interrupted
+
+        handler = signal.signal(signal.SIGALRM, interrupt)
+        timer = signal.getitimer(signal.ITIMER_REAL)
+        try:
+            try:
+                signal.setitimer(signal.ITIMER_REAL, seconds)
+                function()
+            finally:
+                signal.setitimer(signal.ITIMER_REAL, 0)
+        except _Interrupted:
+            raise TimeoutError(f"timed out after {seconds:.1f} s") from None
+        finally:
+            signal.signal(signal.SIGALRM, handler)
+            signal.setitimer(signal.ITIMER_REAL, *timer)
+
     def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
         # `_socket` is the extension module under `socket`: a sixth of the price of importing `socket`.
         import _socket
@@ -291,6 +354,9 @@ class RealHost:
         except TimeoutError:
             sock.close()
             raise OSError(errno.ETIMEDOUT, "no answer to the connection request") from None
+        except (TypeError, ValueError):
+            sock.close()
+            raise OSError(errno.EINVAL, "invalid address") from None
         except BaseException:
             sock.close()
             raise

@@ -1,8 +1,6 @@
-"""Which processes are ours, and how they are ended.
+"""Inspect and terminate processes. :mod:`quorate.lib.ownership` decides which ones belong to a resource.
 
-A daemon is known by its pid *and* its start time, so that a reused pid is never taken for it. What it started is
-known by the session it was put into and by an environment variable that every child inherits: both survive the death
-of the main process, and the variable survives a child's own ``setsid`` and a lost record.
+A process is identified by its pid and its start time, so that a reused pid is never mistaken for it.
 """
 
 from __future__ import annotations
@@ -75,7 +73,7 @@ class Record:
         fields = data.split()
         if len(fields) != 2 or not all(field.isdigit() and len(field) < 20 for field in fields):
             return None
-        return cls(int(fields[0]), int(fields[1]))
+        return cls(int(fields[0]), int(fields[1])) if int(fields[0]) > 1 else None
 
 
 def parse_stat(text: str) -> Process:
@@ -103,32 +101,14 @@ def look_recorded(host: Host, record: Record) -> Process | None:
     return process
 
 
-def members(host: Host, instance: str, record: Record | None) -> list[Process]:
-    """Every process of the instance that is not gone: tagged with it, or in the recorded daemon's session."""
-    mark = f"{TAG}={instance}".encode()
-    here = host.files.link("/proc/self/ns/pid")
-    # A stranger that got the recorded pid, and leads a session under it, is not ours, nor is its session.
-    holder = look(host, record.pid) if record else None
-    session = record.pid if record else 0
-    ours = record is not None and (holder is None or holder.start == record.start)
-    found = []
-    for name in host.files.listdir("/proc"):
-        if not name.isdigit():
-            continue
-        process = look(host, int(name))
-        if process is None or process.gone:
-            continue
-        if ours and process.session == session:
-            found.append(process)
-            continue
-        try:
-            environ = host.files.read(f"/proc/{name}/environ")
-        except OSError:
-            continue
-        # A machine that runs containers sees their processes too; an instance in one of them is not this machine's.
-        if mark in environ.split(b"\0") and host.files.link(f"/proc/{name}/ns/pid") == here:
-            found.append(process)
-    return found
+def user_ids(host: Host, pid: int) -> set[int]:
+    """Return the real, effective, saved and file system user ids of a process, or none if it has exited."""
+    try:
+        status = host.files.read(f"/proc/{pid}/status")
+    except (FileNotFoundError, ProcessLookupError):
+        return set()
+    # The kernel escapes newlines in the process name, but no other line separator.
+    return {int(field) for field in status.partition(b"\nUid:")[2].partition(b"\n")[0].split()}
 
 
 def describe(processes: list[Process]) -> str:

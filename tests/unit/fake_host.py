@@ -10,6 +10,7 @@ import errno
 from collections.abc import Callable, Mapping, Sequence
 
 from quorate.lib.host import Result
+from quorate.lib.listeners import Listener
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
 Address = str | tuple[str, int]
@@ -53,6 +54,7 @@ class FakeProcess:
         self.environ = dict(environ)
         self.state = "S"
         self.parent = 1
+        self.uids = (0, 0, 0, 0)
         self.ignores: set[int] = set()
         self.signals: list[int] = []
         self.gone = False
@@ -91,6 +93,7 @@ class FakeFiles:
         # When files were last written; only what a test says.
         self.times: dict[str, float] = {}
         self.room = 10**9
+        self.links: dict[str, str] = {}
         self.users = {"root", "keystone", "nova", "rabbitmq", "mysql", "www-data"}
 
     def put(self, path: str, text: str = "", mode: int = 0o644) -> None:
@@ -105,6 +108,8 @@ class FakeFiles:
                 raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
             if name == "stat":
                 return process.stat()
+            if name == "status":
+                return b"Name:\t%s\nUid:\t%d\t%d\t%d\t%d\n" % (process.comm.encode(), *process.uids)
             return b"".join(f"{k}={v}".encode() + b"\0" for k, v in process.environ.items())
         if path not in self.content:
             raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
@@ -153,7 +158,7 @@ class FakeFiles:
             self.content[new + path[len(old) :]] = self.content.pop(path)
 
     def link(self, path: str) -> str:
-        return "pid:[1]" if path.endswith("/ns/pid") else ""
+        return "pid:[1]" if path.endswith("/ns/pid") else self.links.get(path, "")
 
     def give(self, path: str, user: str) -> None:
         if user not in self.users:
@@ -314,6 +319,10 @@ class FakeHost:
         self.environments: list[Mapping[str, str] | None] = []
         self.spawned: list[list[str]] = []
         self.behave: Callable[[FakeProcess], object] = lambda process: None
+        # Accounts that a test does not list here have uid 0, like the processes.
+        self.uids: dict[str, int] = {}
+        self.file_ids: dict[str, str] = {}
+        self.listening: dict[int, list[Listener]] = {}
         self._next_pid = 100
 
     @property
@@ -384,6 +393,18 @@ class FakeHost:
         process = self.processes.get(pid)
         if process is not None and not process.gone:
             process.signalled(signal)
+
+    def user_id(self, user: str) -> int | None:
+        return self.uids.get(user, 0) if user in self._files.users else None
+
+    def file_id(self, path: str) -> str:
+        return self.file_ids.get(path, "")
+
+    def listeners(self, port: int) -> list[Listener]:
+        return self.listening.get(port, [])
+
+    def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
+        function()
 
     def connect(self, address: Address, timeout: float) -> FakeSocket:
         self.connections.append(address)

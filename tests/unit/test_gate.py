@@ -10,9 +10,11 @@ import pytest
 from tests.unit.calling import act
 from tests.unit.fake_host import FakeHost, FakeProcess
 
+from quorate.agents.dashboard import Dashboard
 from quorate.agents.keystone import Keystone
 from quorate.lib.gate import established
 from quorate.lib.host import Result
+from quorate.lib.listeners import Listener
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 
 HTTP_OK = b"HTTP/1.1 200 OK\r\n\r\n"
@@ -28,6 +30,8 @@ class Filter:
 
     def __call__(self, argv: list[str]) -> Result:
         verb, rule = argv[3], (argv[0], *argv[4:])
+        if verb == "-S":
+            return Result(0, "".join(f"-A {' '.join(each[1:])}\n" for each in self.rules if each[0] == argv[0]), "")
         if verb == "-I":
             self.rules.append(rule)
             self.events.append("close")
@@ -63,7 +67,7 @@ def host(filter_: Filter) -> FakeHost:
 
 def test_closed_while_it_boots_and_open_after(host: FakeHost, filter_: Filter) -> None:
     assert act(Keystone, host, "start") == (SUCCESS, "")
-    assert filter_.events == ["close", "close", "spawn", "open", "open"]
+    assert filter_.events == ["close", "spawn", "open"]
     assert filter_.rules == []
 
 
@@ -112,8 +116,10 @@ ELSEWHERE = "   3: 0B4D1EAC:A2F4 0C4D1EAC:1388 01 00000000:00000000"
 
 
 def test_who_is_connected() -> None:
-    assert established([LISTENS, CLIENT, ENDING, ELSEWHERE, ""], 5000) == 1
-    assert established([LISTENS, CLIENT], 5001) == 0
+    assert established([LISTENS, CLIENT, ENDING, ELSEWHERE, ""], 5000, ["0.0.0.0"]) == 1
+    assert established([CLIENT], 5000, ["172.30.77.11"]) == 1
+    assert established([CLIENT], 5000, ["172.30.77.100", "::"]) == 0
+    assert established([LISTENS, CLIENT], 5001, ["0.0.0.0"]) == 0
 
 
 def connected(host: FakeHost, *lines: str) -> None:
@@ -135,8 +141,8 @@ def test_a_stop_lets_clients_have_their_answers_and_nobody_new_in(host: FakeHost
     begun = host.clock.now
     host.clock.at(1.2, lambda: connected(host, ENDING))
     assert act(Keystone, host, "stop") == (SUCCESS, "")
-    assert filter_.events[:3] == ["close", "close", "signal 15"]
-    assert filter_.events[-2:] == ["open", "open"]
+    assert filter_.events[:2] == ["close", "signal 15"]
+    assert filter_.events[-1] == "open"
     assert filter_.rules == []
     assert 1.2 <= host.clock.now - begun < 2
 
@@ -251,3 +257,51 @@ def test_a_probe_that_finds_it_degraded_lets_clients_in(host: FakeHost, filter_:
     assert seen
     assert act(Keystone, host, "monitor", probe=True)[0] == DEGRADED
     assert filter_.rules == []
+
+
+def blocked_addresses(host: FakeHost) -> list[tuple[str, str]]:
+    return [(argv[0], argv[argv.index("-d") + 1] if "-d" in argv else "any") for argv in host.ran if "-I" in argv]
+
+
+@pytest.mark.parametrize(
+    ("bind", "balancer", "expected"),
+    [
+        ("10.0.0.1", "10.0.0.100", [("iptables", "10.0.0.1")]),
+        ("0.0.0.0", "fd00::100", [("iptables", "any")]),
+        ("0.0.0.0", "10.0.0.100", []),
+        ("10.0.0.0/8", "10.0.0.100", []),
+    ],
+)
+def test_load_balancer_on_the_same_port_is_not_blocked(
+    host: FakeHost, bind: str, balancer: str, expected: list[tuple[str, str]]
+) -> None:
+    host.listening[5000] = [Listener(balancer, 0, 1)]
+    act(Keystone, host, "start", {"bind": bind})
+    assert blocked_addresses(host) == expected
+
+
+def test_dashboard_blocks_the_addresses_that_apache_listens_on(host: FakeHost) -> None:
+    for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
+        host.files.put(path, mode=0o755)
+    host.listening[80] = [Listener("10.0.0.100", 0, 1)]
+
+    def listen(process: FakeProcess) -> None:
+        host.serve(("127.0.0.1", 80), HTTP_OK)
+        for inode, address in enumerate(("10.0.0.1", "fd00::1"), 2):
+            host.listening[80].append(Listener(address, 0, inode))
+            host.files.put(f"/proc/{process.pid}/fd/{inode}")
+            host.files.links[f"/proc/{process.pid}/fd/{inode}"] = f"socket:[{inode}]"
+
+    host.behave = lambda process: host.clock.at(0.3, lambda: listen(process))
+    assert act(Dashboard, host, "start") == (SUCCESS, "")
+    assert blocked_addresses(host) == [("iptables", "10.0.0.1"), ("ip6tables", "fd00::1")]
+
+
+@pytest.mark.parametrize("action", ["start", "stop"])
+def test_rules_are_removed_after_parameters_changed(host: FakeHost, filter_: Filter, action: str) -> None:
+    ours, other = (
+        ("ip6tables", "INPUT", "--dport", "1", "--comment", f"quorate:{name}", "-j", "REJECT") for name in ("r1", "r10")
+    )
+    filter_.rules += [ours, other, ours]
+    assert act(Keystone, host, action, {"gate": "false"}) == (SUCCESS, "")
+    assert filter_.rules == [other]

@@ -20,7 +20,8 @@ from hypothesis import strategies as st
 
 from quorate.lib.deadline import Deadline
 from quorate.lib.host import RealHost
-from quorate.lib.process import TAG, Process, Record, describe, end, look, look_recorded, members, parse_stat
+from quorate.lib.ownership import members
+from quorate.lib.process import TAG, Process, Record, describe, end, look, look_recorded, parse_stat
 from quorate.lib.rc import OcfError
 
 # --- reading /proc
@@ -63,7 +64,7 @@ def test_garbage_is_no_record(data: bytes) -> None:
     assert Record.decode(data) is None
 
 
-@given(st.integers(1, 2**22), st.integers(0, 2**62))
+@given(st.integers(2, 2**22), st.integers(0, 2**62))
 def test_a_record_comes_back(pid: int, start: int) -> None:
     record = Record.decode(Record(pid, start).encode())
     assert record is not None
@@ -277,9 +278,9 @@ def test_the_session_knows_a_child_that_lost_the_tag(started: Started) -> None:
     )
     record = started.python(code)
     until(lambda: "sleep" in [p.comm for p in started.members(record)])
-    assert "sleep" not in [p.comm for p in started.members(None)]
     os.kill(record.pid, signal.SIGKILL)
     until(lambda: [p.comm for p in started.members(record)] == ["sleep"])
+    assert "sleep" not in [p.comm for p in started.members(None)]
     started.end(record, 5)
     assert started.members(record) == []
 

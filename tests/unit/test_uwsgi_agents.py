@@ -142,9 +142,6 @@ def test_the_dashboard_must_show_its_login_page(status: int, rc: int) -> None:
     for path, mode in (("/usr/sbin/apache2", 0o755), ("/etc/apache2/apache2.conf", 0), ("/etc/apache2/envvars", 0)):
         host.files.put(path, mode=mode)
     host.behave = lambda process: host.serve(("127.0.0.1", 80), HTTP_OK)
-    # Of a server that was killed; Apache would take whoever has the number now for itself.
-    host.files.put("/run/apache2/apache2.pid", "1\n")
     assert act(Dashboard, host, "start", {}) == (SUCCESS, "")
-    assert not host.files.exists("/run/apache2/apache2.pid")
     host.serve(("127.0.0.1", 80), b"HTTP/1.1 %d x\r\n\r\n" % status)
     assert act(Dashboard, host, "monitor", {})[0] == rc

@@ -1,0 +1,98 @@
+"""Listening TCP sockets and their owners, from sock_diag(7).
+
+Reading ``/proc/net/tcp`` instead would walk the whole connection table, which is too slow for every monitor.
+"""
+
+from __future__ import annotations
+
+import _socket
+import sys
+
+ANY_IPV4, ANY_IPV6 = "0.0.0.0", "::"
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, DUMP_REQUEST = 4, 20, 0x301
+TCP_LISTEN, INET_DIAG_SKV6ONLY = 10, 11
+HEADER_SIZE, REQUEST_SIZE, REPLY_SIZE = 16, 56, 72
+IPV4_MAPPED = bytes(10) + b"\xff\xff"
+
+
+class Listener:
+    """A listening socket: its numeric address, the user who created it, and its inode."""
+
+    __slots__ = ("address", "inode", "uid")
+
+    def __init__(self, address: str, uid: int, inode: int) -> None:
+        self.address = address
+        self.uid = uid
+        self.inode = inode
+
+
+def format_address(packed: bytes) -> str:
+    """Format an address of 4 or 16 bytes. An IPv4-mapped address is returned as IPv4."""
+    packed = packed.removeprefix(IPV4_MAPPED)
+    return _socket.inet_ntop(_socket.AF_INET if len(packed) == 4 else _socket.AF_INET6, packed)
+
+
+def is_ipv4(text: str) -> bool:
+    """Return whether *text* is a numeric IPv4 address."""
+    try:
+        _socket.inet_pton(_socket.AF_INET, text)
+    except (OSError, ValueError):
+        return False
+    return True
+
+
+def covers(bound: str, address: str) -> bool:
+    """Return whether a socket bound to *bound* can receive connections to *address*."""
+    return bound in (address, ANY_IPV6 if ":" in address else ANY_IPV4)
+
+
+def query(port: int) -> list[Listener]:
+    """Return the listeners on *port*, or none if the kernel cannot tell. A dual-stack socket is listed per family."""
+    found = []
+    for family in (_socket.AF_INET, _socket.AF_INET6):
+        try:
+            replies = _dump(family, port)
+        except OSError:
+            continue
+        for reply in replies:
+            address = format_address(reply[8:12] if family == _socket.AF_INET else reply[8:24])
+            uid, inode = _number(reply[64:68]), _number(reply[68:72])
+            found.append(Listener(address, uid, inode))
+            if address == ANY_IPV6 and not _is_ipv6_only(reply[REPLY_SIZE:]):
+                found.append(Listener(ANY_IPV4, uid, inode))
+    return found
+
+
+def _dump(family: int, port: int) -> list[bytes]:
+    """Return one ``struct inet_diag_msg``, followed by its attributes, for each listener."""
+    fields = ((HEADER_SIZE + REQUEST_SIZE, 4), (SOCK_DIAG_BY_FAMILY, 2), (DUMP_REQUEST, 2), (0, 8))
+    header = b"".join(value.to_bytes(size, sys.byteorder) for value, size in fields)
+    states = (1 << TCP_LISTEN).to_bytes(4, sys.byteorder)
+    request = bytes((family, _socket.IPPROTO_TCP, 0, 0)) + states + port.to_bytes(2, "big")
+    replies: list[bytes] = []
+    sock = _socket.socket(_socket.AF_NETLINK, _socket.SOCK_DGRAM, NETLINK_SOCK_DIAG)
+    try:
+        sock.settimeout(1.0)
+        sock.send(header + request.ljust(REQUEST_SIZE, b"\0"))
+        while True:
+            data = sock.recv(65536)
+            while data:
+                if _number(data[4:6]) != SOCK_DIAG_BY_FAMILY:
+                    return replies
+                length = _number(data[:4])
+                replies.append(data[HEADER_SIZE:length])
+                data = data[(length + 3) & ~3 :]
+    finally:
+        sock.close()
+
+
+def _is_ipv6_only(attributes: bytes) -> bool:
+    while length := _number(attributes[:2]):
+        if _number(attributes[2:4]) == INET_DIAG_SKV6ONLY:
+            return bool(attributes[4])
+        attributes = attributes[(length + 3) & ~3 :]
+    return False
+
+
+def _number(data: bytes) -> int:
+    return int.from_bytes(data, sys.byteorder)
