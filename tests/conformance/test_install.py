@@ -359,7 +359,8 @@ def test_a_monitor_of_what_does_not_run_loads_nothing_heavy(tree: Path, tmp_path
         tree, tmp_path, name, "monitor", OCF_RESOURCE_INSTANCE=instance(), OCF_RESKEY_CRM_meta_interval="0"
     )
     assert rc == 7
-    assert_light(tree, dict(loaded))
+    # Searching for processes without a pid file requires the uid of the service account.
+    assert_light(tree, {module: path for module, path in dict(loaded).items() if module != "pwd"})
 
 
 def packet(sequence: int, payload: bytes) -> bytes:
