@@ -255,6 +255,8 @@ class Galera(Clustered):
 
     def reload(self) -> None:
         """How long this server waits for a silent member. One that cannot be told serves all the same."""
+        if not self.may_change("set evs.suspect_timeout"):
+            return
         if refused := self.tell(galera_silence.statements(self.params), self.probe_deadline()):
             self.log.warning(f"{self.context.action}: the server keeps its own patience with silent members: {refused}")
 

@@ -70,7 +70,7 @@ def inspect(agent: NdbData) -> None:
         # No reason to restart a node that serves.
         agent.log.info(f"monitor: the configuration cannot be compared: {error}")
         return
-    if turn:
+    if turn and agent.may_change("restart the data node for its new configuration"):
         raise OcfError(ERR_GENERIC, "the configuration has changed, and it is this node's turn to start again with it")
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.lib.deadline import Deadline
 from quorate.lib.declare import Action, Parameter
 from quorate.lib.params import Params
+from quorate.lib.rc import OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,6 +72,7 @@ class Agent:
         self.log = context.log
         self.params = params
         self.deadline = Deadline.of_action(context.host.clock, context.timeout)
+        self._unmanaged: str | None = None
 
     def start(self) -> None:
         raise NotImplementedError
@@ -96,6 +98,28 @@ class Agent:
     def node(self) -> str:
         """This node's name in the cluster."""
         return self.context.node or self.host.attributes.node()
+
+    def may_change(self, change: str) -> bool:
+        """Whether this action may change the service or provoke its restart. If not, log *change* as skipped.
+
+        A monitor may do so only while the resource is managed. That is read from the CIB, once per action, because a
+        recurring monitor keeps the environment it was first scheduled with. Call this only when a change is due.
+        """
+        if self.context.action != "monitor":
+            return True
+        if self._unmanaged is None:
+            try:
+                node = self.node()
+                self._unmanaged = self.host.attributes.unmanaged_reason(self.context.instance, node)
+            except OcfError as error:
+                self._unmanaged = error.reason
+        if self._unmanaged:
+            self.log.info(f"monitor: will not {change}: {self._unmanaged}")
+        return not self._unmanaged
+
+    def skipped_changes(self) -> bool:
+        """Whether :meth:`may_change` has refused a change during this action."""
+        return bool(self._unmanaged)
 
     @classmethod
     def action_timeout(cls, name: str, depth: int) -> float:

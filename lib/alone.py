@@ -31,6 +31,9 @@ class Alone:
     def members(self) -> frozenset[str]:
         return frozenset((self._node,))
 
+    def unmanaged_reason(self, resource: str, node: str) -> str:
+        return ""
+
     def quorate(self) -> bool:
         return True
 

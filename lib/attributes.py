@@ -59,6 +59,18 @@ class ClusterAttributes:
         self._check(result)
         return frozenset(result.out.split())
 
+    def unmanaged_reason(self, resource: str, node: str) -> str:
+        from xml.etree import ElementTree
+
+        from quorate.lib.sentinel.cluster import unmanaged_reason
+
+        result = self._run(["cibadmin", "--query", "--local"])
+        self._check(result)
+        try:
+            return unmanaged_reason(ElementTree.fromstring(result.out), resource, node)
+        except ElementTree.ParseError as error:
+            raise OcfError(ERR_GENERIC, f"cannot parse the CIB: {error}") from None
+
     def quorate(self) -> bool:
         result = self._run(["crm_node", "--quorum"])
         self._check(result)

@@ -102,6 +102,9 @@ if TYPE_CHECKING:
         def members(self) -> frozenset[str]:
             """Names of the nodes in this node's partition."""
 
+        def unmanaged_reason(self, resource: str, node: str) -> str:
+            """Why Pacemaker does not manage *resource* on *node* at this moment; empty if it does."""
+
         def quorate(self) -> bool: ...
         def node(self) -> str:
             """This node's name in the cluster."""

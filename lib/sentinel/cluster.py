@@ -98,19 +98,28 @@ def judge(cib: Element, resource: str, node: str) -> Permission:
     nodes = [each for each in configuration.iterfind("nodes/node") if each.get("uname") == node]
     if not nodes or state is None:
         return Permission(f"node {node} is not in the cluster")
-    if _true(_setting(configuration.iterfind("crm_config/cluster_property_set"), configuration, "maintenance-mode")):
-        return Permission("the cluster is in maintenance mode", again=True)
-    attributes = (
-        *nodes[0].iterfind("instance_attributes"),
-        *state.iterfind("transient_attributes/instance_attributes"),
-    )
-    if any(_true(_setting([each], configuration, "maintenance")) for each in attributes):
-        return Permission(f"node {node} is in maintenance", again=True)
-    if _true(_meta(configuration, lineage, "maintenance")):
-        return Permission(f"{resource} is in maintenance", again=True)
-    if _meta(configuration, lineage, "is-managed").lower() in FALSE:
-        return Permission(f"{resource} is not managed", again=True)
+    if reason := unmanaged_reason(cib, resource, node):
+        return Permission(reason, again=True)
     return _history(state, resource, node)
+
+
+def unmanaged_reason(cib: Element, resource: str, node: str) -> str:
+    """Why Pacemaker does not manage the primitive *resource* on *node*; empty if it does."""
+    configuration = cib.find("configuration")
+    if configuration is None:
+        return "the CIB has no configuration"
+    if _true(_setting(configuration.iterfind("crm_config/cluster_property_set"), configuration, "maintenance-mode")):
+        return "the cluster is in maintenance mode"
+    entries = (*configuration.iterfind("nodes/node"), *cib.iterfind("status/node_state"))
+    attributes = [each for entry in entries if entry.get("uname") == node for each in entry.iter("instance_attributes")]
+    if any(_true(_setting([each], configuration, "maintenance")) for each in attributes):
+        return f"node {node} is in maintenance"
+    lineage = _lineage(configuration, resource)
+    if _true(_meta(configuration, lineage, "maintenance")):
+        return f"{resource} is in maintenance"
+    if _meta(configuration, lineage, "is-managed").lower() in FALSE:
+        return f"{resource} is not managed"
+    return ""
 
 
 def crashed(cib: Element, nodes: Collection[int]) -> list[str]:

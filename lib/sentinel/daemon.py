@@ -117,7 +117,9 @@ class Sentinel:
         )
         self._vouching = Vouching(host, run + vouching.FOLDER.removeprefix(RUN))
         self._instance = instance
-        self._lost = Lost(peers, Isolation(isolated, self._cluster, log), self._cluster, log) if peers else None
+        self._lost = (
+            Lost(peers, Isolation(isolated, self._cluster, log), self._cluster, log, instance) if peers else None
+        )
         self._door: Door | None = None
         self._metrics: Door | None = None
         self._socket_id = (0, 0)

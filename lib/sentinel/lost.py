@@ -10,7 +10,7 @@ import threading
 import time
 from xml.etree import ElementTree
 
-from quorate.lib.sentinel.cluster import crashed, named_nodes
+from quorate.lib.sentinel.cluster import crashed, named_nodes, unmanaged_reason
 from quorate.lib.sentinel.isolation import LASTING
 
 TYPE_CHECKING = False
@@ -32,12 +32,27 @@ AGAIN = 10.0
 class Lost:
     """Closes the connections to the address of each of *peers* (``{node: address}``) that the cluster has lost.
 
-    *isolation* keeps it from coming back to some services before it is in the cluster again.
+    *isolation* keeps it from coming back to some services before it is in the cluster again. Nothing is done while
+    the sentinel's own resource, *instance*, is unmanaged on this node or on the lost one.
     """
 
-    __slots__ = ("_cluster", "_free", "_isolation", "_lock", "_log", "_members", "_peers", "_said", "_unfiltered")
+    __slots__ = (
+        "_cluster",
+        "_free",
+        "_instance",
+        "_isolation",
+        "_lock",
+        "_log",
+        "_members",
+        "_peers",
+        "_said",
+        "_unfiltered",
+    )
 
-    def __init__(self, peers: Mapping[str, str], isolation: Isolation, cluster: Cluster, log: Log) -> None:
+    def __init__(
+        self, peers: Mapping[str, str], isolation: Isolation, cluster: Cluster, log: Log, instance: str = ""
+    ) -> None:
+        self._instance = instance
         self._peers = peers
         self._isolation = isolation
         self._cluster = cluster
@@ -118,11 +133,19 @@ class Lost:
                 self._take_back(self._members, until)
 
     def _part(self, gone: frozenset[int]) -> None:
-        lost = [node for node in crashed(ElementTree.fromstring(self._cluster.query()), gone) if node in self._peers]
+        cib = ElementTree.fromstring(self._cluster.query())
+        lost = [node for node in crashed(cib, gone) if node in self._peers and self._is_managed(cib, node)]
         if [node for node in lost if self._isolation.begin(node, self._peers[node])]:
             time.sleep(AGREED)
         for node in lost:
             self._hang_up(node, self._peers[node])
+
+    def _is_managed(self, cib: ElementTree.Element, lost: str) -> bool:
+        for node in (lost, self._cluster.known_node):
+            if reason := unmanaged_reason(cib, self._instance, node):
+                self._log.info(f"connections to lost node {lost} stay open: {reason}")
+                return False
+        return True
 
     def _hang_up(self, node: str, address: str) -> None:
         look = ["ss", "--tcp", "--no-header"]

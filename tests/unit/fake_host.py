@@ -264,6 +264,7 @@ class FakeAttributes:
         self._cluster = cluster
         self._name = name
         self.away = False
+        self.unmanaged = ""
 
     def _check(self) -> None:
         if self.away:
@@ -293,6 +294,10 @@ class FakeAttributes:
         self._check()
         return self._cluster.side(self._name)
 
+    def unmanaged_reason(self, resource: str, node: str) -> str:
+        self._check()
+        return self.unmanaged
+
     def quorate(self) -> bool:
         self._check()
         return 2 * len(self._cluster.side(self._name)) > len(self._cluster.names)
@@ -316,6 +321,7 @@ class FakeHost:
         self.connections: list[Address] = []
         self.commands: dict[str, Result | Callable[[Sequence[str]], Result]] = {}
         self.ran: list[list[str]] = []
+        self.ran_as: dict[str, str] = {}
         self.environments: list[Mapping[str, str] | None] = []
         self.spawned: list[list[str]] = []
         self.behave: Callable[[FakeProcess], object] = lambda process: None
@@ -369,6 +375,7 @@ class FakeHost:
         stdin: bytes = b"",
     ) -> Result:
         self.ran.append(list(argv))
+        self.ran_as[argv[0]] = user
         self.environments.append(env)
         self.last_stdin = stdin
         answer = self.commands.get(argv[0])

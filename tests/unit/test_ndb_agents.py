@@ -372,6 +372,12 @@ def test_the_turn_passes_on_when_the_first_has_the_new_configuration(site: Site,
     assert (rc, "turn" in reason) == (ERR_GENERIC, True)
 
 
+def test_unmanaged_data_node_is_not_failed_for_a_new_configuration(site: Site) -> None:
+    up(site).attributes.unmanaged = "ndb-data is not managed"
+    site.says("n2", None)
+    assert site.act(NdbData, "monitor", depth=10, options="--core-file") == (SUCCESS, "")
+
+
 def test_other_options_of_the_program_are_taken_in_turn_too(site: Site) -> None:
     up(site)
     site.says("n2", None)

@@ -106,6 +106,12 @@ def follow(cluster: Answers, *seen: View, peers: dict[str, str] = PEERS, ports: 
     return log.lines
 
 
+def test_connections_stay_open_in_maintenance_mode() -> None:
+    cluster = Answers(written(LOST, "maintenance-mode=true"))
+    follow(cluster, view(1, 2), view(1), ports="25672")
+    assert (cluster.ran, cluster.rules) == ([], [["-j", "ours"]])
+
+
 def test_connections_to_a_lost_node_are_closed() -> None:
     cluster = Answers(written(LOST))
     assert follow(cluster, view(1, 2), view(1)) == ["INFO: 2 connections to n2, which was lost, are closed"]
