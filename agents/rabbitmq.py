@@ -15,9 +15,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.absent import Absent
     from quorate.agents.rabbitmq_ctl import Control
+    from quorate.agents.rabbitmq_datadir import DataDirectory
+    from quorate.agents.rabbitmq_env import NodeEnv
+    from quorate.agents.rabbitmq_membership import Membership
     from quorate.lib.process import Process, Record
 
 PEER_TIMEOUT = 1.0
+ENV_TIMEOUT = 10.0
+# Seconds that must remain of a stop to update the membership record: every command involved may time out.
+MEMBERSHIP_TIME = 45.0
 # Where Erlang machines on a node find each other.
 EPMD_PORT = 4369
 # https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#get-all-registered-names-from-epmd
@@ -59,6 +65,9 @@ class RabbitMQ(Clustered):
     # The broker warns in its log of every greeting that comes to nothing; of a bare connection it says nothing.
     exchange_every = 10
 
+    _node_env: NodeEnv | None = None
+    _membership: Membership | None = None
+
     # --- validation
 
     def validate(self) -> None:
@@ -86,10 +95,58 @@ class RabbitMQ(Clustered):
 
     def broker(self, node: str) -> str:
         """The Erlang name of *node*'s broker."""
-        return f"{self.params.text('nodename')}@{node}"
+        return self.node_env().name if node == self.node() else self.membership().name_of(node)
+
+    def node_env(self) -> NodeEnv:
+        """The name and directory that the broker was started with, or else those that are configured."""
+        from quorate.agents.rabbitmq_env import NodeEnv
+
+        if self._node_env is None:
+            try:
+                self._node_env = NodeEnv.decode(self.host.files.read(self._node_env_path()))
+            except (OSError, ValueError):
+                self._node_env = self._configured_env()
+        return self._node_env
+
+    def _configured_env(self) -> NodeEnv:
+        from quorate.agents.rabbitmq_env import resolve
+
+        return resolve(self.host, self.params, self.node(), self.deadline.at_most(ENV_TIMEOUT))
+
+    def _node_env_path(self) -> str:
+        return f"{RUN}/{self.context.instance}.node-env"
 
     def data_path(self) -> str:
-        return f"{self.params.text('home')}/mnesia/{self.broker(self.node())}"
+        return self.node_env().directory
+
+    def data_directory(self) -> DataDirectory:
+        from quorate.agents.rabbitmq_datadir import DataDirectory
+
+        return DataDirectory(self.host, self.node_env(), self.params.text("user"))
+
+    def membership(self) -> Membership:
+        from quorate.agents.rabbitmq_membership import Membership
+
+        if self._membership is None:
+            path, attribute = self.state_path("membership"), f"{self.attribute()}-membership"
+            self._membership = Membership(self.host, path, attribute, self.peers(), self.node(), self.node_env().name)
+        return self._membership
+
+    def synchronise_membership(self) -> None:
+        """Exchange the membership record with the peers. Raises OcfError."""
+        # This file exists from a start until the broker serves. A booting broker may copy a peer's outdated members.
+        booting = self.host.files.exists(self.state_path("outlived"))
+        try:
+            self.membership().synchronise(None if booting else self.data_directory().members())
+        except OSError as error:
+            self.log.warning(f"{self.context.action}: cannot store the membership record: {error}")
+
+    def _try_to_synchronise_membership(self) -> None:
+        try:
+            self.synchronise_membership()
+        except Exception as error:
+            # Neither a stop nor a monitor may fail because of this.
+            self.log.warning(f"{self.context.action}: cannot update the membership record: {error}")
 
     def environment(self) -> dict[str, str]:
         return {
@@ -118,7 +175,8 @@ class RabbitMQ(Clustered):
             names = ",".join(f"'{self.broker(node)}'" for node in join)
             env["RABBITMQ_SERVER_START_ARGS"] = f"-rabbit cluster_nodes {{[{names}],disc}}"
         p = self.params
-        log = p.text("log").replace("{nodename}", p.text("nodename")).replace("{node}", self.node())
+        prefix, _, hostname = self.node_env().name.partition("@")
+        log = p.text("log").replace("{nodename}", prefix).replace("{node}", hostname)
         argv = [p.text("binary"), "-rabbit", "cluster_partition_handling", p.text("partition_handling")]
         argv += undecided(alone=alone)
         return Command(argv, user=p.text("user"), env=env, cwd=p.text("home"), log=log)
@@ -182,9 +240,13 @@ class RabbitMQ(Clustered):
 
         self._forget_findings()
         try:
-            # A cluster that was there has its policies. The first deep monitor, which follows at once, sees to changes:
-            # a question to the tools takes as long as a sixth of the start.
-            self._try_to_apply(queues=Start(self).run().action == "form")
+            self._node_env, self._membership = self._configured_env(), None
+            self.host.files.write(self._node_env_path(), self._node_env.encode())
+            self.data_directory().require_no_other_database(self.params.text("home"))
+            # An existing cluster has its policy, and checking it slows the start. But a database that this version has
+            # not configured yet may lack the policy, or have it at priority 0.
+            unchecked = self.data_directory().has_data() and not self.host.files.exists(self.state_path("policy"))
+            self._try_to_apply(queues=Start(self).run().action == "form" or unchecked)
             self.found_running()
         except Exception:
             # Its peers shall not wait for a broker that Pacemaker starts again only when their own starts have ended.
@@ -195,8 +257,9 @@ class RabbitMQ(Clustered):
         """As :meth:`_apply`, but a broker that serves is not ended over it: the monitor of level 20 tries again."""
         try:
             self._apply(queues=queues)
-        except OcfError as error:
-            self.log.warning(f"{self.context.action}: {error.reason}")
+            self.host.files.write(self.state_path("policy"), b"")
+        except (OcfError, OSError) as error:
+            self.log.warning(f"{self.context.action}: {error}")
 
     def state_path(self, what: str) -> str:
         """A file in which the agent remembers *what*, beside the data that it is about."""
@@ -218,18 +281,19 @@ class RabbitMQ(Clustered):
         That stands until a broker serves again.
         """
         path = self.state_path("ended")
-        if not self.host.files.exists(path):
+        if not self.ended():
             try:
                 self.host.files.write(path, b"%.3f" % self.host.files.newest(self.data_path()))
-            except OSError as error:
-                self.log.warning(f"{self.context.action}: {path} cannot be written: {error.strerror}")
+            except (OSError, OcfError) as error:
+                self.log.warning(f"{self.context.action}: {path} cannot be written: {error}")
 
     def ended(self) -> float:
         """What :meth:`note_end` wrote down (s since the epoch); 0 for a node that could not."""
         try:
-            return float(self.host.files.read(self.state_path("ended")))
+            ended = float(self.host.files.read(self.state_path("ended")))
         except (OSError, ValueError):
             return 0.0
+        return ended if 0 < ended < float("inf") else 0.0
 
     def _forget_end(self) -> None:
         """The broker serves: what was written down when the last one ended says nothing any more."""
@@ -238,10 +302,9 @@ class RabbitMQ(Clustered):
 
     def set_data_aside(self) -> None:
         """Begin anew, and keep what there was for the operator."""
-        path = self.data_path()
-        if self.host.files.exists(path):
-            aside = f"{path}.set-aside-{int(self.host.clock.time())}"
-            self.host.files.rename(path, aside)
+        directory = self.data_directory()
+        if directory.has_data():
+            aside = directory.set_aside(directory.path)
             self.log.warning(f"start: this node's data directory was moved to {aside}")
 
     def end_broker(self) -> None:
@@ -280,6 +343,7 @@ class RabbitMQ(Clustered):
         self._forget_end()
         self.host.files.remove(self.outside_path())
         self.absent().forget()
+        self._try_to_synchronise_membership()
         self.publish(RUN)
 
     # --- the stop
@@ -338,6 +402,9 @@ class RabbitMQ(Clustered):
         return True
 
     def after_stop(self, *, was_running: bool) -> None:
+        if self.deadline.remaining() > MEMBERSHIP_TIME and self.host.files.exists(self.state_path("membership")):
+            self._try_to_synchronise_membership()
+        self.host.files.remove(self._node_env_path())
         self._forget_findings()
         for name in ("port", "distribution_port"):
             port = self.params.number(name)
@@ -352,6 +419,9 @@ class RabbitMQ(Clustered):
     # --- the monitor
 
     def monitor(self, depth: int) -> Rc:
+        if self.context.probe and self.host.files.exists(self.state_path("membership")):
+            # Probes precede all starts, so a removed node learns of its removal even if no other broker may start.
+            self._try_to_synchronise_membership()
         try:
             rc = super().monitor(depth)
         except OcfError as error:
@@ -413,6 +483,7 @@ class RabbitMQ(Clustered):
         # Not the members that are away: their own node reports that, and this one serves as before.
         from quorate.agents.rabbitmq_inspect import inspect
 
+        self._try_to_synchronise_membership()
         inspect(self, self.context.depth)
 
     def unserved_path(self) -> str:

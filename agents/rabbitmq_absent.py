@@ -195,12 +195,13 @@ def welcome(members: tuple[str, ...], said: Mapping[str, str]) -> Decision:
 def forget(agent: RabbitMQ, lost: tuple[str, ...]) -> None:
     """Make this node's stopped broker one that starts without those that are *lost*."""
     control = agent.control()
-    absent = agent.absent()
+    membership, members = agent.membership(), agent.data_directory().members()
     for node in lost:
-        if absent.left_behind(node):
-            # Forgotten by an earlier start, whose broker did not come up: it is told once more to be the first.
-            control.text("force_boot")
-            continue
+        if agent.broker(node) not in members and node not in membership.absent_from(members):
+            raise OcfError(
+                ERR_GENERIC,
+                f"RabbitMQ node name of absent peer {node} is unknown: run rabbitmqctl forget_cluster_node --offline",
+            )
         agent.log.warning(f"start: {node} is forgotten as a member; what only its broker holds is on its disk")
         try:
             control.text("forget_cluster_node", "--offline", agent.broker(node))
@@ -209,7 +210,7 @@ def forget(agent: RabbitMQ, lost: tuple[str, ...]) -> None:
                 raise
             # So an earlier start did, but it got no further.
             control.text("force_boot")
-        absent.leave_behind([node], agent.node())
+        membership.record_removal(node)
 
 
 def standing(agent: RabbitMQ, node: str) -> bool | None:
@@ -258,7 +259,7 @@ def come_back(agent: RabbitMQ, running: tuple[str, ...], *, empty: bool) -> None
 def belong(agent: RabbitMQ) -> None:
     """This node, which had been forgotten, is a member again: it gets copies of the quorum queues."""
     # Before anything else: from here on its data are the cluster's.
-    agent.absent().joined(agent.node())
+    agent.membership().record_join()
     grown = agent.control().run("rabbitmq-queues", "grow", agent.broker(agent.node()), "all")
     if grown.rc != 0:
         agent.log.warning(f"start: not every quorum queue has a member here again: {grown.words()}")

@@ -74,6 +74,8 @@ def apply(agent: RabbitMQ, control: Control) -> list[str]:
     except OSError:
         # The checksum is missing or refused. Importing again replaces it.
         pass
+    if not agent.may_change("import the definitions"):
+        return []
     try:
         _import(agent, control, content)
         if superseded(said) and any(row.get("user") == GUEST for row in control.rows("list_users")):

@@ -26,6 +26,32 @@ _CLOSE = (
     "Them = [rabbit_misc:string_to_pid(Name) || Name <- [%s]],"
     ' spawn(fun() -> rabbit_networking:close_connections(Them, "%s") end), ok.'
 )
+# Consumer counts also differ for a healthy client that keeps subscribing and cancelling. This confirms, twice, that a
+# channel consumes from a queue whose record is gone or belongs to another process. Any error means "healthy".
+_CONFIRM = """\
+Deleted = fun(Queue) ->
+  {resource, _, queue, Name} = Resource = amqqueue:get_name(Queue),
+  nomatch = string:prefix(Name, "amq.rabbitmq.reply-to"),
+  Pid = amqqueue:get_pid(Queue),
+  case rabbit_amqqueue:lookup(Resource) of
+    {error, not_found} -> true;
+    {ok, Now} -> amqqueue:get_pid(Now) =/= Pid andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid], 1000)
+  end
+end,
+Maps = fun Maps(Term) when is_map(Term) -> [Term];
+  Maps(Term) when is_tuple(Term) -> lists:flatmap(Maps, tuple_to_list(Term));
+  Maps(_) -> []
+end,
+Orphans = fun(Channels) ->
+  [{Channel, Tag, Queue} || Channel <- Channels,
+    Map <- Maps(catch sys:get_state(rabbit_misc:string_to_pid(Channel), 1000)),
+    {Tag, {Queue, _}} <- maps:to_list(Map), (catch Deleted(Queue)) =:= true]
+end,
+First = Orphans([%s]),
+timer:sleep(500),
+Second = Orphans(lists:usort([Channel || {Channel, _, _} <- First])),
+[list_to_binary(Channel) || {Channel, _, _} = Each <- Second, lists:member(Each, First)].
+"""
 # So many fit into one command.
 _MANY = 1000
 
@@ -41,7 +67,7 @@ def expect(agent: RabbitMQ) -> None:
 def look(agent: RabbitMQ, control: Control) -> None:
     """Disconnect them, if they are expected. Never raises: they wait for the next look then."""
     files, path = agent.host.files, _path(agent)
-    if not files.exists(path):
+    if not files.exists(path) or not agent.may_change("disconnect orphaned consumers"):
         return
     try:
         if not 0 <= agent.host.clock.time() - float(files.read(path)) < UNSETTLED:
@@ -73,9 +99,20 @@ def deaf(control: Control) -> list[str]:
         return []
     # One that is just ending looks the same, and one whose queue is just getting another leader.
     again = _lacking(control)
-    left = [(vhost, connection) for name, (vhost, connection) in seen.items() if name in again]
-    told = {vhost for vhost in {vhost for vhost, _ in left} if _all_told(control, vhost)}
-    return sorted({connection for vhost, connection in left if vhost in told})
+    left = {name: vhost for name, (vhost, _) in seen.items() if name in again}
+    told = {vhost for vhost in set(left.values()) if _all_told(control, vhost)}
+    suspects = [name for name, vhost in left.items() if vhost in told]
+    return sorted({seen[name][1] for name in _confirm_orphaned(control, suspects)})
+
+
+def _confirm_orphaned(control: Control, channels: list[str]) -> list[str]:
+    """Return those *channels* that consume from a deleted queue. Raises ControlError."""
+    confirmed = []
+    for first in range(0, len(channels), _MANY):
+        batch = channels[first : first + _MANY]
+        output = control.text("eval", " ".join(_CONFIRM.split()) % ",".join(f'"{name}"' for name in batch))
+        confirmed += [name for name in batch if name in output]
+    return confirmed
 
 
 def _lacking(control: Control) -> dict[str, tuple[str, str]]:

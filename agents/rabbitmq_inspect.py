@@ -92,7 +92,7 @@ def _status(agent: RabbitMQ, control: Control, *, sent: bool) -> dict[str, objec
 
 def after_pause(agent: RabbitMQ) -> None:
     """This broker goes on: who led a queue meanwhile may wait for a mirror here, or have forgotten it. Never raises."""
-    if agent.params.text("mirror") == "none":
+    if agent.params.text("mirror") == "none" or not agent.may_change("repair mirrors"):
         return
     control = agent.control(agent.deadline.share(0.8))
     try:
@@ -218,7 +218,7 @@ class Deep:
             # Whatever it is, it is judged by what holds now.
             self._vhosts = None
         found = self._state() + self._settings()
-        if found:
+        if found or agent.skipped_changes():
             known.forget()
         else:
             known.settled(self._vhosts or [])
@@ -308,7 +308,9 @@ class Deep:
             return self._agent.control(self._deadline.share(0.5)).rows(*question)
         except ControlError as error:
             late = error.status in (LATE, UNASKED) or "unresponsive" in error.reason
-            if not late or self._release >= WITHOUT_MIRRORS or not free(self._agent.log, self._control):
+            if not late or self._release >= WITHOUT_MIRRORS or not self._agent.may_change("unblock queues"):
+                raise
+            if not free(self._agent.log, self._control):
                 raise
         return self._control.rows(*question)
 
@@ -334,6 +336,8 @@ class Deep:
 
         done = False
         for vhost in sorted(self._lacking & set(self._agent.vhosts())):
+            if not self._agent.may_change("add mirrors"):
+                break
             try:
                 renew(self._agent, self._control, vhost)
             except ControlError as error:
@@ -356,7 +360,7 @@ class Deep:
         time = self._deadline.share(0.5)
         done = False
         for vhost, name in self._stalled:
-            if time.remaining() < LEAST:
+            if time.remaining() < LEAST or not agent.may_change("synchronise mirrors"):
                 break
             try:
                 agent.control(time).text("sync_queue", "--vhost", vhost, name)
@@ -370,14 +374,15 @@ class Deep:
         return done
 
     def _see_to_members(self) -> list[str]:
-        self._unled = members.see_to(self._agent.log, self._control, self._release)
+        repair = self._release < members.PUTS_RIGHT and self._agent.may_change("repair names.dets")
+        self._unled = members.see_to(self._agent.log, self._control, repair=repair)
         return []
 
     def _renew_members(self, queues: list[tuple[str, str]]) -> bool:
         """Whether any of *queues* has a new member at this broker."""
         agent, done = self._agent, False
         for queue in queues:
-            if self._deadline.remaining() < 2 * LEAST:
+            if self._deadline.remaining() < 2 * LEAST or not agent.may_change("replace quorum queue members"):
                 break
             done = members.renew(agent.log, self._control, agent.broker(agent.node()), queue) or done
         return done

@@ -50,12 +50,12 @@ Before =:= [] orelse timer:sleep(2000),
 """
 
 
-def see_to(log: Log, control: Control, running: tuple[int, int]) -> list[tuple[str, str]]:
-    """Have the table of this broker, of the release *running*, name the logs that its members have.
+def see_to(log: Log, control: Control, *, repair: bool) -> list[tuple[str, str]]:
+    """With *repair*, make the table of this broker name the logs that its members have.
 
     Returns the queues (virtual host, name) that are listed as led here, and are not. Raises ControlError.
     """
-    first = _CORRECT if running < PUTS_RIGHT else "Corrected = 0, "
+    first = _CORRECT if repair else "Corrected = 0, "
     said = control.facts("eval", " ".join((first + _UNLED).split())).get("value")
     found: dict[str, object] = said if isinstance(said, dict) else {}
     if found.get("corrected"):

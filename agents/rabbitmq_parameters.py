@@ -22,13 +22,15 @@ PARAMETERS = (
         default="/var/lib/rabbitmq",
         shortdesc="Home folder",
         unique_group="home",
-        longdesc="The folder that holds the Erlang cookie and the database (in 'mnesia').",
+        longdesc="The broker's home directory, with the Erlang cookie and the agent's state files. It does not move "
+        "the database: set MNESIA_BASE or MNESIA_DIR in rabbitmq-env.conf for that.",
     ),
     Parameter(
         "nodename",
         default="rabbit",
         shortdesc="First part of the Erlang node name",
-        longdesc="Each broker is 'nodename@node', with the node's name in Pacemaker's cluster, which must resolve.",
+        longdesc="The node name is NODENAME from rabbitmq-env.conf, by default 'rabbit@HOSTNAME'. A value other than "
+        "'rabbit' replaces the part before the '@', unless that file sets RABBITMQ_NODENAME.",
     ),
     Parameter(
         "port",
@@ -203,7 +205,7 @@ PARAMETERS = (
         default="/var/log/rabbitmq/{nodename}@{node}.log",
         shortdesc="Log file",
         longdesc="The broker's log, quoted when a start fails, and read for whether the broker waits for a peer; "
-        "{nodename} stands for the parameter of that name and {node} for the node's name.",
+        "{nodename} and {node} stand for the parts of the Erlang node name before and after the '@'.",
         reloadable=True,
     ),
 )

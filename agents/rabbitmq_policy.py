@@ -1,12 +1,13 @@
 """How queues are replicated: which policy a virtual host shall have, and what is to be done for it. Pure.
 
-One policy, of the lowest usual priority (0), mirrors classic queues. An operator's own policies are never touched; one
-that outranks ours is told.
+One policy mirrors classic queues. RabbitMQ applies only the matching policy of highest priority to a queue, so ours
+has a priority far below the default of 0: the operator's policies win.
 """
 
 from __future__ import annotations
 
 NAME = "quorate-mirror"
+PRIORITY = -1_000_000
 # What a policy may be for, and touch queues.
 ON_QUEUES = ("queues", "classic_queues", "all")
 SET, CLEAR, KEEP = "set", "clear", "keep"
@@ -41,17 +42,20 @@ def step(policies: Sequence[Row], pattern: str, definition: dict[str, object] | 
         definition_of(ours) == definition
         and ours.get("pattern") == pattern
         and ours.get("apply-to", "queues") == "queues"
-        and ours.get("priority", 0) == 0
+        and _number(ours.get("priority", 0)) == PRIORITY
     )
     return KEEP if same else SET
 
 
-def outranking(policies: Sequence[Row]) -> list[str]:
-    """Names of the policies that, where they match a queue, apply instead of ours (at equal priority: may)."""
+def overriding_without_mirrors(policies: Sequence[Row]) -> list[str]:
+    """Names of the policies that take precedence over ours and do not mirror the queues they match."""
     return [
         str(row.get("name"))
         for row in policies
-        if row.get("name") != NAME and row.get("apply-to", "all") in ON_QUEUES and _number(row.get("priority", 0)) >= 0
+        if row.get("name") != NAME
+        and row.get("apply-to", "all") in ON_QUEUES
+        and _number(row.get("priority", 0)) >= PRIORITY
+        and not (isinstance(definition := definition_of(row), dict) and "ha-mode" in definition)
     ]
 
 

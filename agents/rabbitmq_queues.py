@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from quorate.agents.rabbitmq_ctl import NO_DATA, USAGE, ControlError
 from quorate.agents.rabbitmq_parameters import UNSET
-from quorate.agents.rabbitmq_policy import CLEAR, KEEP, NAME, WITHOUT_MIRRORS, outranking, release, step, wanted
+from quorate.agents.rabbitmq_policy import (
+    CLEAR,
+    KEEP,
+    NAME,
+    PRIORITY,
+    WITHOUT_MIRRORS,
+    overriding_without_mirrors,
+    release,
+    step,
+    wanted,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,7 +56,7 @@ def _set(control: Control, vhost: str, pattern: str, definition: dict[str, objec
     import json
 
     text = json.dumps(definition, sort_keys=True)
-    control.text("set_policy", "--vhost", vhost, "--apply-to", "queues", NAME, pattern, text)
+    control.text("set_policy", "--vhost", vhost, "--apply-to", "queues", f"--priority={PRIORITY}", NAME, pattern, text)
 
 
 def _mirror(agent: RabbitMQ, control: Control, vhost: str, known: tuple[int, int]) -> None:
@@ -59,7 +69,12 @@ def _mirror(agent: RabbitMQ, control: Control, vhost: str, known: tuple[int, int
     policies = control.rows("list_policies", "--vhost", vhost)
     todo = step(policies, pattern, definition)
     where = "" if vhost == "/" else f" in the virtual host {vhost}"
-    if todo == KEEP:
+    if definition is not None and (others := overriding_without_mirrors(policies)):
+        agent.log.warning(
+            f"Classic queues that match policy {', '.join(others)}{where} are not mirrored: it takes precedence over "
+            f"{NAME}. Add ha-mode to its definition to mirror them"
+        )
+    if todo == KEEP or not agent.may_change(f"update policy {NAME}"):
         return
     if definition is None or todo == CLEAR:
         control.text("clear_policy", "--vhost", vhost, NAME)
@@ -79,9 +94,6 @@ def _mirror(agent: RabbitMQ, control: Control, vhost: str, known: tuple[int, int
         )
         return
     agent.log.info(f"policy {NAME}{where} mirrors the queues {pattern} ({p.text('mirror')})")
-    others = outranking(policies)
-    if others:
-        agent.log.warning(f"{', '.join(others)}{where} may apply to queues instead of {NAME}: a queue has one policy")
 
 
 def _default_type(agent: RabbitMQ, control: Control) -> list[str]:
@@ -99,6 +111,8 @@ def _default_type(agent: RabbitMQ, control: Control) -> list[str]:
         # Of a virtual host that was never told, the type is classic.
         if vhost not in agent.vhosts() or has == kind or (kind == "classic" and has in ("undefined", "None", "")):
             continue
+        if not agent.may_change("set the default queue type"):
+            break
         try:
             control.text("update_vhost_metadata", vhost, "--default-queue-type", kind)
         except ControlError as error:

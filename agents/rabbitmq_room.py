@@ -58,7 +58,7 @@ class Room:
         """End the start for the peers that have *failed*: once for each, as nobody may be about to end them."""
         path = self._agent.state_path("room")
         try:
-            made = self._files.read(path).decode().split() if self._files.exists(path) else []
+            made = self._files.read(path).decode(errors="replace").split() if self._files.exists(path) else []
             new = [node for node in failed if node not in made]
             if new or set(made) - set(failed):
                 # One that fails anew is ended anew.

@@ -54,13 +54,6 @@ HEARING = 3.0
 LISTENING = 10.0
 # Seconds between the boots of two brokers that cannot disturb each other.
 APART = 2.0
-# Where a broker notes the members of its cluster, and which of them run, itself included.
-MEMBERS = "cluster_nodes.config"
-RUNNING = "nodes_running_at_shutdown"
-# Where it keeps what its cluster agreed upon by Raft. A release that changes to Khepri deletes the two files above.
-COORDINATION = "coordination"
-# What is enabled in the broker, in a file beside its data of this ending; and what stands there once Khepri is.
-FLAGS, KHEPRI = "-feature_flags", b"khepri_db"
 # What a broker may say in its last lines that the others do not count as a member; with Khepri nobody answers it.
 DISOWNED = ("disagrees", "timeout_waiting_for_leader")
 # Starts with data beside a broker that has newer ones.
@@ -80,8 +73,10 @@ class Start:
         self._me = agent.node()
         self._peers = agent.peers()
         self._absent = agent.absent()
+        self._data = agent.data_directory()
+        self._membership = agent.membership()
         # Whether the others went on without this node, so that its data are no longer the cluster's.
-        self._forgotten = bool(self._absent.left_behind(self._me))
+        self._forgotten = False
         self._word = ""
         self._begun = agent.host.clock.monotonic()
         # Peers that have said anything, be it that they run.
@@ -101,13 +96,19 @@ class Start:
         """Form, join or rejoin as the published words of all say; which it was, when the broker answers."""
         agent, clock = self._agent, self._host.clock
         agent.note_end()
+        self._read_membership()
         self._outlived = self._find_outlived()
+        if not self._forgotten and self._data.has_lost_schema():
+            self._replace_damaged_database()
         # Before it listens: whoever is about to go on without this node hears of it, or is heard.
-        self._say(FRESH if self._fresh() else LEFT if self._forgotten else self._claim().encode())
+        self._say(self._non_member_state() or self._claim().encode())
         before = ""
         hopeful = clock.monotonic()
         while True:
             said = self._said()
+            if self._data.has_database() and all(said.get(peer) == FRESH for peer in self._peers if peer != self._me):
+                # There is no cluster left to join, and this database is the only one.
+                self._host.files.remove(self._joining_path())
             self._say(self._word_for(said))
             decision = self._decide({**said, self._me: self._word})
             if decision.action != "wait" or not forsaken(self._me, tuple(self._peers), plain(said)):
@@ -130,34 +131,31 @@ class Start:
         answer) is no cluster's yet: the join is done, and looked at, again. But a broker that has noted other members
         is one of them, and they may wait for it.
         """
-        return not self._has_data() or (self._host.files.exists(self._joining_path()) and not self._has_joined())
+        if not self._data.has_data():
+            return True
+        return self._host.files.exists(self._joining_path()) and len(self._data.members()) < 2
 
-    def _has_data(self) -> bool:
-        return any(self._host.files.exists(f"{self._agent.data_path()}/{each}") for each in (MEMBERS, COORDINATION))
+    def _non_member_state(self) -> str:
+        """The state to publish if this node has to join, else empty. A node with a database is never FRESH."""
+        if self._fresh():
+            return LEFT if self._data.has_database() else FRESH
+        return LEFT if self._forgotten else ""
 
-    def _has_joined(self) -> bool:
-        try:
-            return bool(self._noted(MEMBERS) - {self._me})
-        except OSError:
-            return False
+    def _read_membership(self) -> None:
+        self._agent.synchronise_membership()
+        self._forgotten = self._membership.is_removed(self._me)
 
-    def _noted(self, file: str) -> set[str]:
-        """The peers whose brokers this node's has written into *file*, beside its data."""
-        noted = self._host.files.read(f"{self._agent.data_path()}/{file}").decode(errors="replace")
-        # Erlang's notation; a name is in quotes only where it needs them.
-        names = noted.translate(str.maketrans("{}[],'", "      ")).split()
-        return {name for name in self._peers if self._agent.broker(name) in names}
-
-    def _has_khepri(self) -> bool:
-        """Whether the cluster's tables are in Khepri: most of its members then agree on them, whoever ran last."""
-        try:
-            return KHEPRI in self._host.files.read(self._agent.data_path() + FLAGS)
-        except OSError:
-            return False
+    def _replace_damaged_database(self) -> None:
+        """Arrange to join as a new member if a majority of the peers is running. Otherwise raise OcfError."""
+        running = [peer for peer, state in self._said().items() if state == RUN and peer != self._me]
+        problem = f"{self._data.path}/schema.DAT is missing or corrupt"
+        if not running or standing(self._agent, running[0]) is None:
+            raise OcfError(ERR_GENERIC, f"{problem}: restore it, or start a majority of the brokers without this node")
+        self._begin_anew(problem)
 
     def _claim(self, lost: frozenset[str] = frozenset()) -> Claim:
         """What this node says of its data before it begins with them; *lost* are the peers that it has given up."""
-        return Claim() if self._has_khepri() else Claim(self._agent.ended(), lost, self._outlived)
+        return Claim() if self._data.uses_khepri() else Claim(self._agent.ended(), lost, self._outlived)
 
     def _find_outlived(self) -> frozenset[str]:
         """The peers that this node's broker saw leave before it ended itself.
@@ -167,9 +165,9 @@ class Start:
         files, path = self._host.files, self._agent.state_path("outlived")
         try:
             if files.exists(path):
-                return frozenset(files.read(path).decode().split())
-            ran = self._noted(RUNNING)
-            outlived = frozenset(self._peers.keys() - ran) if ran else frozenset()
+                return frozenset(files.read(path).decode(errors="replace").split()).intersection(self._peers)
+            ran = self._data.running_at_shutdown()
+            outlived = self._membership.absent_from(ran) if ran else frozenset()
             files.write(path, " ".join(sorted(outlived)).encode())
         except OSError:
             return frozenset()
@@ -189,6 +187,8 @@ class Start:
         peers = self._peers
         said = {node: word for node, word in self._agent.published().items() if node in peers}
         self._heard = frozenset(said)
+        # After the states: a peer publishes its name and any removal first.
+        self._read_membership()
         # A crashed node's last word stays until Pacemaker has stopped it.
         found = {
             node: self._agent.state_of(peers[node])
@@ -199,7 +199,7 @@ class Start:
         self._failed = [node for node, state in found.items() if said[node] == FAILED and state != PAUSED]
         found |= dict.fromkeys(self._failed, "")
         # Only who has Mnesia's tables waits for one that stands still.
-        if not self._failed or (not self._fresh() and not self._has_khepri()):
+        if not self._failed or (not self._fresh() and not self._data.uses_khepri()):
             self._room.make(self._failed)
         said = {node: state for node, word in said.items() if (state := found.get(node, word))}
         words = plain({**said, self._me: self._word}).values()
@@ -211,10 +211,8 @@ class Start:
 
     def _word_for(self, said: dict[str, str]) -> str:
         """What this node says of itself, given what the others have *said*."""
-        if self._fresh():
-            return FRESH
-        if self._forgotten:
-            return LEFT
+        if state := self._non_member_state():
+            return state
         words = {word for name, word in said.items() if name != self._me}
         if RUN in words or not self._host.attributes.quorate():
             return DATA
@@ -226,10 +224,10 @@ class Start:
 
     def _decide(self, said: dict[str, str]) -> Decision:
         peers, words = tuple(self._peers), plain(said)
-        if self._forgotten:
+        if self._forgotten and any(words.get(peer) != FRESH for peer in peers):
             # Others may have been forgotten as well, and come back just so.
-            return welcome(tuple(n for n in peers if n != self._me and not self._absent.left_behind(n)), words)
-        fresh = words[self._me] == FRESH
+            return welcome(tuple(n for n in peers if n != self._me and not self._membership.is_removed(n)), words)
+        fresh = words[self._me] in (FRESH, LEFT)
         quorate = fresh and self._host.attributes.quorate()
         if not fresh and (first := asked_by(self._me, said)):
             return Decision("rejoin", f"{first} goes first, and asks this node's broker what became of a change")
@@ -266,8 +264,12 @@ class Start:
         """
         files, path = self._host.files, self._agent.state_path("claims")
         if not self._claims and files.exists(path):
-            lines = [line.split() for line in files.read(path).decode().splitlines()]
-            self._claims = {name: text for name, text in lines if name in self._peers}
+            lines = [line.partition(" ") for line in files.read(path).decode(errors="replace").splitlines()]
+            self._claims = {
+                name: text
+                for name, _, text in lines
+                if name in self._peers and (stored := Claim.decode(text)) and stored.written
+            }
         new = {name: text for name, text in said.items() if (claim := Claim.decode(text)) and claim.written}
         if any(self._claims.get(name) != text for name, text in new.items()):
             self._claims |= new
@@ -291,18 +293,16 @@ class Start:
     def _come_up(self, decision: Decision) -> bool:
         """Start the broker as decided. False if it must be decided anew."""
         agent, files = self._agent, self._host.files
-        if decision.action == "rejoin" and self._absent.left_behind(self._me):
-            # The others went on without this node while it waited for the one that went first.
-            self._forgotten = True
-            return False
         if decision.action in ("lead", "succeed", "wake") and not self._goes_first(decision.action):
             return False
-        if decision.action == "join" and not self._has_data() and standing(agent, decision.peers[0]):
-            self._begin_anew(decision.peers[0], "this node has no data, and was a member when it had")
+        if decision.action == "join" and not self._data.has_data() and standing(agent, decision.peers[0]):
+            self._begin_anew("this node has no data, and was a member when it had")
             return False
         if decision.action == "return":
-            come_back(agent, decision.peers, empty=not self._has_data())
-        had_data = self._has_data()
+            come_back(agent, decision.peers, empty=not self._data.has_data())
+        for path in self._data.corrupt_status_files():
+            self._log.warning(f"start: moved corrupt {path} to {self._data.set_aside(path)}; RabbitMQ recreates it")
+        had_data = self._data.has_data()
         joins = decision.action in ("join", "return")
         if decision.action == "form":
             access.require(agent)
@@ -326,8 +326,8 @@ class Start:
         except OcfError:
             if decision.action not in BESIDE:
                 raise
-            if other := self._disowned_by():
-                self._begin_anew(other, "this node's broker was a member, and is none any more")
+            if self._disowned_by():
+                self._begin_anew("this node's broker was a member, and is none any more")
             elif not self._has_collided(agent.logged(LOG_LINES)):
                 raise
             answers = False
@@ -336,7 +336,7 @@ class Start:
             return False
         if not joins or self._in_cluster_with(decision.peers):
             files.remove(self._joining_path())
-            if self._forgotten:
+            if self._forgotten and (joins or decision.action == "form"):
                 belong(agent)
             return True
         if had_data or not self._somebody_runs(decision.peers):
@@ -369,10 +369,10 @@ class Start:
         before = [name for name in peers[: peers.index(self._me)] if said.get(name) == DATA]
         self._host.clock.sleep(self._deadline.at_most(len(before) * APART))
 
-    def _begin_anew(self, other: str, why: str) -> None:
-        """From now on this node is one that the cluster, to which *other* belongs, goes on without."""
+    def _begin_anew(self, why: str) -> None:
+        """From now on this node is one that the cluster goes on without."""
         self._log.warning(f"start: {why}: it joins as a new one")
-        self._absent.leave_behind([self._me], other)
+        self._membership.record_removal(self._me)
         self._forgotten = True
 
     def _disowned_by(self) -> str:
@@ -392,7 +392,7 @@ class Start:
         clock, peers = self._host.clock, tuple(self._peers)
         hopeful = clock.monotonic()
         standstill = Standstill(self._me, self._outlived, clock)
-        khepri = self._has_khepri()
+        khepri = self._data.uses_khepri()
         missing: tuple[str, ...]
         while (
             decision.action in ("rejoin", "lead", "succeed", "wake")
@@ -408,6 +408,8 @@ class Start:
             if decision.action in BESIDE and self._has_collided(lines):
                 return False
             said = self._said()
+            if self._forgotten:
+                return False
             if decision.action == "rejoin" and PAUSED in said.values() and RUN not in said.values():
                 # The last one that ran has paused since, and this one may not be the one that starts beside it.
                 self._say(self._word_for(said))

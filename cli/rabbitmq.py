@@ -104,7 +104,7 @@ def forget(lab_name: str | None, via: str | None, yes: bool, node: str) -> int:
         return 0
     forgetting.carry_out(run, decision)
     click.echo(f"{decision.member} is forgotten; {len(decision.shrinks)} queues had a member there")
-    if forgetting.mark(run, decision):
+    if decision.rejoins:
         click.echo("should it come back, the agent moves its data directory aside, and it joins as a new member")
     else:
         click.echo(f"before it may come back: move its data directory aside, or it insists on being a member ({node})")

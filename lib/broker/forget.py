@@ -17,7 +17,6 @@ from quorate.lib.broker.state import Members
 from quorate.lib.problem import Failed, Problem
 
 COLUMNS = ("name", "type", "durable", "state", "pid", "members", "online")
-MARKING = 15.0
 _DOWN = ("down", "stopped", "crashed", "terminated")
 
 
@@ -42,15 +41,14 @@ class Copies:
 class Decision:
     """Whether *member* may be forgotten: *refusal* says why not, or nothing. *shrinks*: queues that lose a member.
 
-    *node* is Pacemaker's name for its machine, and *agents* are the resources that would start it there: Quorate's own,
-    which can be told that its data are no longer the cluster's.
+    *rejoins*: Quorate's agent runs the brokers and a majority of them remains, so the agent detects the removal and
+    lets the node join as a new member when it returns.
     """
 
     member: str
     refusal: str
     shrinks: tuple[str, ...] = ()
-    node: str = ""
-    agents: tuple[str, ...] = ()
+    rejoins: bool = False
 
     @property
     def command(self) -> str:
@@ -72,7 +70,8 @@ def decide(told: Members, seen: Seen, queues: Sequence[Copies], member: str) -> 
     for queue in () if refusal else queues:
         refusal = refusal or _needs(queue, member)
     shrinks = tuple(queue.words for queue in queues if member in queue.members)
-    return Decision(member, refusal, shrinks, _node(seen, member), seen.ours)
+    rejoins = bool(seen.ours) and 2 * (len(told.nodes) - 1) > len(seen.nodes)
+    return Decision(member, refusal, shrinks, rejoins)
 
 
 def _alive(told: Members, seen: Seen, member: str) -> str:
@@ -168,21 +167,6 @@ def carry_out(run: Run, decision: Decision) -> None:
             f"{decision.member} is forgotten, but the {left[0]} still has it as a member: "
             f"run rabbitmq-queues shrink {decision.member}"
         )
-
-
-def mark(run: Run, decision: Decision) -> bool:
-    """Have the agent on the forgotten member's node move its old data aside, should it ever come back.
-
-    As the agent itself does with whom it goes on without. False where another agent runs the brokers, or the cluster
-    does not take it.
-    """
-    where = ("crm_attribute", "--node", decision.node, "--lifetime", "forever")
-    marked = [
-        run((*where, "--name", f"quorate-{agent}-left-behind", "--update", "forgotten"), MARKING).rc == 0
-        for agent in decision.agents
-        if decision.node
-    ]
-    return bool(marked) and all(marked)
 
 
 def _node(seen: Seen, member: str) -> str:

@@ -194,7 +194,9 @@ def text(row: Row, key: str) -> str:
 def number(row: Row, key: str) -> int:
     """A field as a number; 0 where the broker has none to say (a queue that is down)."""
     value = row.get(key)
-    return value if isinstance(value, int) else int(value) if isinstance(value, str) and value.isdigit() else 0
+    if isinstance(value, int):
+        return value
+    return int(value) if isinstance(value, str) and value.removeprefix("-").isdigit() else 0
 
 
 def flag(row: Row, key: str) -> bool:

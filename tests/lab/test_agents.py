@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from xml.etree import ElementTree
 
 import pytest
-from tests.lab.by_hand import NODE, act, fails_while_held, pass_the_tester, pid_of, reason
+from tests.lab.by_hand import NODE, act, fails_while_held, maintained, pass_the_tester, pid_of, reason
 from tests.lab.queues import fill, mirrors
 from tests.lab.release import needs_mirrors
 
@@ -148,9 +148,9 @@ def test_bad_input_is_one_sentence_and_changes_nothing(shared_lab: Lab) -> None:
 
 
 @needs_mirrors
-def test_a_mirror_that_the_broker_forgot_gets_the_messages(maintenance: Lab) -> None:
+def test_a_mirror_that_the_broker_forgot_gets_the_messages(lab: Lab) -> None:
     """The deep monitor has a queue synchronised whose new mirror the broker has left without them."""
-    lab, queue = maintenance, "forgotten"
+    queue = "forgotten"
     fill(lab, "n1", queue, 100)
     # Until some time after the mirror is back, whoever synchronises is told to stop.
     forget = f"""
@@ -164,16 +164,19 @@ def test_a_mirror_that_the_broker_forgot_gets_the_messages(maintenance: Lab) -> 
         Forget(1000)."""
     # The messages take a few milliseconds, and who is to be in time for them may be late: then the broker has not
     # forgotten anything yet, and is asked to again.
-    for _ in range(8):
-        lab.exec(NODE, ["rabbitmqctl", "stop_app"], timeout=60)
-        with ThreadPoolExecutor(1) as pool:
-            forgetting = pool.submit(lab.exec, "n1", ["rabbitmqctl", "eval", forget], timeout=120)
-            lab.exec(NODE, ["rabbitmqctl", "start_app"], timeout=60)
-            forgetting.result()
-        if mirrors(lab, "n1", queue) == (2, 1):
-            break
-    else:
-        pytest.fail("nothing was forgotten, so nothing is shown")
+    with maintained(lab):
+        for _ in range(8):
+            lab.exec(NODE, ["rabbitmqctl", "stop_app"], timeout=60)
+            with ThreadPoolExecutor(1) as pool:
+                forgetting = pool.submit(lab.exec, "n1", ["rabbitmqctl", "eval", forget], timeout=120)
+                lab.exec(NODE, ["rabbitmqctl", "start_app"], timeout=60)
+                forgetting.result()
+            if mirrors(lab, "n1", queue) == (2, 1):
+                break
+        else:
+            pytest.fail("nothing was forgotten, so nothing is shown")
+        act(lab, "rabbitmq", "monitor", depth=20)
+        assert mirrors(lab, "n1", queue) == (2, 1), "a monitor repairs nothing in maintenance mode"
     assert act(lab, "rabbitmq", "monitor", depth=20).rc == SUCCESS
     assert mirrors(lab, "n1", queue) == (2, 2)
 

@@ -13,8 +13,8 @@ from quorate.lib.rc import SUCCESS
 GONE = "deleted-under-its-client"
 
 
-def test_a_client_that_consumes_from_a_deleted_queue_is_disconnected(maintenance: Lab) -> None:
-    deaf, well = channel(maintenance, NODE), channel(maintenance, NODE)
+def test_a_client_that_consumes_from_a_deleted_queue_is_disconnected(lab: Lab) -> None:
+    deaf, well = channel(lab, NODE), channel(lab, NODE)
     try:
         for one, queue in ((deaf, GONE), (well, "is-there")):
             # Exclusive: it ends with the connection, whatever the test does to it.
@@ -22,9 +22,9 @@ def test_a_client_that_consumes_from_a_deleted_queue_is_disconnected(maintenance
             one.basic_consume(queue, lambda *_: None)
         # What the others do with the queues of a broker that died, also with those that are declared anew by then.
         forget = f'mnesia:dirty_delete(rabbit_queue, rabbit_misc:r(<<"/">>, queue, <<"{GONE}">>)).'
-        maintenance.exec(NODE, ["rabbitmqctl", "--quiet", "eval", forget], timeout=40)
-        maintenance.exec(NODE, ["sh", "-c", "date +%s > /run/quorate/rabbitmq.unsettled"])
-        assert act(maintenance, "rabbitmq", "monitor", depth=10).rc == SUCCESS
+        lab.exec(NODE, ["rabbitmqctl", "--quiet", "eval", forget], timeout=40)
+        lab.exec(NODE, ["sh", "-c", "date +%s > /run/quorate/rabbitmq.unsettled"])
+        assert act(lab, "rabbitmq", "monitor", depth=10).rc == SUCCESS
         with pytest.raises(exceptions.ConnectionClosedByBroker, match="was deleted with its broker"):
             deaf.connection.process_data_events(5)
         well.connection.process_data_events(0.5)

@@ -9,6 +9,7 @@ from calling import KeptLog, act
 from fake_host import AMQP_START, FakeCluster, FakeHost
 
 from quorate.agents.rabbitmq import RabbitMQ
+from quorate.agents.rabbitmq_datadir import DETS_MAGIC
 from quorate.lib.host import Result
 from quorate.lib.rc import Rc
 
@@ -41,6 +42,11 @@ class RabbitNode:
         self.host.files.folders.add("/var/lib/rabbitmq")
         self.data = f"/var/lib/rabbitmq/mnesia/rabbit@{name}"
         self.host.behave = self.come_up
+        # The result of evaluating rabbitmq-env.conf.
+        self.env = {"host": name, "RABBITMQ_NODENAME": "", "NODENAME": "", "MNESIA_BASE": "", "MNESIA_DIR": ""}
+        self.host.commands["/bin/sh"] = lambda argv: Result(0, "\n".join(self.env.values()) + "\n", "")
+        self.host.commands["mv"] = self.move
+        self.host.commands["sync"] = Result(0, "", "")
         for tool in ("rabbitmqctl", "rabbitmq-queues", "rabbitmq-diagnostics"):
             self.host.commands[f"{TOOLS}/{tool}"] = self.ctl
         self.queues: list[dict[str, object]] = []
@@ -65,6 +71,19 @@ class RabbitNode:
     @property
     def mirrors(self) -> bool:
         return int(self.release.partition(".")[0]) < 4
+
+    def move(self, argv: Sequence[str]) -> Result:
+        self.host.files.rename(*argv[-2:])
+        return Result(0, "", "")
+
+    def put_database(self, members: str = "rabbit@n1,rabbit@n2,rabbit@n3") -> None:
+        """Create the files of a broker that stopped together with all *members*."""
+        files = self.host.files
+        files.put(f"{self.data}/cluster_nodes.config", f"{{[{members}],[{members}]}}.\n")
+        files.put(f"{self.data}/nodes_running_at_shutdown", f"[{members}].\n")
+        files.put(f"{self.data}/msg_stores/0.rdq", "messages")
+        files.content[f"{self.data}/schema.DAT"] = bytes(4) + DETS_MAGIC
+        files.times[f"{self.data}/msg_stores/0.rdq"] = 1000.0
 
     def come_up(self, process: object) -> None:
         self.host.files.put(f"{self.data}/cluster_nodes.config", "x")
@@ -101,7 +120,8 @@ class RabbitNode:
         if "ha-mode" in definition and not self.mirrors:
             return Result(70, "", "Error:\nValidation failed\n[...] are not recognised policy settings")
         self.ctl_clear_policy([name], vhost)
-        row = {"vhost": vhost, "name": name, "pattern": pattern, "definition": definition, "priority": 0}
+        priority = next((int(word.partition("=")[2]) for word in words if word.startswith("--priority=")), 0)
+        row = {"vhost": vhost, "name": name, "pattern": pattern, "definition": definition, "priority": priority}
         self.policies.append({**row, "apply-to": words[words.index("--apply-to") + 1]})
         return Result(0, "", "")
 
@@ -127,6 +147,8 @@ class RabbitNode:
 
     def ctl_eval(self, words: list[str], vhost: str) -> Result:
         """What is evaluated disconnects clients, frees mirrored queues, or sees to quorum queues' logs or leaders."""
+        if "sys:get_state" in words[0]:
+            return Result(0, str([row["pid"] for row in self.channels if not row.get("healthy")]), "")
         if "close_connections" in words[0]:
             self.channels = [row for row in self.channels if f'"{row["connection"]}"' not in words[0]]
             return Result(0, "ok\n", "")

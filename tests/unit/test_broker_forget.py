@@ -249,18 +249,11 @@ def test_with_yes_it_is_done_and_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     assert sum("cluster_status" in argv for argv in node.asked) == 2
 
 
-@pytest.mark.parametrize("takes", [True, False])
-def test_our_agent_is_told_that_the_member_s_data_count_for_nothing(
-    monkeypatch: pytest.MonkeyPatch, takes: bool
-) -> None:
-    node = cluster(crm_attribute=Result(0 if takes else 1, "", ""))
+def test_forget_writes_nothing_to_the_cib(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = cluster()
     done = invoke(monkeypatch, node, "n3", "--yes")
-    assert done.return_value == 0
-    (told,) = [argv for argv in node.asked if "crm_attribute" in argv]
-    assert told[told.index("--node") + 1] == "n3"
-    assert told[told.index("--name") + 1] == "quorate-rabbitmq-left-behind"
-    assert ("the agent moves its data directory aside" in done.output) is takes
-    assert ("move its data directory aside, or it insists" in done.output) is not takes
+    assert not [argv for argv in node.asked if "crm_attribute" in argv]
+    assert "the agent moves its data directory aside" in done.output
 
 
 def test_refused_with_one_sentence_even_with_yes(

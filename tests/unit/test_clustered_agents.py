@@ -16,6 +16,7 @@ from quorate.agents.dashboard import Dashboard
 from quorate.agents.galera import Galera
 from quorate.agents.galera_election import NO_UUID, WAIT, Position
 from quorate.agents.rabbitmq import RabbitMQ
+from quorate.agents.rabbitmq_policy import PRIORITY
 from quorate.lib.deadline import Deadline
 from quorate.lib.host import Result
 from quorate.lib.params import Params
@@ -617,6 +618,16 @@ def test_a_server_with_its_own_patience_is_given_up_later(cluster: FakeCluster) 
     assert "wsrep_provider_options" not in node.asked()
 
 
+def test_probe_does_not_configure_an_unmanaged_galera_server(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(12, 0)
+    others_say(cluster, 11)
+    assert node.act("start", silence="0") == (SUCCESS, "")
+    node.host.attributes.unmanaged = "galera is not managed"
+    assert node.act("monitor", probe=True) == (SUCCESS, "")
+    assert "SET GLOBAL" not in node.asked()
+
+
 def test_how_long_a_silent_member_is_waited_for_follows_its_parameter(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
@@ -718,7 +729,7 @@ def test_the_first_of_fresh_nodes_forms_the_cluster(cluster: FakeCluster) -> Non
     node = RabbitNode(cluster)
     say(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
-    assert [value for _, _, value in cluster.history[2:]] == ["fresh", "form", "run"]
+    assert [value for _, key, value in cluster.history[2:] if key == "quorate-rabbitmq"] == ["fresh", "form", "run"]
     assert any("set_policy" in argv for argv in node.host.ran)
 
 
@@ -726,7 +737,7 @@ def test_a_policy_that_is_set_already_is_left(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     pattern = next(p.default for p in RabbitMQ.parameters if p.name == "mirror_pattern") or ""
     definition = json.dumps({"ha-sync-mode": "automatic", "ha-mode": "all"})
-    node.policies = [{"name": "quorate-mirror", "pattern": pattern, "definition": definition}]
+    node.policies = [{"name": "quorate-mirror", "priority": PRIORITY, "pattern": pattern, "definition": definition}]
     say(cluster, n2="fresh", n3="fresh")
     node.act("start")
     assert not any("set_policy" in argv for argv in node.host.ran)
@@ -756,6 +767,7 @@ def test_a_node_with_data_starts_with_it_and_alone(cluster: FakeCluster) -> None
 def test_a_member_whose_join_was_not_seen_to_work_starts_with_its_data(cluster: FakeCluster, members: str) -> None:
     """All lost power just then: the others wait for it."""
     node = RabbitNode(cluster)
+    node.put_database()
     node.host.files.put(f"{node.data}/cluster_nodes.config", f"{{{members},{members}}}.\n")
     node.host.files.put("/var/lib/rabbitmq/quorate-rabbitmq.joining")
     say(cluster, n2="data", n3="data")

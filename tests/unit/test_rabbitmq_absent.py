@@ -10,12 +10,19 @@ from rabbit_node import RabbitNode, say
 
 from quorate.agents.rabbitmq_absent import Claim, plain, precedence, resumption, succession, welcome
 from quorate.agents.rabbitmq_forming import DATA, FAILED, FORM, FRESH, LEFT, PAUSED, RUN
+from quorate.agents.rabbitmq_membership import Membership
 from quorate.agents.rabbitmq_standstill import Standstill
-from quorate.lib.rc import ERR_GENERIC, SUCCESS, OcfError
+from quorate.lib.rc import ERR_GENERIC, SUCCESS
 
 PEERS = ("n1", "n2", "n3")
 GONE = frozenset({"n3"})
-MARK = "quorate-rabbitmq-left-behind"
+MARK = "quorate-rabbitmq-membership"
+
+
+def removed(node: RabbitNode, peer: str) -> bool:
+    """Whether the record on the disk of *node* has *peer* as removed."""
+    path = "/var/lib/rabbitmq/quorate-rabbitmq.membership"
+    return Membership(node.host, path, MARK, PEERS, node.name, f"rabbit@{node.name}").is_removed(peer)
 
 
 def claim(written: float, given_up: frozenset[str] = GONE) -> str:
@@ -174,7 +181,7 @@ def test_a_node_that_stays_away_is_given_up_and_forgotten(cluster: FakeCluster) 
     say(cluster, n2=claim(999.0))
     assert node.act("start", timeout=240, patience="60s") == (SUCCESS, "")
     assert node.asked("forget_cluster_node") == [["--offline", "rabbit@n3"]]
-    assert cluster.permanent["n3", MARK] == "n1"
+    assert removed(node, "n3")
     assert any("n3 is forgotten as a member" in line for line in node.log.lines)
     # Another life of the data has begun.
     assert not node.host.files.exists("/var/lib/rabbitmq/quorate-rabbitmq.ended")
@@ -190,7 +197,7 @@ def outlasted(cluster: FakeCluster, running: str) -> RabbitNode:
 
 
 def said_by(cluster: FakeCluster, node: str) -> list[str | None]:
-    return [word for name, _, word in cluster.history if name == node]
+    return [word for name, key, word in cluster.history if key != MARK and name == node]
 
 
 def test_after_a_planned_stop_of_all_the_last_has_its_tables_before_the_others_begin(cluster: FakeCluster) -> None:
@@ -557,7 +564,7 @@ def test_one_that_was_forgotten_while_it_waited_does_not_start_with_its_data(clu
     say(cluster, n2=FORM)
 
     def forgotten() -> None:
-        cluster.permanent["n1", MARK] = "n2"
+        cluster.write("n2", MARK, "rabbit@n2/n1:1")
         say(cluster, n2="run")
         node.host.serve(("10.0.0.2", 5672), AMQP_START)
 
@@ -573,9 +580,9 @@ def test_a_forgotten_node_keeps_nobody_from_going_on(cluster: FakeCluster) -> No
     cluster.partition(["n1", "n2"], ["n3"])
     forgotten = RabbitNode(cluster, "n2")
     forgotten.host.files.put(f"{forgotten.data}/cluster_nodes.config", "old")
-    cluster.permanent["n2", MARK] = "n1"
+    cluster.write("n1", MARK, "rabbit@n1/n2:1")
     assert forgotten.act("start", timeout=20)[0] == ERR_GENERIC
-    assert {word for name, _, word in cluster.history if name == "n2"} == {LEFT, None}
+    assert {word for name, key, word in cluster.history if key != MARK and name == "n2"} == {LEFT, None}
     node = dead(cluster, written=1000.0)
     say(cluster, n2=LEFT)
     node.act("start", timeout=240, patience="1s")
@@ -589,19 +596,10 @@ def test_a_node_is_forgotten_once_though_the_start_that_did_it_got_no_further(cl
     say(cluster, n2=claim(999.0))
     node.act("start", timeout=240, patience="1s")
     node.act("stop")
-    remember = node.host.attributes.remember
-
-    def times_out(*_: str) -> None:
-        node.host.attributes.remember = remember  # type: ignore[method-assign]
-        node.members.remove("rabbit@n3")
-        raise OcfError(ERR_GENERIC, "crm_attribute did not end within 10.0 s")
-
-    node.host.attributes.remember = times_out  # type: ignore[method-assign]
-    assert node.act("start", timeout=240, patience="1s") == (ERR_GENERIC, "crm_attribute did not end within 10.0 s")
-    node.act("stop")
+    node.members.remove("rabbit@n3")
     assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
     assert len(node.asked("force_boot")) == 1
-    assert cluster.permanent["n3", MARK] == "n1"
+    assert removed(node, "n3")
 
 
 def test_without_patience_s_end_or_quorum_nobody_is_forgotten(cluster: FakeCluster) -> None:
@@ -620,7 +618,7 @@ def test_without_patience_s_end_or_quorum_nobody_is_forgotten(cluster: FakeClust
 def test_a_forgotten_node_joins_anew_and_keeps_its_old_data(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
-    cluster.permanent["n1", MARK] = "n2"
+    cluster.write("n2", MARK, "rabbit@n2/n1:1")
     cluster.partition(PEERS)
     say(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
@@ -636,7 +634,7 @@ def test_a_forgotten_node_joins_anew_and_keeps_its_old_data(cluster: FakeCluster
     assert node.asked("grow") == [["rabbit@n1", "all"]]
     (aside,) = [path for path, content in node.host.files.content.items() if content == b"old"]
     assert ".set-aside-" in aside
-    assert cluster.permanent["n1", MARK] == ""
+    assert not removed(node, "n1")
     # The next start is one like any other.
     assert node.act("stop") == (SUCCESS, "")
     del node.host.sockets["127.0.0.1", 5672]
@@ -665,7 +663,7 @@ def test_a_member_with_a_new_disk_gets_its_copies_anew(cluster: FakeCluster, rel
     steps = [command for command in commands if command in ("shrink", "forget_cluster_node", "grow")]
     assert steps == ["shrink", *(["forget_cluster_node"] if forgotten else []), "grow"]
     assert node.asked("forget_cluster_node") == [["rabbit@n1", "--node", "rabbit@n2"]] * forgotten
-    assert cluster.permanent["n1", MARK] == ""
+    assert not removed(node, "n1")
 
 
 def test_a_node_that_was_never_a_member_just_joins(cluster: FakeCluster) -> None:
@@ -677,7 +675,8 @@ def test_a_node_that_was_never_a_member_just_joins(cluster: FakeCluster) -> None
 
 def disowned(node: RabbitNode) -> None:
     """The others have forgotten the node's broker, which ends over that until it begins anew."""
-    node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
+    node.put_database()
+    node.host.files.put(f"{node.data}/rabbit_user.DCD", "old")
 
     def boots(process: object) -> None:
         if not node.asked("shrink"):
@@ -694,7 +693,7 @@ def test_a_member_that_was_forgotten_by_hand_joins_anew(cluster: FakeCluster) ->
     disowned(node)
     assert node.act("start") == (SUCCESS, "")
     assert any("is none any more: it joins as a new one" in line for line in node.log.lines)
-    assert len([path for path in node.host.files.content if ".set-aside-" in path]) == 1
+    assert len([path for path in node.host.files.content if ".set-aside-" in path and "schema" in path]) == 1
     assert node.asked("grow") == [["rabbit@n1", "all"]]
 
 
@@ -717,7 +716,7 @@ def test_a_broker_that_was_reset_by_hand_disowns_nobody(cluster: FakeCluster) ->
     say(cluster, n3=None)
     assert node.act("start")[0] == ERR_GENERIC
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
-    assert cluster.permanent.get(("n1", MARK), "") == ""
+    assert not removed(node, "n1")
 
 
 def test_data_that_a_queue_has_nowhere_else_are_not_set_aside(cluster: FakeCluster) -> None:
@@ -776,7 +775,7 @@ def test_with_khepri_most_of_the_members_suffice(cluster: FakeCluster, here: dic
 def test_a_quorum_queue_that_keeps_a_lost_member_keeps_it_out(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
-    cluster.permanent["n1", MARK] = "n2"
+    cluster.write("n2", MARK, "rabbit@n2/n1:1")
     cluster.partition(PEERS)
     say(cluster, n2="run", n3="run")
     for address in ("10.0.0.2", "10.0.0.3"):

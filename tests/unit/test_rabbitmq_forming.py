@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import pytest
+from fake_host import FakeCluster
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+from rabbit_node import RabbitNode
 
+from quorate.agents.rabbitmq_datadir import MEMBERS, RUNNING, SCHEMA, DataDirectory
+from quorate.agents.rabbitmq_env import NodeEnv
 from quorate.agents.rabbitmq_forming import DATA, FORM, FRESH, RUN, decide
 
 PEERS = ("n1", "n2", "n3")
@@ -79,6 +83,19 @@ class Node:
         self.stage = "off"
         self.peers: tuple[str, ...] = ()
         self.seen = 0
+        # State files with replaced content; None for a missing file.
+        self.damage: dict[str, str | None] = {}
+
+    def directory(self) -> DataDirectory:
+        """The data directory as the agent sees it."""
+        fake = RabbitNode(FakeCluster(PEERS))
+        if self.disk:
+            fake.put_database()
+        for name, content in self.damage.items():
+            fake.host.files.remove(f"{fake.data}/{name}")
+            if content is not None:
+                fake.host.files.put(f"{fake.data}/{name}", content)
+        return DataDirectory(fake.host, NodeEnv("rabbit@n1", "/var/lib/rabbitmq/mnesia", fake.data), "rabbitmq")
 
     @property
     def up(self) -> bool:
@@ -132,11 +149,13 @@ class Forming(RuleBasedStateMachine):
                 steps[node.stage](name, node)
 
     def publish(self, name: str, node: Node) -> None:
-        self.write(name, DATA if node.disk else FRESH)
+        if node.directory().has_lost_schema():
+            return
+        self.write(name, DATA if node.directory().has_data() else FRESH)
         node.stage = "waiting"
 
     def decide(self, name: str, node: Node) -> None:
-        decision = decide(name, PEERS, self.view(name), fresh=not node.disk, quorate=True)
+        decision = decide(name, PEERS, self.view(name), fresh=not node.directory().has_data(), quorate=True)
         node.peers = decision.peers
         node.stage = {"form": "forming", "join": "joining", "rejoin": "rejoining", "wait": "waiting"}[decision.action]
         if decision.action == "form":
@@ -151,6 +170,9 @@ class Forming(RuleBasedStateMachine):
         node.stage = "up"
 
     def rejoin(self, name: str, node: Node) -> None:
+        if SCHEMA in node.damage:
+            self.wrong = f"{name} boots without its schema, which erases its tables"
+        node.damage.clear()
         node.stage = "up"
 
     def join(self, name: str, node: Node) -> None:
@@ -187,6 +209,15 @@ class Forming(RuleBasedStateMachine):
             self.write(name, "")
             self.nodes[name].stage = "stopping"
 
+    @rule(
+        name=st.sampled_from(PEERS),
+        files=st.dictionaries(st.sampled_from([MEMBERS, RUNNING, SCHEMA]), st.none() | st.text(max_size=12)),
+    )
+    def damage_state_files(self, name: str, files: dict[str, str | None]) -> None:
+        node = self.nodes[name]
+        if node.disk and node.stage in ("off", "crashed"):
+            node.damage |= files
+
     @invariant()
     def one_cluster(self) -> None:
         assert not self.wrong, self.wrong
@@ -197,6 +228,8 @@ class Forming(RuleBasedStateMachine):
         if not self.nodes:
             return
         for name in PEERS:
+            # The operator restores a lost schema.
+            self.nodes[name].damage.pop(SCHEMA, None)
             if self.nodes[name].stage == "stopping":
                 self.go_on([name], True)
         for _ in range(12):

@@ -8,7 +8,17 @@ import pytest
 from fake_host import FakeCluster
 from rabbit_node import PATTERN, RabbitNode, say, started
 
-from quorate.agents.rabbitmq_policy import CLEAR, KEEP, NAME, SET, outranking, release, step, wanted
+from quorate.agents.rabbitmq_policy import (
+    CLEAR,
+    KEEP,
+    NAME,
+    PRIORITY,
+    SET,
+    overriding_without_mirrors,
+    release,
+    step,
+    wanted,
+)
 from quorate.lib.rc import ERR_CONFIGURED, SUCCESS
 
 
@@ -33,7 +43,7 @@ def test_the_definition_of_the_policy(mirror: str, sync: str, expected: dict[str
     assert wanted(mirror, 2, sync) == expected
 
 
-OURS: dict[str, object] = {"name": NAME, "pattern": ".*", "definition": ALL, "apply-to": "queues", "priority": 0}
+OURS: dict[str, object] = {"name": NAME, "pattern": ".*", "definition": ALL, "apply-to": "queues", "priority": PRIORITY}
 
 
 @pytest.mark.parametrize(
@@ -44,7 +54,7 @@ OURS: dict[str, object] = {"name": NAME, "pattern": ".*", "definition": ALL, "ap
         ({"pattern": "^x"}, SET),
         ({"definition": {"ha-mode": "all"}}, SET),
         ({"apply-to": "exchanges"}, SET),
-        ({"priority": 3}, SET),
+        ({"priority": 0}, SET),
         ({"name": "another"}, SET),
     ],
 )
@@ -59,11 +69,12 @@ def test_an_operator_s_policy_that_outranks_ours_is_known() -> None:
         OURS,
         {"name": "ttl", "apply-to": "queues", "priority": 0},
         {"name": "everything", "apply-to": "all", "priority": 7},
-        {"name": "below", "apply-to": "queues", "priority": -1},
+        {"name": "below", "apply-to": "queues", "priority": PRIORITY - 1},
+        {"name": "mirrors", "priority": 0, "definition": ALL},
         {"name": "shovels", "apply-to": "exchanges", "priority": 9},
         {"name": "streams", "apply-to": "streams", "priority": 9},
     ]
-    assert outranking(rows) == ["ttl", "everything"]
+    assert overriding_without_mirrors(rows) == ["ttl", "everything"]
 
 
 @pytest.mark.parametrize(
@@ -111,7 +122,7 @@ def test_an_operator_s_policy_is_told_and_left(cluster: FakeCluster) -> None:
     say(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     assert node.policies[0] == theirs
-    assert any(line.startswith("WARNING: theirs may apply") for line in node.log.lines)
+    assert any(line.startswith("WARNING") and "theirs" in line for line in node.log.lines)
 
 
 def test_a_release_without_mirrored_queues_is_told_once_and_starts(cluster: FakeCluster) -> None:
