@@ -15,6 +15,10 @@ if TYPE_CHECKING:
 DIST_PACKAGES = "/usr/lib/python3/dist-packages"
 
 
+class AmbiguousUrlError(ValueError):
+    """A URL has a second '@', so what SQLAlchemy takes for the host may be part of the password."""
+
+
 class Connection:
     """One ``[section] connection = mysql+pymysql://user:password@host:port/name`` of a service's configuration."""
 
@@ -38,16 +42,21 @@ def parse_url(section: str, url: str) -> Connection | None:
     """The MySQL connection that SQLAlchemy would make of *url*; None for another database or an unreadable URL.
 
     Not by urllib: it takes a '/' or '#' in a password for the end of the host, and quotes what it cannot read.
+
+    Raises:
+        AmbiguousUrlError: The password contains an unescaped '@'.
     """
     from urllib.parse import unquote
 
     scheme, slashes, rest = url.partition("://")
     if not slashes or not scheme.startswith("mysql"):
         return None
-    login, at, place = rest.partition("@")
-    if not at:
-        login, place = "", rest
+    login, _, place = rest.rpartition("@")
     user, _, password = login.partition(":")
+    if "@" in password:
+        if "=" in password.partition("@")[2].partition("?")[2]:
+            return None  # Possibly a valid URL with '@' in its query. Neither reading is safe to quote.
+        raise AmbiguousUrlError(f"the password in [{section}] connection contains an unescaped '@'; write it as %40")
     place, _, database = place.partition("/")
     host, _, port = place.partition(":")
     port = port or "3306"
@@ -85,7 +94,11 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
         return (
             "" if not deep else f"its configuration {config} cannot be read: {(error.strerror or str(error)).lower()}"
         )
-    for connection in connections(text, sections):
+    try:
+        configured = connections(text, sections)
+    except AmbiguousUrlError as error:
+        return str(error) if deep else ""
+    for connection in configured:
         address = _address(host, connection.host, timeout)
         if not address:
             problem = "has a name that cannot be resolved"

@@ -142,6 +142,18 @@ class UwsgiApi(Daemon):
     def listens_on(self) -> tuple[str, int]:
         return self.address()
 
+    def known_secrets(self) -> list[str]:
+        from urllib.parse import unquote
+
+        from quorate.lib.redact import find_secrets
+
+        try:
+            lines = self.host.files.read(self.params.text("config")).decode("utf-8", "replace").splitlines()
+        except OSError:
+            return []
+        secrets = [secret for line in lines if not line.lstrip().startswith("#") for _, secret in find_secrets(line)]
+        return secrets + [unquote(secret) for secret in secrets]
+
     def probe_service(self, deadline: Deadline) -> None:
         status = http_status(self.host, self.address(), self.params.text("probe_path"), deadline)
         if status >= 500:

@@ -100,8 +100,8 @@ def _fragment(section: str, element: etree._Element, place: Place) -> Fragment:
             refers.extend(str(node.get(name)) for name in _REFERENCES if node.get(name) is not None)
             if node.tag == "rsc_location" and node.get("node") is not None:
                 nodes.append(str(node.get("node")))
-        if node.tag == "nvpair":
-            objection = secret.objection(node.get("name", ""), node.get("value", ""))
+        for name, value in secret.named_values(node):
+            objection = secret.objection(name, value)
             if objection:
                 raise place.problem(f"{element.get('id')}: {objection}")
     element.tail = None

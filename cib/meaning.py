@@ -28,10 +28,12 @@ class Meaning:
     """A configuration as facts. Equal when both configurations mean the same.
 
     *names* are the ids of what means the same under any id (constraints), for people.
+    *source* is the ``<configuration>`` that the facts were read from.
     """
 
     facts: Mapping[Place, str]
     names: Mapping[Place, str] = field(default_factory=dict, compare=False)
+    source: etree._Element | None = field(default=None, compare=False, repr=False)
 
 
 def meaning(cib: str | bytes | etree._Element) -> Meaning:
@@ -86,7 +88,7 @@ class _Reader:
                 reader(section)
             else:
                 self._other(str(section.tag), [section])
-        return Meaning(self.facts, self.names)
+        return Meaning(self.facts, self.names, self.section)
 
     # -- sections ----------------------------------------------------------------------------------------------
 

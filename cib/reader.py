@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.cib import declared, options, overlay, source
+from quorate.cib import declared, options, overlay, secret, source
 from quorate.cib.alerts import read_alerts, read_tags
 from quorate.cib.defaults import read_defaults
 from quorate.cib.extra import Fragment, read_extra
@@ -40,6 +40,9 @@ def parse_topology(text: str, file: str = "topology") -> Topology:
 
 def _topology(root: Entry) -> Topology:
     items = root.mapping(declared.TOPOLOGY)
+    for key, item in items.items():
+        if key != "extra":  # XML, which is checked after parsing
+            secret.refuse_embedded(item, key)
     for key in ("nodes", "services"):
         if key not in items:
             raise root.place.problem(f"the key {key!r} is missing")

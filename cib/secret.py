@@ -1,58 +1,89 @@
-"""Secrets never enter the CIB: group haclient reads it on every node, and every report carries it."""
+"""Secrets in a CIB: refused when generating one, and redacted in reports about an existing one."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
+from dataclasses import fields, is_dataclass, replace
+from typing import Any, TypeVar, cast
 
-_WORDS = {
-    "password",
-    "passwd",
-    "pass",
-    "passphrase",
-    "secret",
-    "token",
-    "credential",
-    "credentials",
-    "community",
-}
-_KEYS = ("apikey", "api_key", "private_key", "secret_key", "access_key")
-_ELSEWHERE = ("script", "file", "path")
-_USERINFO = re.compile(r"[a-z][a-z0-9+.-]*://[^/@\s:]*:[^/@\s]+@", re.IGNORECASE)
+from lxml import etree
 
+from quorate.cib.source import Entry
+from quorate.lib.redact import REDACTED, find_secrets, is_secret, redact, redact_known
 
-_ASSIGNED = re.compile(r"""([A-Za-z0-9_-]+)=('[^']*'|"[^"]*"|\S+)""")
+T = TypeVar("T")
 
-
-def assigned(text: str) -> tuple[str, ...]:
-    """The names of the secrets that *text* (a command's options) gives: ``-e MYSQL_PASSWORD=x``."""
-    return tuple(found[1] for found in _ASSIGNED.finditer(text) if objection(found[1], found[2]) is not None)
-
-
-def masked(text: str, instead: str) -> str:
-    """*text* with *instead* in place of the secrets that it gives."""
-
-    def hide(found: re.Match[str]) -> str:
-        if objection(found[1], found[2]) is None:
-            return found[0]
-        return f"{found[1]}={instead}{')' if found[2].endswith(')') else ''}"
-
-    return _ASSIGNED.sub(hide, text)
+_MIN_DISTINCTIVE_LENGTH = 6
+"""A shorter secret is redacted only beside its name: elsewhere the same text is probably an ordinary word."""
+_IDENTIFIERS = ("id", "uname", "name", "type", "provider")
 
 
 def objection(key: str, value: str) -> str | None:
-    """Why *key* with *value* may not stand in the CIB, or None.
+    """Return why *key* with *value* must not be stored in the CIB, or None if it may."""
+    if is_secret(key, value):
+        return _sentence(f"{key!r} is a secret")
+    return _embedded_objection(key, value)
 
-    A key that names where the secret is kept (``passwd_script``, ``password_file``) is welcome.
-    """
-    parts = [part for part in re.split(r"[-_.]", key.lower()) if part]
-    if parts and parts[-1] not in _ELSEWHERE:
-        if any(part in _WORDS or part.endswith(("password", "passwd")) for part in parts):
-            return _sentence(f"{key!r} is a secret")
-        if "_".join(parts).endswith(_KEYS):
-            return _sentence(f"{key!r} is a secret")
-    if _USERINFO.search(value):
-        return _sentence(f"the value of {key!r} contains a password (user:password@)")
-    return None
+
+def refuse_embedded(entry: Entry, key: str) -> None:
+    """Raise :class:`Problem` if any value at or below the topology's *entry* contains a secret."""
+    if message := _embedded_objection(key, entry.text):
+        raise entry.place.problem(message)
+    for name, child in (*entry.items.items(), *((key, element) for element in entry.elements)):
+        refuse_embedded(child, name)
+
+
+def named_values(element: etree._Element) -> Iterator[tuple[str, str]]:
+    """Yield the XML attributes of *element*. The value of an nvpair or expression gets the name it belongs to."""
+    for name, value in element.items():
+        if name == "value":
+            yield element.get("name") or element.get("attribute") or name, value
+        elif name not in _IDENTIFIERS:
+            yield name, value
+
+
+class Redactor:
+    """Removes the secrets found in some CIBs from reports about them."""
+
+    def __init__(self, cibs: Iterable[etree._Element]) -> None:
+        elements = [element for cib in cibs for element in cib.iter("*")]
+        pairs = {pair for element in elements for pair in named_values(element)}
+        self._replacements: list[tuple[str, str, str]] = []
+        secrets = set()
+        for name, value in sorted(pairs, key=lambda pair: (-len(pair[1]), pair)):
+            if is_secret(name, value):
+                secrets.add(value)
+                beside_name = rf"""({re.escape(name)}(?:=|, value=| (?:eq|ne|[lg]te?|is) )['"]?)"""
+                self._replacements.append((value, beside_name, REDACTED))
+            elif embedded := find_secrets(value):
+                secrets.update(secret for _, secret in embedded)
+                self._replacements.append((value, "()", redact(value)))
+        # Redacting a password that is also a resource's name would both garble the report and reveal the password.
+        identifiers = {element.get(name) for element in elements for name in _IDENTIFIERS} if secrets else set()
+        self._secrets = {secret for secret in secrets - identifiers if len(secret) >= _MIN_DISTINCTIVE_LENGTH}
+
+    def redact(self, report: T) -> T:
+        """Return *report* without secrets. It is a string, or any nesting of dataclasses and tuples."""
+        return cast(T, self._redact(report)) if self._replacements else report
+
+    def _redact(self, item: Any) -> Any:
+        if type(item) is str:
+            for value, prefix, replacement in self._replacements:
+                if value in item:
+                    item = re.sub(prefix + re.escape(value), r"\g<1>" + replacement.replace("\\", r"\\"), item)
+            # A single word is an identifier or a verdict, which code compares.
+            return redact_known(item, self._secrets) if " " in item else item
+        if type(item) is tuple:
+            return tuple(map(self._redact, item))
+        if is_dataclass(item) and not isinstance(item, type):
+            return replace(item, **{f.name: self._redact(getattr(item, f.name)) for f in fields(item) if f.init})
+        return item
+
+
+def _embedded_objection(key: str, value: str) -> str | None:
+    found = find_secrets(value)
+    return _sentence(f"the value of {key!r} contains a password ({found[0][0]})") if found else None
 
 
 def _sentence(what: str) -> str:

@@ -15,6 +15,7 @@ from quorate.lab.cluster import Lab
 from quorate.lab.events import PACEMAKER
 from quorate.lab.progress import Progress
 from quorate.lib.problem import Failed, Problem
+from quorate.lib.redact import REDACTED, redact
 
 COMMANDS = {
     "crm_mon.txt": "crm_mon -1 --inactive --show-detail --failcounts --operations",
@@ -45,21 +46,9 @@ LOGS = (
 RUN_COMMANDS = ("crm_mon.txt", "corosync-quorumtool.txt", "stonith-history.txt", "processes.txt", "iptables.txt")
 """Those of :data:`COMMANDS` that are asked at the end of a run."""
 
-REMOVED = b"(secret removed)"
+REMOVED = REDACTED.encode()
 _PATIENCE = 20.0
 
-# Secrets that are not the lab's own, by what stands around them: of a run's own database users in a statement that
-# failed, in a URL, in a header, of other agents in the CIB; and the tokens of keystone by their looks.
-_SECRETS = (
-    re.compile(rb"(IDENTIFIED BY (?:PASSWORD )?['\"])([^'\"]+)"),
-    re.compile(rb"(://[^/\s:@'\"]{1,64}:)([^/\s@'\"]{1,256})(?=@)"),
-    re.compile(rb"(-[Tt]oken['\"]?[:=] {0,4}[bu]?['\"]?)([^\s'\",;{}]+)"),
-    re.compile(rb"(sessionid=|csrftoken=|csrfmiddlewaretoken=)([^\s;'\"&]+)"),
-    re.compile(rb"([Pp]assw(?:or)?d(?:=|['\"]: {0,4}[bu]?)['\"]?)([^\s'\",;&<>]{3,})"),
-    re.compile(rb"(passw(?:or)?d[\w-]{0,32}\" value=\")([^\"]+)"),
-    re.compile(rb"(--password )(\S+)"),
-    re.compile(rb"()(gAAAAA[\w-]{40,}={0,2})"),
-)
 # What Pacemaker and the agents say about each action: what was asked, how it ended, and why.
 _ACTION = re.compile(
     r"\S+ +\d+ [\d:.]+ (?:\S+ pacemaker-(?:execd|controld) .*(?:local execution|Result of|executing - |log_finished)"
@@ -101,9 +90,7 @@ def mask(content: bytes, secrets: Iterable[bytes] = ()) -> bytes:
     for secret in secrets:
         if len(secret) >= 8:
             content = content.replace(secret, REMOVED)
-    for pattern in _SECRETS:
-        content = pattern.sub(rb"\1" + REMOVED, content)
-    return content
+    return redact(content.decode("utf-8", "surrogateescape")).encode("utf-8", "surrogateescape")
 
 
 def clean(root: Path, secrets: Iterable[bytes]) -> int:

@@ -525,6 +525,10 @@ class Daemon(Agent):
             return error.seen
         return ""
 
+    def known_secrets(self) -> list[str]:
+        """Return the secrets that the service might log without any recognisable context."""
+        return []
+
     def last_words(self) -> str:
         """The last line that the service logged, for a reason; more of them go to our own log.
 
@@ -537,6 +541,11 @@ class Daemon(Agent):
                 lines += self.host.files.tail(path, 5, self._logs_before.get(path, 0))
         if not lines:
             return ""
+        from quorate.lib.redact import redact
+
+        # Redact before truncating: a URL cut off before its '@' is no longer recognisable.
+        secrets = self.known_secrets()
+        lines = [redact(line, secrets) for line in lines]
         self.log.error("last lines of the service's logs:\n" + "\n".join(lines))
         return f"; last log line: {lines[-1].strip()[:200]}"
 

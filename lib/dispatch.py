@@ -157,17 +157,23 @@ def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -
         return perform(agent, context, given), ""
     except OcfError as error:
         (log.warning if error.rc >= DEGRADED else log.error)(f"{action}: {error.reason}")
-        return error.rc, error.reason
+        return error.rc, _redact(error.reason)
     except OSError as error:
         reason = f"{error.strerror}: {error.filename}" if error.filename else str(error)
         log.error(f"{action}: {reason}")
-        return ERR_GENERIC, reason
+        return ERR_GENERIC, _redact(reason)
     except Exception as error:
         import traceback
 
         log.error(f"{action}: unexpected {type(error).__name__}\n{traceback.format_exc()}")
-        what = f"{type(error).__name__}: {error}"
+        what = _redact(f"{type(error).__name__}: {error}")
         return ERR_GENERIC, f"internal error in {action}: {what}; the traceback is in the log"
+
+
+def _redact(reason: str) -> str:
+    from quorate.lib.redact import redact
+
+    return redact(reason)
 
 
 def run(agent: type[Agent], argv: list[str], version: str) -> int:

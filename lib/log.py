@@ -1,7 +1,7 @@
 """Logging as the cluster expects it: syslog, and the cluster's log file (``HA_debuglog`` for debug, where it is set).
 
 The ``logging`` package costs more than an interpreter start; this is what an agent needs of it.
-Never give it a secret: a log is read by more people than a credentials file.
+Recognisable secrets are redacted, because messages quote the logs and error output of services.
 """
 
 from __future__ import annotations
@@ -45,8 +45,10 @@ class Log:
     def _write(self, level: int, word: str, message: str) -> None:
         import syslog
 
+        from quorate.lib.redact import redact
+
         # What was read from a file may hold what UTF-8 cannot say.
-        message = message.encode("utf-8", "backslashreplace").decode().replace("\0", "\\0")
+        message = redact(message).encode("utf-8", "backslashreplace").decode().replace("\0", "\\0")
         syslog.openlog(self.name, syslog.LOG_PID, syslog.LOG_DAEMON)
         for line in message.splitlines():
             syslog.syslog(level, f"{word}: {line}")

@@ -12,6 +12,12 @@ class Problem(Exception):
 
     exit_code = 2
 
+    def __str__(self) -> str:
+        """Return the message without secrets: it may quote bad input or another program's output."""
+        from quorate.lib.redact import redact
+
+        return redact(super().__str__())
+
 
 class Failed(Problem):
     """The input was good, but what was asked did not succeed (a check said no, a step failed). Exit code 1."""

@@ -13,6 +13,7 @@ from quorate.cib.facts.cluster import facts_of
 from quorate.cib.lint.repair import Repair
 from quorate.cib.lint.rule import Rule, Severity, Subject
 from quorate.cib.lint.rules import BY_ID, RULES
+from quorate.cib.secret import Redactor
 from quorate.cib.source import suggest
 from quorate.lib.problem import Problem
 
@@ -47,11 +48,12 @@ def choose(only: Collection[str] = (), ignore: Collection[str] = (), least: Seve
 def lint(document: Document, rules: Iterable[Rule] = RULES, agents: Catalogue | None = None) -> list[Finding]:
     """What *rules* find in *document*, by line; *agents* knows agents beside our own."""
     subject = Subject.of(facts_of(document.root), agents)
+    redactor = Redactor([document.root])
     found = []
     for rule in rules:
         for hit in rule.check(subject):
             identifier, line = _nearest_id(hit.element), document.line(hit.element)
-            found.append(Finding(rule, hit.message, hit.element, identifier, line, hit.repairs))
+            found.append(Finding(rule, redactor.redact(hit.message), hit.element, identifier, line, hit.repairs))
     return sorted(found, key=lambda finding: finding.line or 0)
 
 

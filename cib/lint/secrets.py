@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from quorate.cib import secret
 from quorate.cib.facts.pairs import Pair
 from quorate.cib.lint.rule import ERROR, WARNING, Hit, Subject, rule
+from quorate.lib.redact import find_secrets
 
 _KNOWN = {
     "password",
@@ -81,11 +82,12 @@ def secret_in_attribute(subject: Subject) -> Iterator[Hit]:
         "nodes//nvpair",
         "crm_config//nvpair",
         "alerts//nvpair",
+        "alerts//recipient",
         "rsc_defaults//nvpair",
         "op_defaults//nvpair",
     ):
         for element in configuration.iterfind(path):
-            name, text = element.get("name", ""), element.get("value", "")
+            name, text = element.get("name", str(element.tag)), element.get("value", "")
             if text and secret.objection(name, text) is not None:
                 yield Hit(element, f"{name} is a secret in the CIB")
 
@@ -101,9 +103,9 @@ def secret_in_container_options(subject: Subject) -> Iterator[Hit]:
     for bundle in subject.facts.containers:
         for child in bundle.element if bundle.kind == "bundle" else ():
             for name in ("options", "run-command"):
-                secrets = secret.assigned(child.get(name, ""))
+                secrets = find_secrets(child.get(name, ""))
                 if secrets:
-                    yield Hit(child, f"bundle {bundle.id}: {name} has {secrets[0]} in it")
+                    yield Hit(child, f"bundle {bundle.id}: {name} has {secrets[0][0]} in it")
 
 
 RULES = (secret_in_parameter, secret_default, secret_in_attribute, secret_in_container_options)

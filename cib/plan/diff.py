@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 
 from quorate.cib import secret
 from quorate.cib.meaning import Meaning, Place
 from quorate.cib.meaning_values import PROPERTIES
+from quorate.lib.redact import REDACTED
 
-HIDDEN = "(a secret, not shown)"
 ADDED, REMOVED, CHANGED = "added", "removed", "changed"
 
 _WHOLES = ("resource", "node", "alert")
 """What comes and goes with all that is in it."""
-_PAIR = re.compile(r"name=([^,()]+), value=([^()]*)\)")
 
 
 @dataclass(frozen=True)
@@ -66,7 +64,8 @@ def differences(old: Meaning, new: Meaning) -> tuple[Change, ...]:
             changes.append(_constraint(place, old, new))
         else:
             changes.append(_part(place, before, after))
-    return tuple(_paired(changes))
+    redactor = secret.Redactor(side.source for side in (old, new) if side.source is not None)
+    return redactor.redact(tuple(_paired(changes)))
 
 
 def leftovers(changes: Iterable[Change], cluster: str) -> tuple[Change, ...]:
@@ -130,7 +129,7 @@ def _details(place: Place, inner: Iterable[Place], facts: Mapping[Place, str]) -
 
 
 def _pair(rest: Place, value: str) -> str:
-    name = _masked_text(" ".join(rest))
+    name = " ".join(rest)
     return f"{name}={value}" if value else name
 
 
@@ -152,12 +151,12 @@ def _part(place: Place, before: str | None, after: str | None) -> Change:
     if first in ("tag", "acl", "fencing level"):
         return Change(first, action, " ".join(place[1:]), old=old, new=new)
     if first == "other":
-        return Change(first, action, place[1], _masked_text(" ".join(place[2:])), old, new)
+        return Change(first, action, place[1], " ".join(place[2:]), old, new)
     if len(place) == 2:
         return Change(first, action, place[1], old=old, new=new)
     kind = f"{first} {place[2]}" if first in ("node", "alert") else place[2]
     kind = "operation option" if kind == "operation" else kind
-    return Change(kind, action, place[1], _masked_text(" ".join(place[3:])), old, new)
+    return Change(kind, action, place[1], " ".join(place[3:]), old, new)
 
 
 def _paired(changes: Iterable[Change]) -> Iterator[Change]:
@@ -193,14 +192,5 @@ def _merged(gone: Change, come: Change) -> Change:
 def _masked(place: Place, value: str) -> str:
     names = [part for part in place if not part.startswith("when ")]
     if value and names and secret.objection(names[-1], value) is not None:
-        return HIDDEN
-    return _masked_text(value)
-
-
-def _masked_text(text: str) -> str:
-    """*text* without the values of name-value pairs, and of what a command's options give, that look like secrets."""
-
-    def hide(found: re.Match[str]) -> str:
-        return found[0] if secret.objection(found[1], found[2]) is None else f"name={found[1]}, value={HIDDEN})"
-
-    return secret.masked(_PAIR.sub(hide, text), HIDDEN)
+        return REDACTED
+    return value

@@ -20,6 +20,7 @@ from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
 from quorate.cib.plan.probed import lasting, probed, without
 from quorate.cib.plan.reloading import Reloadable, annotated, declared
 from quorate.cib.plan.risk import Risk, risks
+from quorate.cib.secret import Redactor
 from quorate.lib.problem import Problem
 
 FORMAT = 1
@@ -59,7 +60,7 @@ def make_plan(held: etree._Element, new: etree._Element, reloadable: Reloadable 
     before, after = meaning(held), meaning(target)
     changes = leftovers(annotated(differences(before, after), before, after, reloadable), "old")
     # As `apply` does it.
-    prediction = predict(without(held), without(target), now)
+    prediction = Redactor([held, target]).redact(predict(without(held), without(target), now))
     return Plan(
         base=version(held),
         configuration=etree.tostring(configuration(target), encoding="unicode", with_tail=False),

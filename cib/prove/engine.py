@@ -30,6 +30,7 @@ from quorate.cib.prove.proof import (
     Result,
 )
 from quorate.cib.prove.world import Phase, Scheduler, State, World
+from quorate.cib.secret import Redactor
 from quorate.cib.simulate import TRANSITIONS, running
 from quorate.cib.simulation import Active, Planned, Simulation
 from quorate.lib.problem import Failed, Problem
@@ -76,7 +77,7 @@ def prove(
     Raises :class:`Problem` when it cannot be asked about: no node, or the scheduler refuses it.
     :class:`Unavailable` without crm_simulate.
     """
-    return _Prover(root, promises, options, name, progress).prove()
+    return Redactor([root]).redact(_Prover(root, promises, options, name, progress).prove())
 
 
 def expected(root: etree._Element, events: Sequence[Event], promises: Promises = DEFAULTS) -> Result:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorate.cib.document import Document
+from quorate.cib.secret import Redactor
 from quorate.cib.simulation import Simulation
 from quorate.cib.why import changes, of_cluster
 from quorate.cib.why.catalogue import resource_causes
@@ -45,7 +46,10 @@ def why(
 
     *at* is the moment for rules and expiry (ISO 8601). Raises :class:`Problem` for names that do not exist.
     """
-    s = situation(document, at)
+    return Redactor([document.root]).redact(_answers(situation(document, at), resource, node, propose))
+
+
+def _answers(s: Situation, resource: str, node: str, propose: bool) -> tuple[Answer, ...]:
     if node:
         node = find_node(s, node)
     r = find_resource(s, resource, node)

@@ -8,11 +8,12 @@ import pytest
 from fakecluster import SMALL, changed
 
 from quorate.cib.meaning import meaning
-from quorate.cib.plan.diff import ADDED, CHANGED, HIDDEN, REMOVED, Change, differences, leftovers
+from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, differences, leftovers
 from quorate.cib.plan.predict import Effect, Instance, Prediction
 from quorate.cib.plan.reloading import annotated, declared, parse_metadata
 from quorate.cib.plan.risk import risks
 from quorate.lib.problem import Problem
+from quorate.lib.redact import REDACTED
 
 NONE = "<constraints/>"
 BAN = '<constraints><rsc_location id="{name}" rsc="d" node="n1" score="-INFINITY"/></constraints>'
@@ -154,7 +155,7 @@ def test_leftovers_are_named_on_the_cluster_s_side_only() -> None:
 )
 def test_a_secret_is_never_told(pair: tuple[str, str]) -> None:
     told = json.dumps([change.as_json() for change in diff(pair)])
-    assert HIDDEN in told
+    assert REDACTED in told
     assert "hunter2" not in told
 
 
@@ -163,7 +164,7 @@ def test_a_changed_secret_is_a_change() -> None:
         meaning(changed(('id="d-fake" name="fake" value="one"', f'id="d-fake" name="password" value="{value}"')))
         for value in ("a", "b")
     )
-    assert differences(one, other) == (Change("parameter", CHANGED, "d", "password", HIDDEN, HIDDEN),)
+    assert differences(one, other) == (Change("parameter", CHANGED, "d", "password", REDACTED, REDACTED),)
 
 
 # -- what can be reloaded --------------------------------------------------------------------------------------
