@@ -13,6 +13,7 @@ from quorate.cib.crmsh_commands import READERS, monitor
 from quorate.cib.crmsh_ids import Ids
 from quorate.cib.crmsh_words import Command, Cursor, commands
 from quorate.cib.render_xml import BOOTSTRAP_OPTIONS, SCHEMA
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.source import suggest
 from quorate.cib.source_line import mark
 from quorate.lib.problem import Problem
@@ -92,7 +93,7 @@ class _Reading:
         # crmsh joins the words with single blanks before it parses them.
         data = " ".join(command.text.split()[1:])
         try:
-            element = etree.fromstring(data, etree.XMLParser(remove_blank_text=True, remove_comments=True))
+            element = parse_xml(data, remove_blank_text=True, remove_comments=True)
         except etree.XMLSyntaxError as error:
             raise Problem(f"{self._name}:{command.line}: xml: not well-formed XML: {error.msg}") from None
         for each in element.iter():

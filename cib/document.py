@@ -15,6 +15,7 @@ from quorate.cib.crmsh import read_crm
 from quorate.cib.crmsh_commands import READERS
 from quorate.cib.reader import parse_topology
 from quorate.cib.render_xml import SCHEMA, render_cib
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.source import read_text
 from quorate.cib.source_line import mark
 from quorate.lib.problem import Problem, Unavailable
@@ -121,10 +122,9 @@ def source_name(source: str) -> str:
 
 def _xml(data: str, whole: str, name: str) -> etree._Element:
     skipped = whole[: len(whole) - len(data)].count("\n")
-    parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
     try:
         # Blank lines keep the numbers of the lines: the declaration must come first, so it goes.
-        root = etree.fromstring("\n" * skipped + _without_declaration(data), parser)
+        root = parse_xml("\n" * skipped + _without_declaration(data))
     except etree.XMLSyntaxError as error:
         line = error.lineno or 1
         raise Problem(f"{name}:{line}: not well-formed XML: {error.msg}") from None

@@ -9,6 +9,7 @@ from lxml import etree
 
 from quorate.cib import secret
 from quorate.cib.names import valid_id
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.source import Entry, Place
 
 PLACES = {
@@ -57,9 +58,8 @@ def read_extra(entry: Entry) -> tuple[Fragment, ...]:
 def _fragments(section: str, entry: Entry) -> Iterator[Fragment]:
     text = entry.string("XML, as a text block (|)")
     # No entities, no network, no DTD: an extra is data. The wrapper stands on the line before the text.
-    parser = etree.XMLParser(resolve_entities=False, no_network=True, remove_comments=True, remove_blank_text=True)
     try:
-        root = etree.fromstring(f"<{section}>\n{text}\n</{section}>".encode(), parser)
+        root = parse_xml(f"<{section}>\n{text}\n</{section}>", remove_comments=True, remove_blank_text=True)
     except etree.XMLSyntaxError as error:
         line = entry.content_line + max((error.lineno or 2) - 2, 0)
         words = str(error.msg).rpartition(", line")[0] or str(error.msg)

@@ -15,6 +15,7 @@ from lxml import etree
 
 from quorate.cib import meaning_text as text
 from quorate.cib import meaning_values as values
+from quorate.cib.safe_xml import parse_xml
 from quorate.lib.problem import Problem
 
 Place = tuple[str, ...]
@@ -45,10 +46,8 @@ def meaning(cib: str | bytes | etree._Element) -> Meaning:
 def configuration(cib: str | bytes | etree._Element) -> etree._Element:
     """The ``<configuration>`` of *cib* (itself, if it is one). Raises Problem when there is none."""
     if isinstance(cib, (str, bytes)):
-        data = cib.encode() if isinstance(cib, str) else cib
-        parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True, remove_comments=True)
         try:
-            cib = etree.fromstring(data, parser)
+            cib = parse_xml(cib, remove_comments=True)
         except etree.XMLSyntaxError as error:
             raise Problem(f"not well-formed XML: {error.msg}") from None
     section = cib if cib.tag == "configuration" else cib.find("configuration")

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.simulation import Simulation, parse_simulation
 from quorate.cib.status import (
     FEATURES,
@@ -264,7 +265,7 @@ def running(cib: str | etree._Element, *, scores: bool = False, timeout: float =
 def parse(cib: str) -> etree._Element:
     """The text of a CIB as an element. Raises :class:`Problem` when it is none."""
     try:
-        root = etree.fromstring(cib.encode(), etree.XMLParser(huge_tree=True))
+        root = parse_xml(cib)
     except etree.XMLSyntaxError as error:
         raise Problem(f"the CIB is not well-formed XML: {error.msg}") from None
     if root.tag != "cib":
@@ -317,7 +318,7 @@ def _refusal(done: subprocess.CompletedProcess[str], folder: str) -> str:
     words = _complaints(done.stderr, folder)
     if not words:
         try:
-            status = etree.fromstring(done.stdout.encode()).find("status")
+            status = parse_xml(done.stdout).find("status")
             words = "" if status is None else " ".join([status.get("message", ""), *status.itertext()])
         except etree.XMLSyntaxError:
             words = done.stdout

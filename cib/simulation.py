@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from lxml import etree
 
 from quorate.cib.facts.values import as_score
+from quorate.cib.safe_xml import parse_xml
 from quorate.lib.problem import Failed
 
 _INSTANCE = re.compile(r":\d+$")
@@ -154,7 +155,7 @@ class Simulation:
 def parse_simulation(output: str, after: str, complaints: str = "") -> Simulation:
     """The value of what crm_simulate printed. *after* is the CIB that it saved. Raises Failed on other output."""
     try:
-        root = etree.fromstring(output.encode(), etree.XMLParser(huge_tree=True))
+        root = parse_xml(output)
     except etree.XMLSyntaxError as error:
         raise Failed(f"crm_simulate printed no XML: {error.msg}") from None
     revised = root.find("revised_cluster_status")

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.status import pretend_running
 from quorate.lib.problem import Failed, Unavailable
 
@@ -27,7 +28,7 @@ def verify(xml: str, name: str = "the CIB") -> None:
     Pacemaker's tools are not installed.
     """
     try:
-        root = etree.fromstring(xml.encode())
+        root = parse_xml(xml)
     except etree.XMLSyntaxError as error:
         raise Failed(f"{name}: not well-formed XML: {error.msg}") from None
     program = shutil.which("crm_verify")

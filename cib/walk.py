@@ -23,6 +23,7 @@ from quorate.cib.model import (
     Primitive,
     Tag,
 )
+from quorate.cib.safe_xml import parse_xml
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -36,8 +37,6 @@ ALERTS = "alerts"
 PROPERTIES = "crm_config"
 RESOURCE_DEFAULTS = "rsc_defaults"
 OPERATION_DEFAULTS = "op_defaults"
-
-_PARSER = etree.XMLParser(remove_blank_text=True)
 
 
 class Form(Protocol[T_co]):
@@ -71,11 +70,11 @@ def walk(cib: Cib, form: Form[T]) -> Iterator[tuple[str, T]]:
             case Clone():
                 yield RESOURCES, form.clone(resource)
     for xml in cib.extra_resources:
-        yield RESOURCES, form.raw(RESOURCES, etree.fromstring(xml, _PARSER))
+        yield RESOURCES, form.raw(RESOURCES, parse_xml(xml, remove_blank_text=True))
     for constraint in cib.constraints:
         yield CONSTRAINTS, _constraint(constraint, form)
     for xml in cib.extra_constraints:
-        yield CONSTRAINTS, form.raw(CONSTRAINTS, etree.fromstring(xml, _PARSER))
+        yield CONSTRAINTS, form.raw(CONSTRAINTS, parse_xml(xml, remove_blank_text=True))
     for tag in cib.tags:
         yield TAGS, form.tag(tag)
     if cib.levels:

@@ -15,6 +15,7 @@ from lxml import etree
 from quorate.cib.build import build
 from quorate.cib.compare import difference
 from quorate.cib.render_xml import render_cib
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology import SENTINEL
 from quorate.lab import archive, config, containers, disks, images, mysql_cluster, paths, provision, record
 from quorate.lab.cluster import Lab
@@ -98,7 +99,7 @@ def cib_xml(lab: Lab) -> str:
 
 def without(xml: str, clones: Collection[str]) -> str:
     """The CIB *xml* without *clones* and without the constraints that speak of them."""
-    root = etree.fromstring(xml.encode())
+    root = parse_xml(xml)
     gone = set()
     for clone in [clone for clone in root.iterfind("configuration/resources/clone") if clone.get("id") in clones]:
         gone |= {element.get("id") for element in clone.iter("clone", "group", "primitive")}

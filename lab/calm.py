@@ -20,8 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lxml import etree
-
+from quorate.cib.safe_xml import parse_xml
 from quorate.lab import actions, sentinels, whole
 from quorate.lab.events import Event
 from quorate.lab.faults import mending, operations
@@ -148,7 +147,7 @@ def duration(seconds: float) -> str:
 def fail_counts(cib: str, but: Sequence[str] = ()) -> tuple[str, ...]:
     """Every failure that the CIB counts (``fail-count-*``), one phrase each, except those of the resources *but*."""
     found = []
-    for state in etree.fromstring(cib.encode()).iterfind("status/node_state"):
+    for state in parse_xml(cib).iterfind("status/node_state"):
         for pair in state.iterfind("transient_attributes//nvpair"):
             what = (pair.get("name") or "").partition("fail-count-")[2]
             if (

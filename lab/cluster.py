@@ -16,6 +16,7 @@ from quorate.cib.plan.apply import WAIT
 from quorate.cib.plan.predict import clock
 from quorate.cib.plan.probed import FORGET, lasting
 from quorate.cib.plan.unanswered import waited_for_in_vain
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.simulate import parse
 from quorate.cib.topology import Topology
 from quorate.lab import archive, containers, engine, record, remote
@@ -236,10 +237,10 @@ class Lab:
         """
         node = next(iter(self.running()), self.nodes[0])
         self.put(node, [File(CIB_FILE, xml.encode(), "hacluster", "haclient", 0o600)])
-        if len(etree.fromstring(self._cib_section(node, "resources"))) == 0:
+        if len(parse_xml(self._cib_section(node, "resources"))) == 0:
             self.exec(node, ["crm", "-F", "configure", "load", "xml", "replace", CIB_FILE])
             return
-        root = etree.fromstring(xml.encode())
+        root = parse_xml(xml)
         configuration = root if root.tag == "configuration" else root.find("configuration")
         assert configuration is not None, "a rendered CIB has a configuration"
         self.exec(

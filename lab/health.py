@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
+from quorate.cib.safe_xml import parse_xml
 from quorate.lib.problem import Failed
 from quorate.lib.rc import WARNINGS
 
@@ -116,7 +117,7 @@ def _trouble(state: NodeState | None) -> str:
 
 def clones_of(xml: str | bytes) -> dict[str, int]:
     """The clones in the CIB *xml* (or in its section of resources), each with the number of its promoted instances."""
-    root = etree.fromstring(xml.encode() if isinstance(xml, str) else xml)
+    root = parse_xml(xml)
     return {clone.get("id") or "": _promoted(clone) for clone in root.iterfind(".//clone")}
 
 
@@ -129,7 +130,7 @@ def under_way(cib: str | bytes, *, first: bool = False) -> tuple[str, ...]:
     are only history. So is a recurring one whose first result was a failure: Pacemaker writes that down elsewhere, and
     the entry stays for ever as it began.
     """
-    root = etree.fromstring(cib.encode() if isinstance(cib, str) else cib)
+    root = parse_xml(cib)
     found = []
     for state in root.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
@@ -163,7 +164,7 @@ def _promoted(clone: etree._Element) -> int:
 def parse_crm_mon(text: str) -> Health:
     """The :class:`Health` in the XML that ``crm_mon -1 --output-as=xml --inactive`` prints."""
     try:
-        root = etree.fromstring(text.encode())
+        root = parse_xml(text)
     except etree.XMLSyntaxError as error:
         raise Failed(f"crm_mon did not print XML: {error}") from None
     dc = root.find("summary/current_dc")

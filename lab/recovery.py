@@ -16,10 +16,9 @@ from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING
 
-from lxml import etree
-
 from quorate.cib.build import build
 from quorate.cib.render_xml import render_cib
+from quorate.cib.safe_xml import parse_xml
 from quorate.lab import actions, ndb, sentinels, whole
 from quorate.lab.bringup import without
 from quorate.lab.faults import mending
@@ -188,7 +187,7 @@ def _clear(lab: Lab, service: Service, contender: Contender) -> None:
     """Nothing runs, and nothing is left of the last contender's cluster."""
     empty = without(contender.cib, clones_of(contender.cib))
     lab.load_cib(empty)
-    fencing = {each.get("id") for each in etree.fromstring(empty.encode()).iterfind(".//primitive")}
+    fencing = {each.get("id") for each in parse_xml(empty).iterfind(".//primitive")}
     mending.await_seen("every service stopped", lambda: not _running(lab, fencing), _GONE, _LOOK)
     for node in lab.nodes:
         if service.name in _EMPTY:

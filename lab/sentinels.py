@@ -10,10 +10,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from lxml import etree
-
 from quorate.cib.build import build
 from quorate.cib.render_xml import render_cib
+from quorate.cib.safe_xml import parse_xml
 from quorate.lab import layout, paths, record, whole
 from quorate.lab.faults import mending
 from quorate.lab.health import clones_of
@@ -218,7 +217,7 @@ def conflicts(held: str, wanted: str) -> list[str]:
 
 def _agents(xml: str) -> dict[str, str]:
     """The agent of each resource in the CIB *xml*."""
-    found = etree.fromstring(xml.encode()).iterfind("configuration/resources//primitive")
+    found = parse_xml(xml).iterfind("configuration/resources//primitive")
     return {
         each.get("id") or "": ":".join(filter(None, (each.get(key) for key in ("class", "provider", "type"))))
         for each in found

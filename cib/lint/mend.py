@@ -11,6 +11,7 @@ from quorate.cib.crmsh_words import commands
 from quorate.cib.document import Document
 from quorate.cib.lint.repair import Rename, Repair, SetAttribute, SetMeta
 from quorate.cib.lint.run import Finding
+from quorate.cib.safe_xml import parse_xml
 from quorate.lib.problem import Problem
 
 # What may stand before the root element: blanks, a declaration, comments, a document type.
@@ -35,8 +36,7 @@ def _mend_xml(document: Document, text: str, findings: list[Finding]) -> str:
     prolog = _PROLOG.match(text)
     assert prolog is not None
     start = prolog.end()
-    parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
-    copy = etree.fromstring(text[start:].encode(), parser)
+    copy = parse_xml(text[start:])
     end = text.rindex(f"</{copy.tag!s}")
     # The n-th element of the one tree is the n-th of the other.
     root = document.root if copy.tag == "cib" else document.root.find("configuration")

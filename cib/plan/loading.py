@@ -23,6 +23,7 @@ from quorate.cib.meaning import configuration, meaning
 from quorate.cib.plan.cluster import Cluster, query
 from quorate.cib.plan.merge import Version, version
 from quorate.cib.plan.problems import ChangedSince
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.simulate import PACKAGE, parse
 from quorate.lib.problem import Failed, Problem, Unavailable
 
@@ -63,7 +64,7 @@ def load(
     whether anything was changed), Unavailable.
     """
     target = copy.deepcopy(held)
-    fresh = etree.fromstring(section.encode(), etree.XMLParser(huge_tree=True))
+    fresh = parse_xml(section)
     target.replace(configuration(target), fresh)
     if schema:
         target.set("validate-with", schema)
@@ -124,7 +125,7 @@ def patch(held: etree._Element, target: etree._Element) -> str:
         except subprocess.TimeoutExpired:
             raise Failed("crm_diff gave no answer within 120 s") from None
     try:
-        root = etree.fromstring(done.stdout.encode(), etree.XMLParser(huge_tree=True))
+        root = parse_xml(done.stdout)
     except etree.XMLSyntaxError:
         raise Failed(
             f"crm_diff makes no patch: {' '.join(done.stderr.split()) or f'exit code {done.returncode}'}"

@@ -12,6 +12,7 @@ from lxml import etree
 from quorate.cib.meaning import configuration
 from quorate.cib.meaning_values import OWN_PROPERTIES, is_mark
 from quorate.cib.render_xml import BOOTSTRAP_OPTIONS
+from quorate.cib.safe_xml import parse_xml
 
 _SCHEMA = re.compile(r"pacemaker-(\d+)\.(\d+)")
 
@@ -41,9 +42,7 @@ def version(cib: etree._Element) -> Version:
 
 def digest(cib: etree._Element) -> str:
     """SHA-256 of the configuration in *cib*, whatever the white space and the order of attributes."""
-    bare = etree.fromstring(
-        etree.tostring(configuration(cib)), etree.XMLParser(remove_blank_text=True, remove_comments=True)
-    )
+    bare = parse_xml(etree.tostring(configuration(cib)), remove_blank_text=True, remove_comments=True)
     return hashlib.sha256(etree.tostring(bare, method="c14n")).hexdigest()
 
 

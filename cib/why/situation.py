@@ -11,6 +11,7 @@ from lxml import etree
 
 from quorate.cib.document import Document
 from quorate.cib.facts.values import INFINITY, boolean
+from quorate.cib.safe_xml import parse_xml
 from quorate.cib.simulate import NOON, running, simulate
 from quorate.cib.simulation import Active, NodeState, Simulation, base_id
 from quorate.cib.source import suggest
@@ -72,7 +73,7 @@ def situation(document: Document, at: str | None = None) -> Situation:
         raise Problem(f"{at!r} is not a moment such as 2024-01-02T12:00:00Z")
     when = at or (NOON if made_up else _written(root))
     if made_up:
-        root = etree.fromstring(running(root).after.encode(), etree.XMLParser(huge_tree=True))
+        root = parse_xml(running(root).after)
     now = simulate(root, scores=True, run=False, now=when)
     then = simulate(root, now=when) if now.actions else now
     return Situation(root, Facts(root, moment(when) or datetime.now(UTC)), now, then, when, made_up)

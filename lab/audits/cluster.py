@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from lxml import etree
 
+from quorate.cib.safe_xml import parse_xml
 from quorate.lab.audits.evidence import RUNNING, Answer, Audit, Evidence, Opinion, Question
 from quorate.lab.health import ACTIVE_ROLES, PROMOTED, Health, clones_of, parse_crm_mon
 from quorate.lib.problem import Failed
@@ -27,7 +28,7 @@ _SETS = ("instance_attributes", "meta_attributes")
 def configuration(cib: str) -> etree._Element:
     """The configuration in the text of a CIB. Raises :class:`Failed` when there is none."""
     try:
-        root = etree.fromstring(cib.encode())
+        root = parse_xml(cib)
     except etree.XMLSyntaxError as error:
         raise Failed(f"not a CIB: {error}") from None
     found = root if root.tag == "configuration" else root.find("configuration")
@@ -51,7 +52,7 @@ def _views(evidence: Evidence) -> tuple[dict[str, Health], dict[str, etree._Elem
             if answer.rc:
                 raise Failed(answer.complaint)
             views[answer.node] = parse_crm_mon(answer.out)
-            trees[answer.node] = etree.fromstring(answer.out.encode())
+            trees[answer.node] = parse_xml(answer.out)
         except Failed as failure:
             wrong.append(f"{answer.node}: crm_mon does not tell: {failure}")
     return views, trees, wrong, list(evidence.silent(CRM_MON))
@@ -241,7 +242,7 @@ def _changes(version: tuple[int, ...]) -> tuple[int, ...]:
 
 def _identity(answer: Answer) -> tuple[tuple[int, ...], bytes]:
     """Version and configuration of a node's copy. The status that follows is compared by its version alone."""
-    root = etree.fromstring(answer.out.encode())
+    root = parse_xml(answer.out)
     version = tuple(int(root.get(part) or 0) for part in ("admin_epoch", "epoch", "num_updates"))
     return version, etree.tostring(configuration(answer.out), method="c14n")
 

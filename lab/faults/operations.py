@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from lxml import etree
-
+from quorate.cib.safe_xml import parse_xml
 from quorate.lab.fault import Injected, NotInjected
 from quorate.lab.faults import mending
 from quorate.lab.services import SERVICES, service
@@ -185,7 +184,7 @@ def _clear(lab: Lab, clone: str) -> None:
 
 def _constraint(lab: Lab, prefix: str, clone: str) -> str:
     """The id of the first constraint on *clone* whose id begins with *prefix*; empty when there is none."""
-    found = etree.fromstring(lab.cib().encode()).iterfind(".//constraints/rsc_location")
+    found = parse_xml(lab.cib()).iterfind(".//constraints/rsc_location")
     ids = (each.get("id") or "" for each in found if each.get("rsc") == clone)
     return next((each for each in ids if each.startswith(prefix)), "")
 
@@ -223,7 +222,7 @@ class Refresh:
     def _probes(self, lab: Lab) -> dict[str, str]:
         """Which probe each node's history holds."""
         found = {}
-        for state in etree.fromstring(lab.cib().encode()).iterfind("status/node_state"):
+        for state in parse_xml(lab.cib()).iterfind("status/node_state"):
             for probe in state.iterfind(f".//lrm_resource[@id='{self.service}']/lrm_rsc_op[@operation='monitor']"):
                 if probe.get("interval") == "0":
                     found[state.get("uname") or ""] = probe.get("transition-key") or ""
@@ -257,7 +256,7 @@ def _leave_maintenance(lab: Lab) -> None:
 
 def _managed(lab: Lab) -> int:
     """How many resources the cluster looks after."""
-    root = etree.fromstring(tell(lab, ["crm_mon", "-1", "--output-as=xml"]).encode())
+    root = parse_xml(tell(lab, ["crm_mon", "-1", "--output-as=xml"]))
     return sum(each.get("managed") == "true" for each in root.iterfind("resources//resource"))
 
 

@@ -14,6 +14,7 @@ import requests.exceptions
 from lxml import etree
 
 import quorate
+from quorate.cib.safe_xml import parse_xml
 from quorate.lab.cluster import Lab
 from quorate.lab.report.model import Entry, Header, Machine
 from quorate.lab.run import CIB_BEFORE, Outcome
@@ -80,7 +81,7 @@ def versions(lab: Lab) -> dict[str, str]:
 def agents(cib: Path) -> dict[str, str]:
     """The agent of each cloned resource in the file *cib*, as ``class:provider:type``."""
     try:
-        root = etree.parse(str(cib)).getroot()
+        root = parse_xml(cib.read_bytes())
     except (OSError, etree.XMLSyntaxError):
         return {}
     found: dict[str, str] = {}
