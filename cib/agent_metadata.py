@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -16,13 +15,13 @@ import quorate
 from quorate.agents.registry import BY_NAME
 from quorate.cib.duration import milliseconds
 from quorate.cib.facts.values import boolean
+from quorate.cib.names import valid_agent_name
 from quorate.lib.metadata import render
 
 OCF_ROOT = Path("/usr/lib/ocf")
 OURS = "quorate"
 TIMEOUT = 10
 """Seconds for ``meta-data``: it must only print."""
-_WORD = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+-]*")
 
 
 @dataclass(frozen=True)
@@ -113,7 +112,7 @@ class Installed(Declared):
     def provides(self, provider: str) -> bool:
         if provider == OURS:
             return True
-        return _WORD.fullmatch(provider) is not None and (self._root / "resource.d" / provider).is_dir()
+        return valid_agent_name(provider) and (self._root / "resource.d" / provider).is_dir()
 
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
         if standard != "ocf" or provider == OURS:
@@ -126,7 +125,7 @@ class Installed(Declared):
     def _ask(self, provider: str, type: str) -> Metadata | None:
         program = self._root / "resource.d" / provider / type
         # A name in a CIB must not lead anywhere else.
-        if not all(_WORD.fullmatch(part) for part in (provider, type)) or not os.access(program, os.X_OK):
+        if not all(valid_agent_name(part) for part in (provider, type)) or not os.access(program, os.X_OK):
             return None
         environment = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),

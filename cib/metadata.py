@@ -10,6 +10,7 @@ from functools import cache
 from lxml import etree
 
 from quorate.cib import duration
+from quorate.cib.names import valid_agent_name
 
 TIMEOUT = 20
 """Seconds for one agent's metadata."""
@@ -28,7 +29,8 @@ class Metadata:
 def metadata(agent: str) -> Metadata | None:
     """The metadata of *agent* (``ocf:heartbeat:IPaddr2``), or None where it is not installed here or says nothing."""
     program = shutil.which("crm_resource")
-    if program is None:
+    # crm_resource runs the agent. '@' separates a systemd template from its instance.
+    if program is None or not all(map(valid_agent_name, agent.replace("@", ":").split(":"))):
         return None
     try:
         done = subprocess.run(

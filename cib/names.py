@@ -9,13 +9,18 @@ from quorate.cib.source import Entry
 _ID = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 _NODE = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?")
 _PARAMETER = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
-_AGENT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
+_AGENT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+-]*")
 _VALUE = re.compile(r"[ -~]+")
 
 
 def valid_id(text: str) -> bool:
     """Whether *text* can be an id in the CIB and a word in crmsh's text."""
     return _ID.fullmatch(text) is not None
+
+
+def valid_agent_name(text: str) -> bool:
+    """Return whether *text* is a provider or agent type that cannot lead out of the OCF directory."""
+    return _AGENT.fullmatch(text) is not None
 
 
 def identifier(entry: Entry) -> str:

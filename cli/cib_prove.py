@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import click
 from rich.console import Console
+from rich.markup import escape
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
@@ -179,11 +180,11 @@ def matrix(proof: Proof) -> Table:
     for result in proof.results:
         style = _STYLE[result.verdict]
         grid.add_row(
-            str(result.case),
+            escape(str(result.case)),
             str(result.weight),
             *(_cell(proof, result, name) for name in shown),
             " ".join(name for name in NAMES if result.broke(name)),
-            " ".join(result.fenced),
+            escape(" ".join(result.fenced)),
             f"[{style}]{result.verdict}[/]",
         )
     return grid

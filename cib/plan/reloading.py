@@ -10,6 +10,7 @@ from lxml import etree
 from quorate.agents.registry import BY_NAME
 from quorate.cib.build import PROVIDER
 from quorate.cib.meaning import Meaning
+from quorate.cib.names import valid_agent_name
 from quorate.cib.plan.cluster import Cluster
 from quorate.cib.plan.diff import Change
 from quorate.lib.problem import Problem
@@ -79,7 +80,7 @@ def _annotate(
 
 
 def _ask(cluster: Cluster, agent: str) -> frozenset[str] | None:
-    if agent.count(":") != 2 or not agent.startswith("ocf:"):
+    if agent.count(":") != 2 or not agent.startswith("ocf:") or not all(map(valid_agent_name, agent.split(":"))):
         return None
     ran = cluster.run(["crm_resource", "--show-metadata", agent], timeout=30)
     if ran.rc != 0:

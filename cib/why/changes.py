@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from shlex import quote
 
 from lxml import etree
 
@@ -16,8 +17,8 @@ def set_meta(resource: str, name: str, value: str, text: str, crm: str = "", pcs
     """Give *resource* a meta attribute."""
     return Change(
         text,
-        crm or f"crm resource meta {resource} set {name} {value}",
-        pcs or f"pcs resource meta {resource} {name}={value}",
+        crm or f"crm resource meta {quote(resource)} set {quote(name)} {quote(value)}",
+        pcs or f"pcs resource meta {quote(resource)} {quote(name)}={quote(value)}",
         lambda root: _put(_resource(root, resource), "meta_attributes", name, value),
     )
 
@@ -29,8 +30,8 @@ def start(holder: str) -> Change:
         "target-role",
         "Started",
         f"start {holder}",
-        f"crm resource start {holder}",
-        f"pcs resource enable {holder}",
+        f"crm resource start {quote(holder)}",
+        f"pcs resource enable {quote(holder)}",
     )
 
 
@@ -40,14 +41,18 @@ def manage(holder: str) -> Change:
         "is-managed",
         "true",
         f"let Pacemaker manage {holder}",
-        f"crm resource manage {holder}",
-        f"pcs resource manage {holder}",
+        f"crm resource manage {quote(holder)}",
+        f"pcs resource manage {quote(holder)}",
     )
 
 
 def unmaintain(holder: str) -> Change:
     return set_meta(
-        holder, "maintenance", "false", f"end the maintenance of {holder}", f"crm resource maintenance {holder} off"
+        holder,
+        "maintenance",
+        "false",
+        f"end the maintenance of {holder}",
+        f"crm resource maintenance {quote(holder)} off",
     )
 
 
@@ -66,15 +71,20 @@ def set_property(name: str, value: str, text: str) -> Change:
             found = etree.SubElement(section, "cluster_property_set", {"id": "cib-bootstrap-options"})
         etree.SubElement(found, "nvpair", {"id": f"{found.get('id')}-{name}", "name": name, "value": value})
 
-    return Change(text, f"crm configure property {name}={value}", f"pcs property set {name}={value}", edit)
+    return Change(
+        text,
+        f"crm configure property {quote(name)}={quote(value)}",
+        f"pcs property set {quote(name)}={quote(value)}",
+        edit,
+    )
 
 
 def delete_constraint(id: str) -> Change:
     """Take the constraint *id* away."""
     return Change(
         f"delete the constraint {id}",
-        f"crm configure delete {id}",
-        f"pcs constraint delete {id}",
+        f"crm configure delete {quote(id)}",
+        f"pcs constraint delete {quote(id)}",
         lambda root: _remove(root, (id,)),
     )
 
@@ -83,8 +93,8 @@ def clear(id: str, resource: str, node: str) -> Change:
     """Take away what a ban or a move has left behind."""
     return Change(
         f"clear {id}, which a ban or move left behind",
-        f"crm resource clear {resource} {node}".rstrip(),
-        f"pcs resource clear {resource} {node}".rstrip(),
+        f"crm resource clear {quote(resource)} {node and quote(node)}".rstrip(),
+        f"pcs resource clear {quote(resource)} {node and quote(node)}".rstrip(),
         lambda root: _remove(root, (id,)),
     )
 
@@ -97,8 +107,8 @@ def allow(resource: str, node: str) -> Change:
         resource,
         node,
         "0",
-        f"crm configure location {resource}-may-run-on-{node} {resource} 0: {node}",
-        f"pcs constraint location {resource} prefers {node}=0",
+        f"crm configure location {quote(resource)}-may-run-on-{quote(node)} {quote(resource)} 0: {quote(node)}",
+        f"pcs constraint location {quote(resource)} prefers {quote(node)}=0",
     )
 
 
@@ -110,8 +120,8 @@ def move(resource: str, node: str) -> Change:
         resource,
         node,
         "INFINITY",
-        f"crm resource move {resource} {node}",
-        f"pcs resource move-with-constraint {resource} {node}",
+        f"crm resource move {quote(resource)} {quote(node)}",
+        f"pcs resource move-with-constraint {quote(resource)} {quote(node)}",
     )
 
 
@@ -123,8 +133,8 @@ def ban(resource: str, node: str) -> Change:
         resource,
         node,
         "-INFINITY",
-        f"crm resource ban {resource} {node}",
-        f"pcs resource ban {resource} {node}",
+        f"crm resource ban {quote(resource)} {quote(node)}",
+        f"pcs resource ban {quote(resource)} {quote(node)}",
     )
 
 
@@ -145,12 +155,12 @@ def drop_attribute(node: str, name: str, value: Value, text: str, crm: str = "",
     lifetime = "" if value.holds == "forever" else " --lifetime reboot"
     return Change(
         text,
-        crm or f"crm node {kept} {node} delete '{name}'",
+        crm or f"crm node {quote(kept)} {quote(node)} delete {quote(name)}",
         pcs
         or (
-            f"pcs node attribute {node} '{name}='"
+            f"pcs node attribute {quote(node)} {quote(name)}="
             if not lifetime
-            else f"crm_attribute --node {node} --name '{name}' --delete{lifetime}"
+            else f"crm_attribute --node {quote(node)} --name {quote(name)} --delete{lifetime}"
         ),
         lambda root: _remove(root, (value.id,)),
     )
@@ -166,8 +176,8 @@ def cleanup(resource: str, node: str = "", text: str = "") -> Change:
 
     return Change(
         text or f"forget the failures of {resource}{f' on {node}' if node else ''}",
-        f"crm resource cleanup {resource} {node}".rstrip(),
-        f"pcs resource cleanup {resource}{f' node={node}' if node else ''}",
+        f"crm resource cleanup {quote(resource)} {node and quote(node)}".rstrip(),
+        f"pcs resource cleanup {quote(resource)}{f' node={quote(node)}' if node else ''}",
         edit,
     )
 
@@ -177,8 +187,8 @@ def join(node: str, held: bool) -> Change:
     injections = (node_up(node), quorum(True)) if held else (node_up(node),)
     return Change(
         f"start the cluster on {node}",
-        f"crm cluster start {node}",
-        f"pcs cluster start {node}",
+        f"crm cluster start {quote(node)}",
+        f"pcs cluster start {quote(node)}",
         lambda root: None,
         injections,
     )
@@ -188,8 +198,8 @@ def confirm(node: str) -> Change:
     """Tell the cluster that *node* is off."""
     return Change(
         f"make sure that {node} is off, and say so",
-        f"crm node clearstate {node}",
-        f"pcs stonith confirm {node}",
+        f"crm node clearstate {quote(node)}",
+        f"pcs stonith confirm {quote(node)}",
         lambda root: None,
         (node_down(node),),
     )
@@ -197,7 +207,7 @@ def confirm(node: str) -> Change:
 
 def grant(ticket: str) -> Change:
     """Give this site *ticket*."""
-    command = f"crm_ticket --ticket {ticket} --grant"
+    command = f"crm_ticket --ticket {quote(ticket)} --grant"
     return Change(f"grant the ticket {ticket}", command, command, lambda root: None, (ticket_grant(ticket),))
 
 
@@ -205,8 +215,8 @@ def capacity(node: str, name: str, value: int) -> Change:
     """Say that *node* has *value* of the resource *name*."""
     return Change(
         f"give {node} {name}={value}, if it has that much",
-        f"crm node utilization {node} set {name} {value}",
-        f"pcs node utilization {node} {name}={value}",
+        f"crm node utilization {quote(node)} set {quote(name)} {quote(value)}",
+        f"pcs node utilization {quote(node)} {quote(name)}={quote(value)}",
         lambda root: _put(_node(root, node), "utilization", name, str(value)),
     )
 

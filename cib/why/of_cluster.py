@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from shlex import quote
 
 from quorate.cib.facts.values import boolean
 from quorate.cib.why import changes
@@ -164,7 +165,7 @@ def ticket(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
 def _activate(name: str) -> Change:
     from quorate.cib.simulate import Injection
 
-    command = f"crm_ticket --ticket {name} --activate"
+    command = f"crm_ticket --ticket {quote(name)} --activate"
     return Change(
         f"activate the ticket {name}", command, command, lambda root: None, (Injection("--ticket-activate", name),)
     )

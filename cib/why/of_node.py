@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from shlex import quote
 
 from quorate.cib.facts.values import INFINITY, as_score
 from quorate.cib.why import changes
@@ -71,8 +72,8 @@ def standby(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
                     "standby",
                     found,
                     f"end the standby of {node}",
-                    f"crm node online {node}",
-                    f"pcs node unstandby {node}",
+                    f"crm node online {quote(node)}",
+                    f"pcs node unstandby {quote(node)}",
                 ),
             ),
         )
@@ -107,8 +108,8 @@ def node_maintenance(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
                     "maintenance",
                     found,
                     f"end the maintenance of {node}",
-                    f"crm node ready {node}",
-                    f"pcs node unmaintenance {node}",
+                    f"crm node ready {quote(node)}",
+                    f"pcs node unmaintenance {quote(node)}",
                 ),
             ),
         )
