@@ -15,6 +15,7 @@ from quorate.cib.facts.values import boolean
 from quorate.cib.lint.operations import ADDRESSES
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
 from quorate.cib.source import suggest
+from quorate.lib.params import problem_with
 
 _DEPRECATED_AGENTS = {
     "ocf:heartbeat:IPaddr": "ocf:heartbeat:IPaddr2",
@@ -194,7 +195,14 @@ def parameter_missing(subject: Subject) -> Iterator[Hit]:
 )
 def parameter_bad_value(subject: Subject) -> Iterator[Hit]:
     for primitive, known in _known(subject):
+        agent = BY_NAME.get(primitive.type) if primitive.provider == OURS else None
+        declared = {each.name: each for each in agent.parameters} if agent else {}
         for name, pair in primitive.parameters.items():
+            if name in declared:
+                # OCF metadata cannot express ranges, so use the agent's own check.
+                if pair.value not in ("", "#default") and (problem := problem_with(declared[name], pair.value)):
+                    yield Hit(pair.element, f"{primitive.id}: {name} {problem}")
+                continue
             parameter = known.get(name)
             wanted = _objection(parameter, pair.value) if parameter is not None else None
             if wanted is not None:
