@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import io
 import tarfile
-from collections.abc import Iterable, Mapping
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -57,9 +58,28 @@ def put_files(container: Container, files: Iterable[File], accounts: Accounts) -
 def get_file(container: Container, path: str) -> bytes:
     """The content of the file *path* of *container*. Raises ``docker.errors.NotFound``."""
     stream, _ = container.get_archive(path)
-    with tarfile.open(fileobj=io.BytesIO(b"".join(stream))) as archive:
-        extracted = archive.extractfile(archive.getmembers()[0])
-        return extracted.read() if extracted else b""
+    return next((content for _, content in regular_files(stream)), b"")
+
+
+def regular_files(stream: Iterable[bytes]) -> Iterator[tuple[str, bytes]]:
+    """Yield the relative path and content of each regular file in an untrusted tar stream.
+
+    Links, devices, FIFOs, sparse files and unsafe paths are skipped, and owners and modes are ignored. Use this
+    instead of ``TarFile.extractall``, which has no filters in Debian 12's Python 3.11.2.
+    """
+    with tempfile.TemporaryFile() as spool:
+        spool.writelines(stream)
+        spool.seek(0)
+        with tarfile.open(fileobj=spool, mode="r:") as archive:
+            for entry in archive:
+                wanted = entry.isfile() and not entry.issparse() and is_safe_path(entry.name)
+                if wanted and (file := archive.extractfile(entry)):
+                    yield entry.name, file.read()
+
+
+def is_safe_path(path: str) -> bool:
+    """Return whether *path*, which a node supplied, stays below the directory that it is joined to."""
+    return "\0" not in path and not {"", ".", ".."} & set(path.split("/"))
 
 
 def _ids(text: str) -> dict[str, int]:

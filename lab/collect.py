@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from quorate.lab import logs
+from quorate.lab.archive import is_safe_path, regular_files
 from quorate.lab.cluster import Lab
 from quorate.lab.events import PACEMAKER
 from quorate.lab.progress import Progress
@@ -98,7 +99,7 @@ def clean(root: Path, secrets: Iterable[bytes]) -> int:
     found = 0
     known = list(secrets)
     for path in root.rglob("*"):
-        if path.is_file():
+        if path.is_file() and not path.is_symlink():
             before = path.read_bytes()
             content = mask(before, known)
             if content != before:
@@ -118,14 +119,18 @@ def _node(lab: Lab, node: str, folder: Path) -> None:
         except Exception as error:  # the engine's many errors: the file is not there, the container is gone
             (folder / f"{Path(path).name}.missing").write_text(f"{error}\n", encoding="utf-8")
             continue
-        with tempfile.TemporaryFile() as spool:
-            for chunk in stream:
-                spool.write(chunk)
-            spool.seek(0)
-            with tarfile.open(fileobj=spool) as archive:
-                # Debian 12's Python has no filters yet, and takes no notice of this.
-                archive.extraction_filter = getattr(tarfile, "data_filter", None)
-                archive.extractall(folder / "log")
+        for name, content in regular_files(stream):
+            # Compressed logs cannot be redacted.
+            if not name.endswith((".gz", ".xz")):
+                _write_below(folder / "log", name, content)
+
+
+def _write_below(folder: Path, name: str, content: bytes) -> None:
+    """Write a file whose *name* a node supplied, unless the name leads out of *folder*."""
+    if is_safe_path(name):
+        path = folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
 
 
 def _said(lab: Lab, node: str, command: str) -> str:
@@ -183,9 +188,7 @@ def _run_of(lab: Lab, node: str, folder: Path, noted: Mapping[str, int], since: 
     texts["boot.log"] = lab.container(node).logs(timestamps=True, since=int(since)).decode("utf-8", "replace")
     for name, text in texts.items():
         if text:
-            path = folder / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(mask(text.encode(), secrets))
+            _write_below(folder, name, mask(text.encode(), secrets))
 
 
 def _gateway(lab: Lab, root: Path) -> None:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import tarfile
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import docker.errors
 import requests.exceptions
 
+from quorate.lab.archive import regular_files
 from quorate.lib.problem import Failed
 
 if TYPE_CHECKING:
@@ -86,16 +85,9 @@ def _fetch(lab: Lab, node: str, paths: Sequence[str]) -> Iterator[tuple[str, byt
     for path in paths:
         try:
             stream, _ = lab.container(node).get_archive(path)
-            with tempfile.TemporaryFile() as spool:
-                for chunk in stream:
-                    spool.write(chunk)
-                spool.seek(0)
-                above = path.rpartition("/")[0]
-                with tarfile.open(fileobj=spool) as archive:
-                    for entry in archive:
-                        file = archive.extractfile(entry) if entry.isfile() else None
-                        if file is not None:
-                            yield f"{above}/{entry.name}", file.read()
+            above = path.rpartition("/")[0]
+            for name, content in regular_files(stream):
+                yield f"{above}/{name}", content
         except docker.errors.NotFound:
             continue
         except (docker.errors.APIError, requests.exceptions.RequestException) as error:

@@ -10,6 +10,7 @@ set -euo pipefail
 
 readonly ENGINE_PACKAGES=(docker.io iptables)
 readonly PACKAGES=(debootstrap ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv)
+readonly CLUSTER_SERVICES=(pacemaker corosync)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
@@ -56,6 +57,18 @@ one_at_a_time() {
     flock 9
 }
 
+# Pacemaker's tools can pull in its daemons, which would make this machine a cluster node at its next boot.
+# Arguments: the services that did not exist before apt ran. All others belong to the administrator.
+disable_new_services() {
+    local service
+    command -v systemctl >/dev/null || return 0
+    for service in "$@"; do
+        installed "$service" || continue
+        say "packages: disabling $service.service, just installed as a dependency (undo: systemctl enable $service)"
+        systemctl disable --quiet "$service" || say "packages: could not disable $service.service; it may start at boot"
+    done
+}
+
 install_missing() {
     local package missing=()
     for package in "$@"; do
@@ -87,12 +100,13 @@ install_missing() {
         # shellcheck disable=SC2064  # expanded now on purpose: $policy is local
         trap "rm -f $policy" EXIT
     fi
+    local service absent=()
+    for service in "${CLUSTER_SERVICES[@]}"; do
+        installed "$service" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
+    done
     apt-get -q -y -o "DPkg::Lock::Timeout=$PATIENCE" --no-install-recommends install "${missing[@]}" ||
         die "apt-get could not install ${missing[*]}: see the lines above"
-    # The tools of pacemaker bring its daemons along; this machine is not to become a cluster node at its next boot.
-    if [ -d /run/systemd/system ] && [[ " ${missing[*]} " == *" pacemaker-cli-utils "* ]]; then
-        systemctl disable --quiet pacemaker corosync 2>/dev/null || true
-    fi
+    disable_new_services "${absent[@]}"
     if [ -n "$ours" ]; then
         rm -f $policy
         trap - EXIT
