@@ -135,6 +135,14 @@ class NdbMgmd(NdbNode):
             shortdesc="More settings of the data nodes",
             longdesc="Lines for all data nodes, as 'Name=Value' separated by blanks: 'NumCPUs=4 ODirect=1'.",
         ),
+        Parameter(
+            "api_hosts",
+            default="",
+            shortdesc="Additional hosts for NDB tools",
+            longdesc="IPv4 addresses, separated by spaces, that may run NDB API programs such as ndb_restore in "
+            "addition to the peers. Each entry adds two API slots. Unless tls is require, every user of these hosts "
+            "can read and write all NDB tables. A change causes a rolling restart of the data nodes.",
+        ),
         CERTIFICATES,
         Parameter(
             "tls",
@@ -199,6 +207,7 @@ class NdbMgmd(NdbNode):
             log=p.text("log"),
             options=p.text("options").split(),
             tls=p.text("tls"),
+            api_hosts=p.text("api_hosts").split(),
         )
         try:
             return ndb_config.config(self.peers(), settings)

@@ -35,12 +35,14 @@ def _configuration(agent: NdbData, deadline: Deadline) -> str:
     for address in agent.management():
         try:
             lines = agent.ask(address, question, deadline)
+            # A data node also reads the API slots only when it starts.
+            hosts = agent.ask(address, ("show config", "Name: HostName"), deadline)
         except ProbeError as error:
             seen = error
             continue
         if any("=" in line for line in lines):
             own = [text for name in ("binary", "options") if (text := agent.params.given.get(name))]
-            return hashlib.sha256("\n".join([*lines, *own]).encode()).hexdigest()[:16]
+            return hashlib.sha256("\n".join([*lines, *hosts, *own]).encode()).hexdigest()[:16]
         seen = ProbeError(f"{address[0]}:{address[1]} does not say what the node is given")
     raise seen or ProbeError("there is no management node")
 

@@ -13,8 +13,9 @@ if TYPE_CHECKING:
 # The first node id of each kind, and how many there can be before the next kind begins.
 MANAGEMENT, DATA, SQL, TOOLS = 1, 11, 21, 31
 MOST = 10
-# Connections for programs such as ndb_desc or a backup's restore, from any host.
+# API slots per host, for programs such as ndb_desc and ndb_restore.
 SPARE = 2
+MAX_NODE_ID = 255
 MOST_REPLICAS = 4
 
 MANAGEMENT_PORT, DATA_PORT = 1186, 2202
@@ -51,10 +52,11 @@ class Settings:
     """What an operator chooses. Sizes as NDB reads them (``256M``), times in milliseconds.
 
     *options* are more lines for all data nodes, ``Name=Value``; they win over everything else but the nodes.
-    *tls* is one of :data:`TLS`.
+    *tls* is one of :data:`TLS`. *api_hosts* are IP addresses that get API slots in addition to the peers.
     """
 
     __slots__ = (
+        "api_hosts",
         "arbitration_timeout",
         "checkpoint",
         "data_folder",
@@ -88,7 +90,9 @@ class Settings:
         log: str = CLUSTER_LOG,
         options: Iterable[str] = (),
         tls: str = TLS[0],
+        api_hosts: Iterable[str] = (),
     ) -> None:
+        self.api_hosts = tuple(api_hosts)
         self.replicas = replicas
         self.data_memory = data_memory
         self.transaction_memory = transaction_memory
@@ -194,9 +198,25 @@ def config(peers: Mapping[str, str], settings: Settings) -> str:
         sections.append(
             _section("mysqld", [("NodeId", str(SQL + number)), ("HostName", address), ("ArbitrationRank", "2")])
         )
-    for number in range(SPARE):
-        sections.append(_section("api", [("NodeId", str(TOOLS + number)), ("ArbitrationRank", "0")]))
+    # An API node reads and writes every table without logging in, and a slot without HostName admits any host.
+    slots = [address for address in (*peers.values(), *map(_api_host, s.api_hosts)) for _ in range(SPARE)]
+    if TOOLS + len(slots) - 1 > MAX_NODE_ID:
+        raise ValueError(f"api_hosts has too many entries: NDB node ids end at {MAX_NODE_ID}")
+    for number, address in enumerate(slots, TOOLS):
+        sections.append(_section("api", [("NodeId", str(number)), ("HostName", address), ("ArbitrationRank", "0")]))
     return "# Made from the parameters of the cluster's agents: what is changed here is lost.\n\n" + "\n".join(sections)
+
+
+def _api_host(text: str) -> str:
+    """Validate one entry of ``api_hosts``. Names are refused: ndb_mgmd does not start if one fails to resolve."""
+    from ipaddress import IPv4Address
+
+    try:
+        if not IPv4Address(text).is_unspecified:
+            return text
+    except ValueError:
+        pass
+    raise ValueError(f"api_hosts must list IPv4 addresses of single hosts, not '{text}'")
 
 
 def _option(text: str) -> tuple[str, str]:
