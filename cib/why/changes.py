@@ -215,8 +215,8 @@ def capacity(node: str, name: str, value: int) -> Change:
     """Say that *node* has *value* of the resource *name*."""
     return Change(
         f"give {node} {name}={value}, if it has that much",
-        f"crm node utilization {quote(node)} set {quote(name)} {quote(value)}",
-        f"pcs node utilization {quote(node)} {quote(name)}={quote(value)}",
+        f"crm node utilization {quote(node)} set {quote(name)} {value}",
+        f"pcs node utilization {quote(node)} {quote(name)}={value}",
         lambda root: _put(_node(root, node), "utilization", name, str(value)),
     )
 

@@ -32,6 +32,7 @@ class Site:
         self.cluster = FakeCluster(NAMES)
         self.states = dict.fromkeys((11, 12, 13), "NO_CONTACT")
         self.config = "DataMemory=1"
+        self.api_slots: list[str] = []
         self.asked: list[bytes] = []
         self.hosts = {name: self.machine(name) for name in NAMES}
 
@@ -91,6 +92,8 @@ class Management(FakeSocket):
             lines = ["node status", f"nodes: {len(self._site.states)}"]
             for node, status in self._site.states.items():
                 lines += [f"node.{node}.type: NDB", f"node.{node}.status: {status}", f"node.{node}.startphase: 0"]
+        elif data.startswith(b"show config\nName: HostName"):
+            lines = ["show config reply", *self._site.api_slots]
         elif data.startswith(b"show config"):
             # Each node's own has its id in it.
             lines = ["show config reply", data.decode().splitlines()[1].replace(": ", "="), self._site.config]
@@ -336,6 +339,13 @@ def test_a_stop_needs_neither_parameters_nor_a_cluster(site: Site) -> None:
     host.attributes.away = True
     assert site.act(NdbData, "stop", peers="garbage") == (SUCCESS, "")
     assert all(process.gone for process in host.processes.values())
+
+
+def test_changed_api_slots_restart_the_data_node(site: Site) -> None:
+    up(site)
+    assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
+    site.api_slots = ["[mysqld(API)]", "HostName=10.0.0.9"]
+    assert site.act(NdbData, "monitor", depth=10)[0] == ERR_GENERIC
 
 
 def test_a_changed_configuration_is_taken_in_turn(site: Site) -> None:

@@ -42,10 +42,23 @@ def test_every_node_has_one_of_each_kind_under_ids_that_follow_from_the_order() 
         ("ndb_mgmd", "2", "10.0.0.2"),
         ("ndbd", "12", "10.0.0.2"),
         ("mysqld", "22", "10.0.0.2"),
+        ("api", "33", "10.0.0.2"),
+        ("api", "34", "10.0.0.2"),
     ]
     assert len({number for _, number, _ in ids}) == len(ids)
     assert node_id(ndb_config.DATA, PEERS, "n3") == 13
     assert ndb_config.names(ndb_config.SQL, PEERS) == {21: "n1", 22: "n2", 23: "n3"}
+
+
+def test_every_api_slot_is_bound_to_a_host() -> None:
+    found = sections(config(PEERS, Settings(api_hosts=["10.0.0.9"])))
+    assert [each["HostName"] for kind, each in found if kind == "api"] == sorted([*PEERS.values(), "10.0.0.9"] * 2)
+
+
+@pytest.mark.parametrize("hosts", [["0.0.0.0"], ["*"], ["10.0.0.0/24"], ["backup"], ["10.0.0.9"] * 200])
+def test_invalid_api_hosts_are_refused(hosts: list[str]) -> None:
+    with pytest.raises(ValueError, match="api_hosts"):
+        config(PEERS, Settings(api_hosts=hosts))
 
 
 def test_ndb_never_begins_without_a_node_by_itself() -> None:
