@@ -24,6 +24,7 @@ _SETTING_ABOUT_SECRET = re.compile(
 )
 # 'lrm://' is what cibsecret(8) leaves in the CIB.
 _PLACEHOLDERS = frozenset(("", "on", "off", "yes", "no", "true", "false", "none", "lrm://", "..."))
+_LONGEST_HARMLESS_VALUE = 100
 
 _QUOTED = r"""(?:'(?:\\.|[^'])*+(?:'|$)|"(?:\\.|[^"])*+(?:"|$))"""
 _WORD = rf"(?:[bu]?{_QUOTED}(?=[,;)\]}}>]|/>)|(?:[bu]?{_QUOTED})++\S*|(?::{_QUOTED}|\\.|\S)+)"
@@ -132,9 +133,10 @@ def _spans(line: str) -> Iterator[tuple[int, int, str]]:
     for pattern in _ASSIGNMENTS:
         covered = 0
         for match in pattern.finditer(line):
-            if match.end() >= covered and _HINT.search(match["name"].lower()):
+            # Scan only values that could be secret, and long ones only once: a hostile log line must not stall an agent.
+            if match.end() >= covered and _HINT.search(match["name"].lower()) and is_secret(match["name"], "user:x"):
                 start, end = _value_span(line, match)
-                if is_secret(match["name"], line[start:end]):
+                if end - start > _LONGEST_HARMLESS_VALUE or is_secret(match["name"], line[start:end]):
                     covered = end
                     yield start, end, match["name"]
 

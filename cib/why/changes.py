@@ -155,7 +155,7 @@ def drop_attribute(node: str, name: str, value: Value, text: str, crm: str = "",
     lifetime = "" if value.holds == "forever" else " --lifetime reboot"
     return Change(
         text,
-        crm or f"crm node {quote(kept)} {quote(node)} delete {quote(name)}",
+        crm or f"crm node {kept} {quote(node)} delete {quote(name)}",
         pcs
         or (
             f"pcs node attribute {quote(node)} {quote(name)}="
