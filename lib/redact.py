@@ -133,7 +133,7 @@ def _spans(line: str) -> Iterator[tuple[int, int, str]]:
     for pattern in _ASSIGNMENTS:
         covered = 0
         for match in pattern.finditer(line):
-            # Scan only values that could be secret, and long ones only once: a hostile log line must not stall an agent.
+            # Scan only values that could be secret, and long ones only once: a hostile line must not stall an agent.
             if match.end() >= covered and _HINT.search(match["name"].lower()) and is_secret(match["name"], "user:x"):
                 start, end = _value_span(line, match)
                 if end - start > _LONGEST_HARMLESS_VALUE or is_secret(match["name"], line[start:end]):
