@@ -1,8 +1,4 @@
-"""Peers that a total outage does not bring back: since when they are away, and where the others went on without them.
-
-The first is remembered on the node, for the few minutes in which it matters. The second is an attribute of the absent
-node in the CIB, so that every node knows it for as long as that one has not joined again.
-"""
+"""Track for how long peers have been absent after a total outage, across start attempts."""
 
 from __future__ import annotations
 
@@ -21,11 +17,10 @@ INTERRUPTED = 300.0
 class Absent:
     """The absent peers of the agent's *instance*, which waits for each *patience* seconds (0: for ever)."""
 
-    __slots__ = ("_host", "_name", "_path", "_patience")
+    __slots__ = ("_host", "_path", "_patience")
 
     def __init__(self, host: Host, instance: str, patience: float) -> None:
         self._host = host
-        self._name = f"quorate-{instance}-left-behind"
         self._path = f"{RUN}/{instance}.absent"
         self._patience = patience
 
@@ -59,20 +54,6 @@ class Absent:
         except (OSError, ValueError):
             return {}, 0.0
 
-    def leave_behind(self, nodes: Iterable[str], where: str) -> None:
-        """The others go on without *nodes*, from *where* the data are."""
-        for node in nodes:
-            self._host.attributes.remember(node, self._name, where)
-
-    def left_behind(self, node: str) -> str:
-        """From where the others went on without *node*; empty for one that belongs to them."""
-        return self._host.attributes.remembered(node, self._name)
-
     def forget(self) -> None:
         """The service runs: whoever is away now is waited for anew after the next outage."""
         self._host.files.remove(self._path)
-
-    def joined(self, node: str) -> None:
-        """*node* is in the cluster (again)."""
-        if self.left_behind(node):
-            self._host.attributes.remember(node, self._name, "")

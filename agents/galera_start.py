@@ -411,6 +411,7 @@ class Start:
 
         Any other OcfError is none of the data's: they may be whole, and the newest.
         """
+        self._agent.require_datadir_unused()
         command = self._agent.server_command(self._cluster_address())
         result = self._host.run(
             [*command.argv, "--wsrep-recover", "--skip-log-error", "--skip-networking"],

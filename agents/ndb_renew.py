@@ -78,8 +78,6 @@ def inspect(agent: NdbData) -> None:
 
 def _is_its_turn(agent: NdbData) -> bool:
     deadline = agent.probe_deadline()
-    # Its start may not have been able to say so.
-    agent.absent().joined(agent.node())
     now = _configuration(agent, deadline)
     states = agent.states("NDB", deadline)
     had = given(agent)

@@ -6,12 +6,11 @@ from __future__ import annotations
 class Alone:
     """What *node* says to itself, while this process lives. It is always in the majority."""
 
-    __slots__ = ("_node", "_permanent", "_said")
+    __slots__ = ("_node", "_said")
 
     def __init__(self, node: str) -> None:
         self._node = node
         self._said: dict[str, str] = {}
-        self._permanent: dict[tuple[str, str], str] = {}
 
     def set(self, name: str, value: str) -> None:
         self._said[name] = value
@@ -21,12 +20,6 @@ class Alone:
 
     def all(self, name: str) -> dict[str, str]:
         return {self._node: self._said[name]} if name in self._said else {}
-
-    def remember(self, node: str, name: str, value: str) -> None:
-        self._permanent[node, name] = value
-
-    def remembered(self, node: str, name: str) -> str:
-        return self._permanent.get((node, name), "")
 
     def members(self) -> frozenset[str]:
         return frozenset((self._node,))

@@ -1,7 +1,7 @@
 """Node attributes and membership, through Pacemaker's own commands.
 
 What a node says of itself is kept *private* in attrd (``attrd_updater --private``): every node sees it, it vanishes
-with the node that set it, and changing it starts no transition. What has to outlive the cluster is in the CIB.
+with the node that set it, and changing it starts no transition.
 """
 
 from __future__ import annotations
@@ -40,19 +40,6 @@ class ClusterAttributes:
             return {}
         self._check(result)
         return parse_query(result.out)
-
-    def remember(self, node: str, name: str, value: str) -> None:
-        self._check(self._permanent(node, name, *(("--update", value) if value else ("--delete",))))
-
-    def remembered(self, node: str, name: str) -> str:
-        result = self._permanent(node, name, "--query", "--quiet")
-        if result.rc != 0 and "No such device" in result.err + result.out:
-            return ""
-        self._check(result)
-        return result.out.strip()
-
-    def _permanent(self, node: str, name: str, *arguments: str) -> Result:
-        return self._run(["crm_attribute", "--node", node, "--name", name, "--lifetime", "forever", *arguments])
 
     def members(self) -> frozenset[str]:
         result = self._run(["crm_node", "--partition"])

@@ -93,12 +93,6 @@ if TYPE_CHECKING:
         def all(self, name: str) -> dict[str, str]:
             """The value on each node that has one."""
 
-        def remember(self, node: str, name: str, value: str) -> None:
-            """Write a permanent attribute of *node*, into the CIB; an empty *value* removes it."""
-
-        def remembered(self, node: str, name: str) -> str:
-            """A permanent attribute of *node*; empty when there is none."""
-
         def members(self) -> frozenset[str]:
             """Names of the nodes in this node's partition."""
 

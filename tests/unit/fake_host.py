@@ -230,7 +230,6 @@ class FakeCluster:
         self.sides: list[frozenset[str]] = [frozenset(names)]
         self.views: dict[str, dict[tuple[str, str], str]] = {name: {} for name in names}
         self.history: list[tuple[str, str, str | None]] = []
-        self.permanent: dict[tuple[str, str], str] = {}
 
     def partition(self, *sides: Sequence[str]) -> None:
         """Split the nodes; what the other side had said is forgotten, as attrd does with lost peers."""
@@ -281,14 +280,6 @@ class FakeAttributes:
     def all(self, name: str) -> dict[str, str]:
         self._check()
         return {node: v for (attribute, node), v in self._cluster.views[self._name].items() if attribute == name}
-
-    def remember(self, node: str, name: str, value: str) -> None:
-        self._check()
-        self._cluster.permanent[node, name] = value
-
-    def remembered(self, node: str, name: str) -> str:
-        self._check()
-        return self._cluster.permanent.get((node, name), "")
 
     def members(self) -> frozenset[str]:
         self._check()

@@ -26,8 +26,7 @@ def test_only_a_service_without_peers_starts_without_a_cluster(peers: str, rc: i
 def test_one_node_alone_hears_itself_and_has_the_majority() -> None:
     cluster = Alone("n1")
     cluster.set("word", "run")
-    cluster.remember("n1", "lost", "n2")
-    assert (cluster.all("word"), cluster.remembered("n1", "lost")) == ({"n1": "run"}, "n2")
+    assert cluster.all("word") == {"n1": "run"}
     cluster.clear("word")
     assert cluster.all("word") == {}
     assert (cluster.members(), cluster.quorate(), cluster.node()) == ({"n1"}, True, "n1")
