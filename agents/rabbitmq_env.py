@@ -70,10 +70,9 @@ def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:
     """
     home, user, prefix = params.text("home"), params.text("user"), params.text("nodename")
     argv = ["/bin/sh", "-c", SCRIPT, "sh", ENV_FILE]
-    try:
-        result = host.run(argv, timeout=timeout, user=user, env={"PATH": BASE_PATH, "HOME": home})
-    except KeyError:
-        raise OcfError(ERR_ARGS, f"User {user} does not exist (parameter user)") from None
+    if host.user_id(user) is None:
+        raise OcfError(ERR_ARGS, f"User {user} does not exist (parameter user)")
+    result = host.run(argv, timeout=timeout, user=user, env={"PATH": BASE_PATH, "HOME": home})
     values = result.out.splitlines()
     if result.rc or len(values) != 5:
         # The shell's message is omitted: it may quote a line that contains the Erlang cookie.

@@ -303,7 +303,9 @@ class RealHost:
 
     def file_id(self, path: str) -> str:
         try:
-            status = os.stat(path)
+            with resolve(path, trust_root_entries=True) as file:
+                file.require_access(os.W_OK)
+                status = file.status
         except (OSError, ValueError):
             return ""
         return f"{os.major(status.st_dev):02x}:{os.minor(status.st_dev):02x}:{status.st_ino}"

@@ -13,6 +13,7 @@ from quorate.lib.agent import Agent
 from quorate.lib.declare import Action, Parameter
 from quorate.lib.dispatch import api_version, call, context_from, main, usage
 from quorate.lib.params import Params
+from quorate.lib.paths import UnsafePathError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError, Rc
 
 PROBE = {"OCF_RESKEY_CRM_meta_interval": "0"}
@@ -255,3 +256,13 @@ def test_without_a_timeout_the_declaration_s_holds(depth: str, timeout: float) -
 def test_an_action_s_deadline_is_its_timeout_less_a_margin() -> None:
     made = context_from(Told, "start", {"OCF_RESKEY_CRM_meta_timeout": "10000"}, FakeHost())
     assert Told(made, Params((), {})).deadline.remaining() == pytest.approx(9.2)
+
+
+def test_a_refused_path_is_reported_without_a_traceback(tmp_path: Path) -> None:
+    log = tmp_path / "ha.log"
+    log.touch()
+    Told.error = UnsafePathError("/srv/state", "not a regular file")
+    rc, reason = call(Told, "start", {**GOOD, "HA_logfile": str(log)}, FakeHost())
+    assert rc == ERR_GENERIC
+    assert "/srv/state" in reason
+    assert "Traceback" not in log.read_text()

@@ -156,6 +156,13 @@ def test_link_to_another_users_socket_is_refused() -> None:
         RealHost().connect("service/socket", 1).close()
 
 
+def test_link_to_another_users_lock_file_has_no_file_id() -> None:
+    plant_link("etc/secret", "service/lock")
+    assert not RealHost().file_id("service/lock")
+    owned("etc/secret")
+    assert RealHost().file_id("service/lock")
+
+
 def test_reads_and_scans_are_bounded() -> None:
     files.write("service/sparse", b"head")
     os.truncate("service/sparse", 1 << 30)
