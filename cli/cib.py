@@ -28,7 +28,6 @@ COMMANDS = {
     "apply": "cib_plan:apply_command",
     "rollback": "cib_plan:rollback_command",
     "why": "cib_why:why_command",
-    "budget": "cib_budget:budget_command",
 }
 
 

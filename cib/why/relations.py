@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.budget.orders import starts
 from quorate.cib.facts.values import INFINITY
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause
 from quorate.cib.why.constraints import together
 from quorate.cib.why.situation import Resource, Situation
+from quorate.cib.why.start_order import starts
 
 _DEEP = 3
 
