@@ -133,8 +133,8 @@ prove: $(VENV)/.installed ## Prove the lab's CIBs whole: every failed start, and
 
 .PHONY: corpus
 corpus: $(VENV)/.installed ## Prove, explain and write again every CIB of Pacemaker's own scheduler tests (a quarter of an hour)
-	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -n auto --dist worksteal --timeout 7200 tests/cib/test_cib_round_trip.py \
-	  tests/cib/test_cib_why_corpus.py tests/cib/test_cib_prove_corpus.py
+	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -n auto --dist worksteal --timeout 7200 tests/unit/cib/crmsh/test_round_trip.py \
+	  tests/unit/cib/why/test_corpus.py tests/unit/cib/prove/test_corpus.py
 
 .PHONY: engine
 engine: ## Install what is missing and start a Docker engine if none answers
@@ -152,16 +152,15 @@ $(VENV)/.installed: pyproject.toml
 
 .PHONY: install
 install: ## Lay out a node under DESTDIR: the OCF agents, the sentinel and the packages they need
-	install -d $(OCF)/resource.d/quorate $(OCF)/lib/quorate/lib/sentinel $(OCF)/lib/quorate/agents $(DESTDIR)/usr/sbin
+	install -d $(OCF)/resource.d/quorate $(OCF)/lib/quorate $(DESTDIR)/usr/sbin
 	install -m 0644 .src/quorate/__init__.py $(OCF)/lib/quorate/
-	install -m 0644 lib/*.py $(OCF)/lib/quorate/lib/
-	install -m 0644 lib/sentinel/*.py $(OCF)/lib/quorate/lib/sentinel/
-	install -m 0644 agents/*.py $(OCF)/lib/quorate/agents/
+	for package in $$(find agents lib -path lib/admin -prune -o -name __init__.py -printf '%h\n'); do \
+	  install -D -m 0644 -t $(OCF)/lib/quorate/$$package $$package/*.py || exit 1; done
 	for agent in $(AGENTS); do install -m 0755 agents/launcher $(OCF)/resource.d/quorate/$$agent || exit 1; done
 	install -m 0755 agents/node-command $(DESTDIR)/usr/sbin/quorate-sentinel
 	install -m 0755 agents/recover-command $(DESTDIR)/usr/sbin/quorate-recover
 # A plugin for the services' SQLAlchemy, which finds it by its name: `?plugin=quorate_ndb` (docs/ndb.md).
-	install -D -m 0644 lib/tables/plugin.py $(SITE)/quorate_ndb.py
+	install -D -m 0644 lib/admin/ndb_schema/plugin.py $(SITE)/quorate_ndb.py
 	install -d $(SITE)/quorate_ndb-1.dist-info
 	printf 'Metadata-Version: 2.1\nName: quorate-ndb\nVersion: 1\n' \
 	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/METADATA

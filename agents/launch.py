@@ -3,30 +3,30 @@
 from __future__ import annotations
 
 import quorate
-from quorate.lib.dispatch import run
+from quorate.lib.ocf.dispatch import run
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.agent import Agent
+    from quorate.lib.ocf.agent import Agent
 
 # Explicit, and kept apart from the classes: importing all agents to run one would cost each monitor.
 CLASSES = {
-    "dashboard": "Dashboard",
-    "galera": "Galera",
-    "keystone": "Keystone",
-    "ndb-data": "NdbData",
-    "ndb-mgmd": "NdbMgmd",
-    "ndb-sql": "NdbSql",
-    "nova-api": "NovaApi",
-    "rabbitmq": "RabbitMQ",
-    "sentinel": "Sentinel",
+    "dashboard": ("quorate.agents.openstack.dashboard", "Dashboard"),
+    "galera": ("quorate.agents.galera.agent", "Galera"),
+    "keystone": ("quorate.agents.openstack.keystone", "Keystone"),
+    "ndb-data": ("quorate.agents.ndb.data", "NdbData"),
+    "ndb-mgmd": ("quorate.agents.ndb.mgmd", "NdbMgmd"),
+    "ndb-sql": ("quorate.agents.ndb.sql", "NdbSql"),
+    "nova-api": ("quorate.agents.openstack.nova_api", "NovaApi"),
+    "rabbitmq": ("quorate.agents.rabbitmq.agent", "RabbitMQ"),
+    "sentinel": ("quorate.agents.sentinel", "Sentinel"),
 }
 
 
 def load(name: str) -> type[Agent]:
     """The class of the agent called *name*, its module and no other loaded. Raises KeyError if there is none."""
-    cls = CLASSES[name]
-    found: type[Agent] = getattr(__import__(f"quorate.agents.{name.replace('-', '_')}", fromlist=["*"]), cls)
+    module, cls = CLASSES[name]
+    found: type[Agent] = getattr(__import__(module, fromlist=["*"]), cls)
     return found
 
 

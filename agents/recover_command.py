@@ -12,8 +12,8 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from quorate.agents import timeline as timelines
-from quorate.agents.recovery import (
+from quorate.agents.common import timeline as timelines
+from quorate.agents.common.recovery import (
     COMMAND,
     Approval,
     Condition,
@@ -23,13 +23,13 @@ from quorate.agents.recovery import (
     approval_attribute,
     read_reports,
 )
-from quorate.lib.attributes import COMMAND_TIMEOUT, ENVIRONMENT
-from quorate.lib.deadline import Deadline
-from quorate.lib.host import RealHost
 from quorate.lib.rc import OcfError
+from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost
 
 if TYPE_CHECKING:
-    from quorate.lib.host import Host
+    from quorate.lib.system.host import Host
 
 POLL_INTERVAL = 0.5
 # Seconds without a start attempt after which Pacemaker is assumed to have reached the migration threshold.

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from quorate.agents.dashboard import Dashboard
-from quorate.agents.galera import Galera
-from quorate.agents.keystone import Keystone
-from quorate.agents.ndb_data import NdbData
-from quorate.agents.ndb_mgmd import NdbMgmd
-from quorate.agents.ndb_sql import NdbSql
-from quorate.agents.nova_api import NovaApi
-from quorate.agents.rabbitmq import RabbitMQ
+from quorate.agents.galera.agent import Galera
+from quorate.agents.ndb.data import NdbData
+from quorate.agents.ndb.mgmd import NdbMgmd
+from quorate.agents.ndb.sql import NdbSql
+from quorate.agents.openstack.dashboard import Dashboard
+from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.nova_api import NovaApi
+from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.sentinel import Sentinel
-from quorate.lib.agent import Agent
+from quorate.lib.ocf.agent import Agent
 
 AGENTS: tuple[type[Agent], ...] = (
     Galera,

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from quorate.agents.peers import parse_peers
-from quorate.lib.daemon import Command, Daemon
-from quorate.lib.deadline import Deadline
-from quorate.lib.declare import Action, Parameter
-from quorate.lib.log import NAMES
-from quorate.lib.probe import Exchange, ProbeError
+from quorate.agents.common.clustered import parse_peers
+from quorate.lib.ocf.daemon import Command, Daemon
+from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.log import NAMES
+from quorate.lib.probes.tcp import Exchange, ProbeError
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
 from quorate.lib.sentinel.records import SOCKET, named
+from quorate.lib.system.deadline import Deadline
 
 
 def parse_watch(text: str) -> dict[str, str]:

@@ -14,9 +14,9 @@ from lxml import etree
 import quorate
 from quorate.agents.registry import BY_NAME
 from quorate.cib.duration import milliseconds
-from quorate.cib.facts.values import boolean
-from quorate.cib.names import valid_agent_name
-from quorate.lib.metadata import render
+from quorate.cib.query.values import boolean
+from quorate.cib.topology.names import valid_agent_name
+from quorate.lib.ocf.metadata import render
 
 OCF_ROOT = Path("/usr/lib/ocf")
 OURS = "quorate"

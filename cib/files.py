@@ -7,7 +7,7 @@ import stat
 import tempfile
 from pathlib import Path
 
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 
 def write_whole(path: str | Path, text: str) -> None:

@@ -10,7 +10,7 @@ from functools import cache
 from lxml import etree
 
 from quorate.cib import duration
-from quorate.cib.names import valid_agent_name
+from quorate.cib.topology.names import valid_agent_name
 
 TIMEOUT = 20
 """Seconds for one agent's metadata."""

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorate.cib import duration
-from quorate.cib.model import Pairs
-from quorate.cib.source import Entry
+from quorate.cib.generate.model import Pairs
+from quorate.cib.topology.yaml_source import Entry
 
 BOOLEAN = ("true", "false", "yes", "no", "on", "off", "y", "n", "1", "0")
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
-from quorate.cib.status import pretend_running
-from quorate.lib.problem import Failed, Unavailable
+from quorate.cib.scheduler.synthetic_status import pretend_running
+from quorate.lib.errors import Failed, Unavailable
 
 SCHEMAS = Path("/usr/share/pacemaker")
 PACKAGE = "pacemaker-cli-utils"

@@ -10,13 +10,13 @@ import click
 
 from quorate import __version__
 from quorate.agents.registry import AGENTS, BY_NAME
-from quorate.lib.agent import Agent
-from quorate.lib.dispatch import call
-from quorate.lib.host import RealHost
-from quorate.lib.metadata import render
-from quorate.lib.params import Params
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.dispatch import call
+from quorate.lib.ocf.metadata import render
+from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError
+from quorate.lib.system.host import RealHost
 
 
 @click.group()

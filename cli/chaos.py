@@ -9,16 +9,21 @@ import click
 from rich.console import Console
 
 from quorate.cli import chaos_report
-from quorate.cli.lab import NAME, SUBNET, TOPOLOGY
-from quorate.lab import apt, bringup, engine, faults, layout, overhead, paths, record, scenarios, suite, workloads
-from quorate.lab.cluster import Lab, open_lab
+from quorate.cli.lab.cluster import NAME, SUBNET, TOPOLOGY
+from quorate.lab import faults, layout, paths, workloads
+from quorate.lab.bench import recorder_overhead
+from quorate.lab.chaos import scenarios, suite
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.cluster import bringup, state
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import ConsoleProgress
 from quorate.lab.report import compare as comparison
 from quorate.lab.report import write as reports
 from quorate.lab.report.markdown import MARKDOWN, markdown
 from quorate.lab.report.model import put, read_report
-from quorate.lab.scenario import Scenario
 
 
 @click.group()
@@ -98,7 +103,7 @@ def run_(
     console = Console()
     progress = ConsoleProgress(console)
     if release is None:
-        release = kept.release if (kept := record.read(name)) else apt.DEFAULT_RELEASE
+        release = kept.release if (kept := state.read(name)) else apt.DEFAULT_RELEASE
     source = topology or (None if db else _kept(name)) or paths.default_topology(release, db or paths.DATABASES[0])
     lab = _lab(name, source, subnet, release, progress)
     left_out = suite.skipped(wanted, lab) if len(wanted) > 1 else {}
@@ -119,7 +124,7 @@ def _run(
     progress: ConsoleProgress,
 ) -> int:
     def anew() -> None:
-        text = record.topology_file(lab.name).read_text(encoding="utf-8")
+        text = state.topology_file(lab.name).read_text(encoding="utf-8")
         bringup.down(lab.name, lab.client)
         bringup.up(lab, release, text)
 
@@ -138,7 +143,7 @@ def _run(
 
 def _kept(name: str) -> Path | None:
     """What the lab remembers of its topology."""
-    kept = record.topology_file(name)
+    kept = state.topology_file(name)
     return kept if kept.exists() else None
 
 
@@ -147,7 +152,7 @@ def _lab(name: str, source: Path, subnet: str | None, release: int, progress: Co
     apt.suite_of(release)
     text = layout.topology_text(source, subnet)
     lab = open_lab(name, engine.connect(), source, subnet)
-    with record.alone(name):
+    with state.alone(name):
         bringup.up(lab, release, text, progress)
     return lab
 
@@ -162,7 +167,7 @@ def bench(name: str, workload: str) -> int:
     Example:
       quorate chaos bench --workload queue-mirrored
     """
-    seen = overhead.measure(open_lab(name, engine.connect()), workloads.make(workload))
+    seen = recorder_overhead.measure(open_lab(name, engine.connect()), workloads.make(workload))
     click.echo(
         f"{seen.workload}: recording takes {seen.share:.1%} of the throughput (standard error {seen.error:.1%}); "
         f"{sum(seen.recorded) / len(seen.recorded):.0f} operations/s with it, "

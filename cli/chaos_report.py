@@ -10,14 +10,14 @@ from rich.markup import escape
 from rich.table import Table
 from rich.text import Text
 
-from quorate.lab.checker import INVALID, UNKNOWN, VALID
-from quorate.lab.report import story
+from quorate.lab.chaos.runner import Outcome
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.report import summary as story
 from quorate.lab.report.compare_page import compared, write
 from quorate.lab.report.comparison import Comparison, Figure, all_failed, worst_gap
+from quorate.lab.report.formatting import NONE, seconds
 from quorate.lab.report.model import Entry, Load
-from quorate.lab.report.words import NONE, seconds
 from quorate.lab.report.write import entry as as_entry
-from quorate.lab.run import Outcome
 
 _STYLES = {VALID: "green", INVALID: "bold red", UNKNOWN: "bold yellow"}
 _SYMBOLS = {VALID: "\u2713", INVALID: "\u2717", UNKNOWN: "?"}

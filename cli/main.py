@@ -8,7 +8,7 @@ import click
 
 import quorate
 from quorate.cli.lazy import LazyGroup
-from quorate.lib.problem import Problem, Unavailable
+from quorate.lib.errors import Problem, Unavailable
 
 EXIT_CODES = """\b
 Exit codes:
@@ -20,7 +20,8 @@ Exit codes:
 """
 
 
-COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "cib", "lab", "ndb", "rabbitmq", "sentinel")}
+COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "ndb", "rabbitmq", "sentinel")}
+COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 
 
 @click.group(

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 import click
 
 from quorate.cib.files import write_whole
-from quorate.lib.problem import Failed, Problem
-from quorate.lib.tables import durable
+from quorate.lib.admin.ndb_schema import durable
+from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
-    from quorate.lib.tables.schema import Schema
+    from quorate.lib.admin.ndb_schema.schema import Schema
 
 CHARSET = click.option(
     "--charset",
@@ -45,8 +45,8 @@ def check_command(file: str, charset: str, as_json: bool) -> int:
     \b
     Exit codes: 0 NDB takes it; 1 NDB refuses something; 2 bad input.
     """
-    from quorate.lib.tables import report
-    from quorate.lib.tables.check import check
+    from quorate.lib.admin.ndb_schema import report
+    from quorate.lib.admin.ndb_schema.check import check
 
     schema = _schema(file, charset)
     findings = check(schema)
@@ -83,11 +83,11 @@ def convert_command(file: str, charset: str, output: str | None, form: str | Non
     \b
     Exit codes: 0 converted; 1 something cannot be converted safely; 2 bad input.
     """
-    from quorate.lib.tables import report
-    from quorate.lib.tables.convert import convert
-    from quorate.lib.tables.edits import diff
-    from quorate.lib.tables.live import alters
-    from quorate.lib.tables.loading import loadable
+    from quorate.lib.admin.ndb_schema import report
+    from quorate.lib.admin.ndb_schema.convert import convert
+    from quorate.lib.admin.ndb_schema.edits import diff
+    from quorate.lib.admin.ndb_schema.live import alters
+    from quorate.lib.admin.ndb_schema.loading import loadable
 
     schema = _schema(file, charset)
     conversion = convert(schema, charset, small=small)
@@ -132,8 +132,8 @@ def durable_command(accounts: tuple[str, ...]) -> None:
 
 def _schema(file: str, charset: str) -> Schema:
     # The SQL parser is loaded only by the command that needs it.
-    from quorate.lib.tables.reading import read_schema
-    from quorate.lib.tables.source import load_source
+    from quorate.lib.admin.ndb_schema.reading import read_schema
+    from quorate.lib.admin.ndb_schema.source import load_source
 
     schema = read_schema(load_source(file), charset)
     if not schema.tables:

@@ -7,16 +7,16 @@ import shlex
 
 import click
 
-from quorate.lab import engine
-from quorate.lab.brokers import door
-from quorate.lab.cluster import open_lab
-from quorate.lib.broker import forget as forgetting
-from quorate.lib.broker import oslo
-from quorate.lib.broker.ctl import Ctl, Run, local
-from quorate.lib.broker.plan import STRATEGIES, plan
-from quorate.lib.broker.reading import read_broker
-from quorate.lib.broker.text import render
-from quorate.lib.problem import Failed, Problem
+from quorate.lab.cluster.broker_adapter import door
+from quorate.lab.cluster.lab import open_lab
+from quorate.lab.docker import engine
+from quorate.lib.admin.rabbitmq import forget as forgetting
+from quorate.lib.admin.rabbitmq import oslo
+from quorate.lib.admin.rabbitmq.collect import read_broker
+from quorate.lib.admin.rabbitmq.ctl import Ctl, Run, local
+from quorate.lib.admin.rabbitmq.plan import STRATEGIES, plan
+from quorate.lib.admin.rabbitmq.render import render
+from quorate.lib.errors import Failed, Problem
 
 LAB = click.option("--lab", "lab_name", metavar="NAME", help="Ask the brokers of this lab.")
 VIA = click.option("--via", metavar="COMMAND", help="Run commands behind this one: 'ssh n1', 'docker exec rabbitmq'.")

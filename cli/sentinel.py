@@ -11,11 +11,12 @@ from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
 
-from quorate.cli.lab import NAME
-from quorate.lab import engine, sentinels
-from quorate.lab.cluster import open_lab
-from quorate.lab.sentinels import Status
-from quorate.lib.problem import Failed
+from quorate.cli.lab.cluster import NAME
+from quorate.lab.cluster import sentinels
+from quorate.lab.cluster.lab import open_lab
+from quorate.lab.cluster.sentinels import Status
+from quorate.lab.docker import engine
+from quorate.lib.errors import Failed
 
 
 @click.group()

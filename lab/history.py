@@ -19,7 +19,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import IO, Any
 
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 _encode = json.JSONEncoder(separators=(",", ":"), skipkeys=True, default=repr).encode
 

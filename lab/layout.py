@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.cib import reader
-from quorate.cib.topology import Node, Topology
-from quorate.lib.problem import Problem
+from quorate.cib.topology import reader
+from quorate.cib.topology.model import Node, Topology
+from quorate.lib.errors import Problem
 
 DEFAULT_NAME = "quorate"
 GATEWAY = "gateway"

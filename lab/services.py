@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from dataclasses import dataclass
 
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 
 @dataclass(frozen=True)

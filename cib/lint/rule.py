@@ -9,8 +9,8 @@ from enum import Enum
 from lxml import etree
 
 from quorate.cib.agent_metadata import Catalogue, Declared
-from quorate.cib.facts.cluster import Facts
 from quorate.cib.lint.repair import Repair
+from quorate.cib.query.cluster import Facts
 
 
 class Severity(Enum):

@@ -9,13 +9,13 @@ from lxml import etree
 
 from quorate.cib.agent_metadata import Catalogue
 from quorate.cib.document import Document
-from quorate.cib.facts.cluster import facts_of
 from quorate.cib.lint.repair import Repair
 from quorate.cib.lint.rule import Rule, Severity, Subject
 from quorate.cib.lint.rules import BY_ID, RULES
+from quorate.cib.query.cluster import facts_of
 from quorate.cib.secret import Redactor
-from quorate.cib.source import suggest
-from quorate.lib.problem import Problem
+from quorate.cib.topology.yaml_source import suggest
+from quorate.lib.errors import Problem
 
 
 @dataclass(frozen=True)

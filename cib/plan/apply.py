@@ -11,20 +11,20 @@ from pathlib import Path
 
 from lxml import etree
 
-from quorate.cib.meaning import Meaning, configuration, meaning
-from quorate.cib.plan import copies
+from quorate.cib.canonical.normalize import Meaning, configuration, meaning
+from quorate.cib.plan import backups
 from quorate.cib.plan.cluster import Cluster, query
 from quorate.cib.plan.diff import differences
-from quorate.cib.plan.loading import load, refuse_changed
+from quorate.cib.plan.errors import RolledBack
+from quorate.cib.plan.history_workarounds import forget
 from quorate.cib.plan.merge import digest, version, with_marks
+from quorate.cib.plan.pending_operations import waited_for_in_vain
 from quorate.cib.plan.plan import Plan
 from quorate.cib.plan.predict import Instance, clock, running, state_of
-from quorate.cib.plan.probed import forget
-from quorate.cib.plan.problems import RolledBack
-from quorate.cib.plan.unanswered import waited_for_in_vain
-from quorate.cib.simulate import parse
-from quorate.cib.simulation import base_id
-from quorate.lib.problem import Failed, Problem
+from quorate.cib.plan.push import load, refuse_changed
+from quorate.cib.scheduler.result import base_id
+from quorate.cib.scheduler.runner import parse
+from quorate.lib.errors import Failed, Problem
 
 SUCCESS = ("0", "8")
 """Exit codes of an operation that found a resource running, or promoted."""
@@ -101,7 +101,7 @@ def apply(
     refuse_changed(plan.base, version(held), cluster.name)
     if not plan.changes:
         return Outcome((), None)
-    kept = copies.keep(text, where or copies.folder())
+    kept = backups.keep(text, where or backups.folder())
     forget(cluster, held)
     load(cluster, held, plan.configuration, plan.schema, how, patience.sleep)
     loaded = _asked(cluster, patience, patience.now() + patience.deadline)
@@ -137,7 +137,7 @@ def roll_back(former: str, cluster: Cluster, *, patience: Patience | None = None
     was, now = version(old), version(held)
     if was.cluster and now.cluster and was.cluster != now.cluster:
         raise Problem(f"{cluster.name}: is the cluster {now.cluster!r}, and the copy is of {was.cluster!r}")
-    kept = copies.keep(text, where) if where is not None else None
+    kept = backups.keep(text, where) if where is not None else None
     target = with_marks(held, old)
     if digest(target) != now.digest:
         section = etree.tostring(target, encoding="unicode", with_tail=False)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from quorate.lib.problem import Failed, Unavailable
+from quorate.lib.errors import Failed, Unavailable
 
 
 @dataclass(frozen=True)

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 
 from quorate.cib import secret
-from quorate.cib.meaning import Meaning, Place
-from quorate.cib.meaning_values import PROPERTIES
+from quorate.cib.canonical.normalize import Meaning, Place
+from quorate.cib.canonical.values import PROPERTIES
 from quorate.lib.redact import REDACTED
 
 ADDED, REMOVED, CHANGED = "added", "removed", "changed"

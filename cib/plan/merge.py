@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.meaning import configuration
-from quorate.cib.meaning_values import OWN_PROPERTIES, is_mark
-from quorate.cib.render_xml import BOOTSTRAP_OPTIONS
+from quorate.cib.canonical.normalize import configuration
+from quorate.cib.canonical.values import OWN_PROPERTIES, is_mark
+from quorate.cib.generate.xml import BOOTSTRAP_OPTIONS
 from quorate.cib.safe_xml import parse_xml
 
 _SCHEMA = re.compile(r"pacemaker-(\d+)\.(\d+)")

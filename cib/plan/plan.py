@@ -12,16 +12,16 @@ from typing import Any
 
 from lxml import etree
 
+from quorate.cib.canonical.normalize import configuration, meaning
 from quorate.cib.files import write_whole
-from quorate.cib.meaning import configuration, meaning
 from quorate.cib.plan.diff import Change, differences, leftovers
+from quorate.cib.plan.history_workarounds import lasting, probed, without
 from quorate.cib.plan.merge import Version, merged, version
 from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
-from quorate.cib.plan.probed import lasting, probed, without
 from quorate.cib.plan.reloading import Reloadable, annotated, declared
 from quorate.cib.plan.risk import Risk, risks
 from quorate.cib.secret import Redactor
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 FORMAT = 1
 """The version of the file's form."""

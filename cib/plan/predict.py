@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 
 from lxml import etree
 
-from quorate.cib.plan.probed import overcome
-from quorate.cib.simulate import TRANSITIONS, parse, simulate
-from quorate.cib.simulation import Planned, Simulation
-from quorate.cib.status import pretend_promotable
-from quorate.lib.problem import Failed
+from quorate.cib.plan.history_workarounds import overcome
+from quorate.cib.scheduler.result import Planned, Simulation
+from quorate.cib.scheduler.runner import TRANSITIONS, parse, simulate
+from quorate.cib.scheduler.synthetic_status import pretend_promotable
+from quorate.lib.errors import Failed
 
 QUIET = ("leave",)
 """What the scheduler lists although nothing happens."""
@@ -32,7 +32,7 @@ class Instance:
 
 @dataclass(frozen=True)
 class Effect:
-    """One thing that the cluster will do, in the scheduler's words (:class:`~quorate.cib.simulation.Planned`).
+    """One thing that the cluster will do, in the scheduler's words (:class:`~quorate.cib.scheduler.result.Planned`).
 
     *resource* is empty for what is done to a node. *already*: it would do so without the change too. *round* counts the
     transitions: what comes in a later one follows from an earlier one.
@@ -87,7 +87,7 @@ def predict(held: etree._Element, new: etree._Element, now: str = "") -> Predict
     """What the cluster in the state *held* does when *new* (its status with another configuration) is loaded.
 
     *now* is the time (ISO 8601; the clock's by default) for rules and for failures that expire. Raises what
-    :func:`~quorate.cib.simulate.simulate` raises; :class:`Failed` when the cluster would never come to rest.
+    :func:`~quorate.cib.scheduler.runner.simulate` raises; :class:`Failed` when the cluster would never come to rest.
     """
     when = now or clock()
     at_first = state_of(held, when)
@@ -130,7 +130,7 @@ def clock() -> str:
 
 def _settle(start: etree._Element, unfit: set[tuple[str, str]], now: str) -> tuple[Simulation, ...]:
     """Transitions until nothing is left to do. Instances that start are taken to be fit for promotion, but not *unfit*
-    ones, which run already and have not said so: unlike in :func:`quorate.cib.simulate.settle`, there is a real state
+    ones, which run already and have not said so: unlike in :func:`quorate.cib.scheduler.runner.settle`, there is a real state
     to respect."""
     done = [simulate(start, now=now)]
     while len(done) < TRANSITIONS:

@@ -8,12 +8,12 @@ from dataclasses import replace
 from lxml import etree
 
 from quorate.agents.registry import BY_NAME
-from quorate.cib.build import PROVIDER
-from quorate.cib.meaning import Meaning
-from quorate.cib.names import valid_agent_name
+from quorate.cib.canonical.normalize import Meaning
+from quorate.cib.generate.build import PROVIDER
 from quorate.cib.plan.cluster import Cluster
 from quorate.cib.plan.diff import Change
-from quorate.lib.problem import Problem
+from quorate.cib.topology.names import valid_agent_name
+from quorate.lib.errors import Problem
 
 CAN_RELOAD = "the agent can reload it"
 """The note at such a parameter."""

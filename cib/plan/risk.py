@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from quorate.cib.meaning import Meaning, Place
+from quorate.cib.canonical.normalize import Meaning, Place
 from quorate.cib.plan.diff import REMOVED, Change
 from quorate.cib.plan.predict import Effect, Prediction
 from quorate.cib.plan.reloading import CAN_RELOAD
@@ -49,7 +49,7 @@ def risks(
     """The risks of loading a configuration, gravest first. What would happen without the change is no risk of it.
 
     *probed* are the resources that only `quorate cib apply` gets reloaded, or nobody, where that is *lasting*
-    (:mod:`quorate.cib.plan.probed`).
+    (:mod:`quorate.cib.plan.history_workarounds`).
     """
     found = [
         *_fencing(prediction),

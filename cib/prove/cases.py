@@ -1,6 +1,6 @@
 """What can happen: events, and the cases that a proof asks about, each a sequence of events.
 
-Pure values; :mod:`quorate.cib.prove.world` lets them happen.
+Pure values; :mod:`quorate.cib.prove.simulator` lets them happen.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from quorate.cib.prove.invariants import Promises
 from quorate.cib.prove.inventory import Inventory
-from quorate.cib.prove.promises import Promises
-from quorate.cib.simulation import Active, Simulation
+from quorate.cib.scheduler.result import Active, Simulation
 
 NOT_RUNNING = 7
 ERROR = 1

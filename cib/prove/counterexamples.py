@@ -6,8 +6,8 @@ import itertools
 from collections.abc import Callable, Iterable
 
 from quorate.cib.prove.cases import Case
+from quorate.cib.prove.check import Breach
 from quorate.cib.prove.explain import Explainer
-from quorate.cib.prove.judge import Breach
 from quorate.cib.prove.proof import Counterexample, Result
 
 EXPLAINED = 12

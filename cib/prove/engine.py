@@ -14,26 +14,17 @@ from lxml import etree
 
 from quorate.cib.prove import cases, symmetry
 from quorate.cib.prove.cases import Case, Event, Loss
+from quorate.cib.prove.check import Judge, healthy
 from quorate.cib.prove.counterexamples import counterexamples
 from quorate.cib.prove.explain import Explainer
+from quorate.cib.prove.invariants import Promises
 from quorate.cib.prove.inventory import Inventory, read_inventory
-from quorate.cib.prove.judge import Judge, healthy
-from quorate.cib.prove.promises import Promises
-from quorate.cib.prove.proof import (
-    BROKEN,
-    HELD,
-    NOT_JUDGED,
-    REMAINS,
-    Course,
-    Places,
-    Proof,
-    Result,
-)
-from quorate.cib.prove.world import Phase, Scheduler, State, World
+from quorate.cib.prove.proof import BROKEN, HELD, NOT_JUDGED, REMAINS, Course, Places, Proof, Result
+from quorate.cib.prove.simulator import Phase, Scheduler, State, World
+from quorate.cib.scheduler.result import Active, Planned, Simulation
+from quorate.cib.scheduler.runner import TRANSITIONS, running
 from quorate.cib.secret import Redactor
-from quorate.cib.simulate import TRANSITIONS, running
-from quorate.cib.simulation import Active, Planned, Simulation
-from quorate.lib.problem import Failed, Problem
+from quorate.lib.errors import Failed, Problem
 
 LENGTH = 3
 """Events in a sampled sequence."""

@@ -7,17 +7,17 @@ from dataclasses import replace
 
 from lxml import etree
 
-from quorate.cib.facts.values import INFINITY, shown
 from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, Loss, Split
+from quorate.cib.prove.check import Breach
+from quorate.cib.prove.invariants import ACTIVE, BACK, FENCING, UNDISTURBED, UNIQUE, Promises
 from quorate.cib.prove.inventory import Inventory
-from quorate.cib.prove.judge import Breach
 from quorate.cib.prove.links import chain, links, locations
-from quorate.cib.prove.promises import ACTIVE, BACK, FENCING, UNDISTURBED, UNIQUE, Promises
 from quorate.cib.prove.proof import Counterexample
-from quorate.cib.prove.world import Phase, Scheduler, State, World
-from quorate.cib.simulate import simulate
-from quorate.cib.simulation import base_id
-from quorate.lib.problem import Failed
+from quorate.cib.prove.simulator import Phase, Scheduler, State, World
+from quorate.cib.query.values import INFINITY, shown
+from quorate.cib.scheduler.result import base_id
+from quorate.cib.scheduler.runner import simulate
+from quorate.lib.errors import Failed
 
 _LAST_WORD = ("pcmk__primitive_assign", "native_color", "pcmk__native_allocate")
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.duration import milliseconds
-from quorate.cib.status import is_true, meta
+from quorate.cib.scheduler.synthetic_status import is_true, meta
 
 _PROMOTED = ("Promoted", "Master")
 _CONTAINERS = ("group", "clone", "master", "bundle")

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.facts.constraints import Edge, colocations, direct, orders
-from quorate.cib.facts.values import INFINITY, shown
 from quorate.cib.prove.inventory import Inventory
-from quorate.cib.status import is_true, meta
+from quorate.cib.query.constraints import Edge, colocations, direct, orders
+from quorate.cib.query.values import INFINITY, shown
+from quorate.cib.scheduler.synthetic_status import is_true, meta
 
 
 @dataclass(frozen=True)

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from quorate.cib.prove.cases import Case
-from quorate.cib.prove.judge import Breach
-from quorate.cib.prove.promises import Promises
-from quorate.cib.simulation import Planned
+from quorate.cib.prove.check import Breach
+from quorate.cib.prove.invariants import Promises
+from quorate.cib.scheduler.result import Planned
 
 HELD = "held"
 BROKEN = "broken"

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.cib.prove.cases import Event, FailedStart, Failure, Loss, Split
-from quorate.cib.prove.judge import Breach
-from quorate.cib.prove.promises import NAMES
+from quorate.cib.prove.check import Breach
+from quorate.cib.prove.invariants import NAMES
 from quorate.cib.prove.proof import BROKEN, NOT_JUDGED, Counterexample, Proof, Result
 
 

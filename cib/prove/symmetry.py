@@ -16,9 +16,9 @@ from collections.abc import Iterator, Sequence
 from lxml import etree
 
 from quorate.cib.prove.cases import Loss, Split
+from quorate.cib.prove.invariants import Promises
 from quorate.cib.prove.inventory import Inventory
-from quorate.cib.prove.promises import Promises
-from quorate.cib.simulation import Simulation
+from quorate.cib.scheduler.result import Simulation
 
 Classes = tuple[tuple[str, ...], ...]
 """The nodes, in order, in classes of interchangeable ones."""

@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorate.cib.document import Document
+from quorate.cib.scheduler.result import Simulation
 from quorate.cib.secret import Redactor
-from quorate.cib.simulation import Simulation
-from quorate.cib.why import changes, of_cluster
-from quorate.cib.why.catalogue import resource_causes
+from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause
+from quorate.cib.why.causes import cluster
+from quorate.cib.why.causes.placement import reasons, ways_out
+from quorate.cib.why.causes.registry import resource_causes
 from quorate.cib.why.constraints import constraints, together
-from quorate.cib.why.here import reasons, ways_out
 from quorate.cib.why.propose import Proposal, Wanted, proposals
 from quorate.cib.why.situation import Resource, Situation, find_node, find_resource, situation
 
@@ -75,7 +76,7 @@ def _answer(s: Situation, r: Resource, node: str, question: str, propose: bool) 
         found = proposals(s, ways_out(s, r, node), None, _gone(r, node)) if propose else ()
     else:
         causes = resource_causes(s, r, node)
-        coming = tuple(of_cluster.planned(s, r, node))
+        coming = tuple(cluster.planned(s, r, node))
         causes = (*coming, *causes)
         wanted = _there(r, node)
         found = ()

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from quorate.cib.simulate import Injection
+from quorate.cib.scheduler.runner import Injection
 
 Edit = Callable[[etree._Element], None]
 

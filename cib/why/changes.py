@@ -7,8 +7,8 @@ from shlex import quote
 
 from lxml import etree
 
-from quorate.cib.simulate import node_down, node_up, quorum, ticket_grant
-from quorate.cib.simulation import base_id
+from quorate.cib.scheduler.result import base_id
+from quorate.cib.scheduler.runner import node_down, node_up, quorum, ticket_grant
 from quorate.cib.why.cause import Change
 from quorate.cib.why.facts import Facts, Value
 

@@ -9,8 +9,8 @@ from itertools import pairwise
 
 from lxml import etree
 
-from quorate.cib.facts.constraints import colocations, direct
-from quorate.cib.facts.values import INFINITY, as_score
+from quorate.cib.query.constraints import colocations, direct
+from quorate.cib.query.values import INFINITY, as_score
 from quorate.cib.why.facts import Facts
 from quorate.cib.why.rules import dated, holds
 

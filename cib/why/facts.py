@@ -12,8 +12,8 @@ from datetime import datetime
 from lxml import etree
 
 from quorate.cib import duration
-from quorate.cib.facts.values import as_score
-from quorate.cib.status import is_true
+from quorate.cib.query.values import as_score
+from quorate.cib.scheduler.synthetic_status import is_true
 from quorate.cib.why.rules import holds
 
 RESOURCES = ("primitive", "group", "clone", "master", "bundle")

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.facts.values import INFINITY, as_score
-from quorate.cib.simulation import base_id
+from quorate.cib.query.values import INFINITY, as_score
+from quorate.cib.scheduler.result import base_id
 from quorate.cib.why.facts import Facts
 
 

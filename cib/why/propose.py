@@ -6,11 +6,11 @@ import copy
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from quorate.cib.simulate import parse, simulate
-from quorate.cib.simulation import Simulation
+from quorate.cib.scheduler.result import Simulation
+from quorate.cib.scheduler.runner import parse, simulate
 from quorate.cib.why.cause import Change
 from quorate.cib.why.situation import Situation
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 TRANSITIONS = 3
 """How many transitions a change gets to take effect."""

@@ -10,15 +10,15 @@ from datetime import UTC, datetime
 from lxml import etree
 
 from quorate.cib.document import Document
-from quorate.cib.facts.values import INFINITY, boolean
+from quorate.cib.query.values import INFINITY, boolean
 from quorate.cib.safe_xml import parse_xml
-from quorate.cib.simulate import NOON, running, simulate
-from quorate.cib.simulation import Active, NodeState, Simulation, base_id
-from quorate.cib.source import suggest
+from quorate.cib.scheduler.result import Active, NodeState, Simulation, base_id
+from quorate.cib.scheduler.runner import NOON, running, simulate
+from quorate.cib.topology.yaml_source import suggest
 from quorate.cib.why.facts import Facts
 from quorate.cib.why.failures import recorded
 from quorate.cib.why.rules import moment
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class Situation:
 def situation(document: Document, at: str | None = None) -> Situation:
     """The situation of *document*. *at* (ISO 8601) is the moment for rules and expiry: else when the CIB was written.
 
-    Raises :class:`Problem` for a moment that is none, and what :func:`quorate.cib.simulate.simulate` raises.
+    Raises :class:`Problem` for a moment that is none, and what :func:`quorate.cib.scheduler.runner.simulate` raises.
     """
     root = document.root
     made_up = next(root.iterfind("status/node_state"), None) is None

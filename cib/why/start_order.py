@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from lxml import etree
 
-from quorate.cib.facts.constraints import direct, orders
+from quorate.cib.query.constraints import direct, orders
 
 _STARTING = ("start", "promote")
 

@@ -9,8 +9,8 @@ from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.audits.evidence import RUNNING, Answer, Audit, Evidence, Opinion, Question
-from quorate.lab.health import ACTIVE_ROLES, PROMOTED, Health, clones_of, parse_crm_mon
-from quorate.lib.problem import Failed
+from quorate.lab.cluster.crm_mon import ACTIVE_ROLES, PROMOTED, Health, clones_of, parse_crm_mon
+from quorate.lib.errors import Failed
 
 CRM_MON = Question("crm_mon", ("crm_mon", "-1", "--inactive", "--fence-history=2", "--output-as=xml"))
 CIB = Question("cib", ("cibadmin", "--query", "--local"))

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 import docker.errors
 import requests.exceptions
 
-from quorate.lab import containers
-from quorate.lab.checker import INVALID, UNKNOWN, VALID
-from quorate.lab.engine import NODE_LABEL, ROLE_LABEL
-from quorate.lab.remote import Deadline
-from quorate.lib.problem import Failed
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.docker import containers
+from quorate.lab.docker.engine import NODE_LABEL, ROLE_LABEL
+from quorate.lab.docker.exec import Deadline
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 RUNNING = "running"
 NO_ANSWER = -1

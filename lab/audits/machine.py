@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorate.lab.audits.evidence import RUNNING, Audit, Evidence, Opinion, Question
-from quorate.lab.gateway import PORT
+from quorate.lab.docker.fence_gateway import PORT
 from quorate.lab.services import SERVICES, Service
 
 # Runs on the node: what /proc, /run/quorate and the file systems show.

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from quorate.lab.audits.evidence import Answer, Audit, Evidence, Opinion, Question
-from quorate.lab.config import AMQP_USER
+from quorate.lab.cluster.config import AMQP_USER
 
 STATUS = Question("rabbitmq status", ("rabbitmqctl", "cluster_status", "--formatter", "json"), timeout=20)
 _COLUMNS = "name type members online state"

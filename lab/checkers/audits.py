@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorate.lab.checker import UNKNOWN, VALID, Verdict, worst
+from quorate.lab.checkers.base import UNKNOWN, VALID, Verdict, worst
 from quorate.lab.history import AUDIT, History
 
 

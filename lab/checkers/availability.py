@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from quorate.lab.checker import INVALID, UNKNOWN, VALID, Verdict, quote
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, quote
 from quorate.lab.checkers.finding import ENOUGH, too_little
 from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from quorate.lab.checker import Verdict
+from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.finding import SETTLE, Offences, conclude, nodes_to_read, too_little
 from quorate.lab.checkers.subset import Move, explain
 from quorate.lab.history import FAIL, INFO, OK, History, Op

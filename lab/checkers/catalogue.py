@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.lab.checker import Verdict
+from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.finding import Offences, conclude, once, too_little, unseen_since_fault
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from quorate.lab.checker import INVALID, SHOWN, UNKNOWN, VALID, Verdict, quote
+from quorate.lab.checkers.base import INVALID, SHOWN, UNKNOWN, VALID, Verdict, quote
 from quorate.lab.history import FAULT, OK, History, Op
 
 ENOUGH = 20

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from quorate.lab.checker import INVALID, UNKNOWN, VALID, Verdict
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.history import EVENT, FAULT, GAVE_UP, HEALED, INJECTED, RECOVERED, TROUBLE, History, Mark
 
 DETECTED = frozenset({"failed", "fencing", "membership-lost", "quorum"})

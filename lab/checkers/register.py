@@ -8,15 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.lab.checker import Verdict
-from quorate.lab.checkers.finding import (
-    SETTLE,
-    Offences,
-    conclude,
-    nodes_to_read,
-    too_little,
-    unseen_since_fault,
-)
+from quorate.lab.checkers.base import Verdict
+from quorate.lab.checkers.finding import SETTLE, Offences, conclude, nodes_to_read, too_little, unseen_since_fault
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 
 _NOTHING = float("-inf")

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.lab.checker import Verdict
+from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.finding import SETTLE, Offences, conclude, nodes_to_read, once, too_little
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 

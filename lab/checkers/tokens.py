@@ -6,7 +6,7 @@ import math
 from collections import defaultdict
 from dataclasses import dataclass
 
-from quorate.lab.checker import Verdict
+from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.finding import Offences, conclude, once, too_little, unseen_since_fault
 from quorate.lab.history import FAIL, OK, History, Op
 

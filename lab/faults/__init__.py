@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from quorate.lab.fault import Fault
+from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull
 from quorate.lab.faults.fencing import LostFencing
 from quorate.lab.faults.firewall import Port
-from quorate.lab.faults.mending import ALL
+from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart
+from quorate.lab.faults.partitions import BRIDGE, DEAF, HALVES, ISOLATE, MUTE, SHATTER
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
-from quorate.lab.faults.shapes import BRIDGE, DEAF, HALVES, ISOLATE, MUTE, SHATTER
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 _DISTRIBUTION = Port("tcp", 25672)
 _REPLICATION = Port("tcp", 4567)

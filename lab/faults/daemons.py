@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.lab.fault import Injected, NotInjected
-from quorate.lab.faults import mending
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.process import Processes, moments
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 _COROSYNC = "corosync"
 PACEMAKER = (
@@ -52,15 +52,15 @@ class KillDaemon:
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        (node,) = mending.choose(lab, chance, 1)
+        (node,) = helpers.choose(lab, chance, 1)
         if self.dc:
             node = lab.health().dc
         processes = Processes("", (self.daemon[:_COMMAND_LENGTH],))
-        before = mending.boot(lab, node)
+        before = helpers.boot(lab, node)
         if before[0] != "running":
             raise NotInjected(f"node {node}: it is {before[0]}, {self.daemon} cannot be killed there")
-        with mending.healed_by(
-            partial(mending.power_on_if_off, lab, node), partial(mending.persist, lab, node, partial(_stack, lab, node))
+        with helpers.healed_by(
+            partial(helpers.power_on_if_off, lab, node), partial(helpers.persist, lab, node, partial(_stack, lab, node))
         ):
             try:
                 # Once: whoever watches over it starts another one at once, which is not to be hurt.
@@ -70,7 +70,7 @@ class KillDaemon:
             except NotInjected:
                 raise
             except Failed:
-                if mending.boot(lab, node) == before:
+                if helpers.boot(lab, node) == before:
                     raise
                 # Nobody is left there who could tell when it was.
                 pid, facts, words = 0, {}, f"{node}: the machine went down with {self.daemon}"

@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.lab import disks
-from quorate.lab.fault import Injected, NotInjected
-from quorate.lab.faults import mending
+from quorate.lab.docker import disks
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.services import service
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 _FULL = 65536
 """Bytes of free space that nothing of use can be written to any more."""
@@ -49,11 +49,11 @@ class DiskFull:
 
     @property
     def name(self) -> str:
-        return f"disk-full-{self.service}{mending.suffix(self.count)}"
+        return f"disk-full-{self.service}{helpers.suffix(self.count)}"
 
     @property
     def about(self) -> str:
-        where = mending.words(self.count)
+        where = helpers.words(self.count)
         return f"no space left on the disk with the data of {self.service} on {where}; a write there is seen to fail"
 
     def available(self, lab: Lab) -> str:
@@ -65,13 +65,13 @@ class DiskFull:
             if disk.volume not in there or not disk.mounted:
                 why = disks.objection() or "the lab was made without: make it anew with `quorate lab down` and `up`"
                 return f"the data of {self.service} on {node} has no disk of its own that could be filled ({why})"
-        return mending.too_few(lab, self.count)
+        return helpers.too_few(lab, self.count)
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        nodes = mending.choose(lab, chance, self.count)
+        nodes = helpers.choose(lab, chance, self.count)
         # The space is taken from outside: healing needs nothing of the node, which may be off by then.
-        with mending.healed_by(*(partial(self._relieve, lab, node) for node in nodes)):
+        with helpers.healed_by(*(partial(self._relieve, lab, node) for node in nodes)):
             said = []
             for node in nodes:
                 disk = self._disk(lab, node)

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING
 
 import docker.errors
 
-from quorate.lab.fault import Injected, NotInjected
-from quorate.lab.faults import mending
-from quorate.lib.problem import Failed
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
 
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 _STAYS_OFF = 12.0
 """Seconds after which a node that nobody has given its power back would long have been fenced (6 s are usual)."""
@@ -41,11 +41,11 @@ class LostFencing:
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        (node,) = mending.choose(lab, chance, 1)
+        (node,) = helpers.choose(lab, chance, 1)
         gateway = _gateway(lab)
         if gateway is None:
             raise NotInjected("the lab has no gateway to stop")
-        with mending.healed_by(partial(_start, gateway), partial(_power, lab, node)):
+        with helpers.healed_by(partial(_start, gateway), partial(_power, lab, node)):
             gateway.stop(timeout=1)
             gateway.reload()
             if gateway.status == "running":
@@ -53,7 +53,7 @@ class LostFencing:
             lab.power_off(node)
             until = time.monotonic() + _STAYS_OFF
             while time.monotonic() < until:
-                if not mending.is_off(lab, node):
+                if not helpers.is_off(lab, node):
                     raise NotInjected(f"node {node} was given its power back: its fencing was not lost")
                 time.sleep(0.5)
             yield Injected((node,), f"gateway stopped; {node} off, and still off after {_STAYS_OFF:.0f} s")
@@ -75,6 +75,6 @@ def _start(gateway: Container) -> None:
 
 def _power(lab: Lab, node: str) -> None:
     until = time.monotonic() + _LEAVE_IT
-    while mending.is_off(lab, node) and time.monotonic() < until:
+    while helpers.is_off(lab, node) and time.monotonic() < until:
         time.sleep(0.5)
-    mending.power_on_if_off(lab, node)
+    helpers.power_on_if_off(lab, node)

@@ -18,13 +18,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.lab.fault import NotInjected
-from quorate.lab.faults import mending
-from quorate.lab.faults.shapes import Pair
-from quorate.lib.problem import Failed
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import NotInjected
+from quorate.lab.faults.partitions import Pair
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 CHAIN = "QUORATE-CHAOS"
 _SAVED = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([\d.]+)/32 (.*)")
@@ -144,7 +144,7 @@ class Cut:
         Raises :class:`NotInjected`.
         """
         lab = self._lab
-        self._boots = {node: mending.boot(lab, node) for node in lab.nodes}
+        self._boots = {node: helpers.boot(lab, node) for node in lab.nodes}
         off = [node for node, (status, _) in self._boots.items() if status != "running"]
         if off:
             raise NotInjected(f"{', '.join(off)} is not running: there is no network to cut")
@@ -157,8 +157,8 @@ class Cut:
         self._ended.set()
         if self._keeper.is_alive():
             self._keeper.join(_ASK + 5)
-        steps = [partial(mending.persist, self._lab, node, partial(self._clear, node)) for node in self._lab.nodes]
-        with mending.healed_by(*steps):
+        steps = [partial(helpers.persist, self._lab, node, partial(self._clear, node)) for node in self._lab.nodes]
+        with helpers.healed_by(*steps):
             pass
 
     def _everywhere(self, act: Callable[[str], object]) -> None:
@@ -178,7 +178,7 @@ class Cut:
         while not self._ended.wait(_LOOK):
             for node in self._lab.nodes:
                 try:
-                    now = mending.boot(self._lab, node)
+                    now = helpers.boot(self._lab, node)
                     if now[0] == "running" and now[1] != self._boots[node][1]:
                         self._apply(node)
                         self._boots[node] = now
@@ -259,7 +259,7 @@ class Cut:
 
     def _fenced(self, node: str) -> bool:
         """A node that was fenced while it was asked was cut off for certain."""
-        now = mending.boot(self._lab, node)
+        now = helpers.boot(self._lab, node)
         return now[0] != "running" or now[1] != self._boots[node][1]
 
 
@@ -267,7 +267,7 @@ class Cut:
 def dropping(lab: Lab, drops: Drops) -> Iterator[str]:
     """*drops* while inside; gives what was seen."""
     cut = Cut(lab, drops)
-    with mending.healed_by(cut.remove):
+    with helpers.healed_by(cut.remove):
         yield cut.install()
 
 

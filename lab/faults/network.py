@@ -8,12 +8,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.lab.fault import Injected
+from quorate.lab.faults.base import Injected
 from quorate.lab.faults.firewall import Drops, Port, dropping
-from quorate.lab.faults.shapes import Shape, everybody
+from quorate.lab.faults.partitions import Shape, everybody
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 
 @dataclass(frozen=True)

@@ -11,13 +11,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.cib.safe_xml import parse_xml
-from quorate.lab.fault import Injected, NotInjected
-from quorate.lab.faults import mending
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.services import SERVICES, service
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 _DONE = 120.0
 """Seconds that the cluster gets to do what it was told."""
@@ -48,7 +48,7 @@ def await_state(what: str, seen: Callable[[], bool], patience: float = _DONE) ->
         except Failed:
             return False
 
-    mending.await_seen(what, look, patience, _LOOK)
+    helpers.await_seen(what, look, patience, _LOOK)
 
 
 def _in_topology(lab: Lab, name: str) -> str:
@@ -69,7 +69,7 @@ class RollingRestart:
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
         clones = tuple(lab.clones())
         took: dict[str, float] = {}
-        with mending.healed_by(*(partial(mending.again, partial(self._online, lab, node)) for node in lab.nodes)):
+        with helpers.healed_by(*(partial(helpers.again, partial(self._online, lab, node)) for node in lab.nodes)):
             for node in lab.nodes:
                 begun = time.monotonic()
                 tell(lab, ["crm_standby", "--node", node, "--update", "on"])
@@ -138,9 +138,9 @@ class Move:
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        (node,) = mending.choose(lab, chance, 1)
+        (node,) = helpers.choose(lab, chance, 1)
         clone = service(self.service).clone
-        with mending.healed_by(partial(mending.again, partial(_clear, lab, clone))):
+        with helpers.healed_by(partial(helpers.again, partial(_clear, lab, clone))):
             tell(lab, ["crm_resource", "--move", "--resource", clone, "--node", node])
             if not (constraint := _constraint(lab, "cli-prefer", clone)):
                 raise NotInjected(f"no constraint prefers {node} for {clone}")
@@ -152,24 +152,24 @@ class Ban:
     """A *service* is banned from *which* nodes, so that it stops there in good order; healing lets it come back."""
 
     service: str
-    which: mending.Which = 1
+    which: helpers.Which = 1
 
     @property
     def name(self) -> str:
-        return f"ban-{self.service}{mending.suffix(self.which)}"
+        return f"ban-{self.service}{helpers.suffix(self.which)}"
 
     @property
     def about(self) -> str:
-        return f"{self.service} is banned from {mending.words(self.which)}, seen to have stopped there, and let back"
+        return f"{self.service} is banned from {helpers.words(self.which)}, seen to have stopped there, and let back"
 
     def available(self, lab: Lab) -> str:
-        return _in_topology(lab, self.service) or mending.too_few(lab, self.which)
+        return _in_topology(lab, self.service) or helpers.too_few(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        nodes = mending.choose(lab, chance, self.which)
+        nodes = helpers.choose(lab, chance, self.which)
         clone = service(self.service).clone
-        with mending.healed_by(partial(mending.again, partial(_clear, lab, clone))):
+        with helpers.healed_by(partial(helpers.again, partial(_clear, lab, clone))):
             for node in nodes:
                 tell(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
             await_state(f"{clone} gone from {', '.join(nodes)}", lambda: not {*nodes} & present(lab, clone))
@@ -241,7 +241,7 @@ class Maintenance:
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        with mending.healed_by(partial(mending.again, partial(_leave_maintenance, lab))):
+        with helpers.healed_by(partial(helpers.again, partial(_leave_maintenance, lab))):
             tell(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"])
             await_state("every resource unmanaged", lambda: _managed(lab) == 0)
             yield Injected(lab.nodes, "maintenance mode: no resource is managed")
@@ -281,8 +281,8 @@ class Restart:
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
         clone = service(self.service).clone
         role = ["crm_resource", "--resource", clone, "--meta"]
-        with mending.healed_by(
-            partial(mending.again, partial(tell, lab, [*role, "--delete-parameter", "target-role"])),
+        with helpers.healed_by(
+            partial(helpers.again, partial(tell, lab, [*role, "--delete-parameter", "target-role"])),
         ):
             tell(lab, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
             await_state(f"{clone} inactive everywhere", lambda: not present(lab, clone))

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.lab.fault import Injected, NotInjected
-from quorate.lab.faults import mending
-from quorate.lib.problem import Failed
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 KINDS = {
     "power-off": "the plug of {nodes} is pulled{apart}; fencing may give the power back, healing does",
@@ -35,27 +35,27 @@ class Power:
     """*kind* (of :data:`KINDS`) to *which* nodes: at once, or one *apart* seconds after the other."""
 
     kind: str
-    which: mending.Which = 1
+    which: helpers.Which = 1
     apart: float = 0.0
 
     @property
     def name(self) -> str:
-        return f"{self.kind}{mending.suffix(self.which)}{'-staggered' if self.apart else ''}"
+        return f"{self.kind}{helpers.suffix(self.which)}{'-staggered' if self.apart else ''}"
 
     @property
     def about(self) -> str:
         apart = f", {self.apart:.0f} s apart" if self.apart else ""
-        return KINDS[self.kind].format(nodes=mending.words(self.which), apart=apart)
+        return KINDS[self.kind].format(nodes=helpers.words(self.which), apart=apart)
 
     def available(self, lab: Lab) -> str:
-        return mending.too_few(lab, self.which)
+        return helpers.too_few(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        nodes = list(mending.choose(lab, chance, self.which))
+        nodes = list(helpers.choose(lab, chance, self.which))
         chance.shuffle(nodes)
-        healing = [partial(step, lab, node) for node in nodes for step in (mending.unfreeze, mending.power_on_if_off)]
-        with mending.healed_by(*healing):
+        healing = [partial(step, lab, node) for node in nodes for step in (helpers.unfreeze, helpers.power_on_if_off)]
+        with helpers.healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
                 seen = list(pool.map(lambda turn: self._hit(lab, turn[1], turn[0] * self.apart), enumerate(nodes)))
             said = dict(zip(nodes, seen, strict=True))
@@ -64,24 +64,24 @@ class Power:
     def _hit(self, lab: Lab, node: str, delay: float) -> str:
         """Do it to *node* in *delay* seconds; what was seen."""
         time.sleep(delay)
-        before = mending.boot(lab, node)
+        before = helpers.boot(lab, node)
         if before[0] != "running" and not self.apart:
             raise NotInjected(f"node {node}: it is {before[0]} already, it cannot be hurt")
         try:
             return self._do(lab, node, before)
-        except mending.ENGINE_ERRORS as error:
+        except helpers.ENGINE_ERRORS as error:
             raise NotInjected(f"node {node}: {self.kind}: the engine did not do it: {error}") from error
 
     def _do(self, lab: Lab, node: str, before: tuple[str, str]) -> str:
         container = lab.container(node)
 
         def off() -> bool:
-            now = mending.boot(lab, node)
+            now = helpers.boot(lab, node)
             return now[0] not in ("running", "paused") or now[1] != before[1]
 
         if self.kind == "pause":
-            mending.freeze(lab, node)
-            mending.await_seen(f"node {node} frozen", lambda: mending.boot(lab, node)[0] == "paused" or off(), _SEEN)
+            helpers.freeze(lab, node)
+            helpers.await_seen(f"node {node} frozen", lambda: helpers.boot(lab, node)[0] == "paused" or off(), _SEEN)
             return "frozen"
         if self.kind == "reboot":
             begun = time.monotonic()
@@ -93,12 +93,12 @@ class Power:
             lab.power_on(node)
             return f"shut down in {took:.1f} s, and on again"
         lab.power_off(node)
-        mending.await_seen(f"node {node} without power", off, _SEEN)
+        helpers.await_seen(f"node {node} without power", off, _SEEN)
         if self.kind == "reset":
             try:
                 lab.power_on(node)
             except Failed as failure:
                 raise NotInjected(str(failure)) from failure
-            mending.await_seen(f"node {node} on again", lambda: mending.boot(lab, node)[0] == "running", _SEEN)
+            helpers.await_seen(f"node {node} on again", lambda: helpers.boot(lab, node)[0] == "running", _SEEN)
             return "reset"
         return "without power"

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.fault import Injected, NotInjected
-from quorate.lab.faults import mending
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.services import service
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 SIGNALS = {"KILL": 9, "TERM": 15, "STOP": 19}
 _ENDED = 30.0
@@ -155,33 +155,33 @@ class Signal:
 
     signal: str
     service: str
-    which: mending.Which = 1
+    which: helpers.Which = 1
 
     @property
     def name(self) -> str:
-        return f"{self.signal.lower()}-{self.service}{mending.suffix(self.which)}"
+        return f"{self.signal.lower()}-{self.service}{helpers.suffix(self.which)}"
 
     @property
     def about(self) -> str:
         taken = "stopped" if self.signal == "STOP" else "gone"
-        return f"SIG{self.signal} to every process of {self.service} on {mending.words(self.which)}, each seen {taken}"
+        return f"SIG{self.signal} to every process of {self.service} on {helpers.words(self.which)}, each seen {taken}"
 
     def available(self, lab: Lab) -> str:
         if service(self.service).clone not in lab.clones():
             return f"{self.service} is not in the lab's topology"
-        return mending.too_few(lab, self.which)
+        return helpers.too_few(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
         what = service(self.service)
         processes = Processes(what.user, what.commands)
-        nodes = mending.choose(lab, chance, self.which)
+        nodes = helpers.choose(lab, chance, self.which)
         healing = [
-            partial(mending.persist, lab, node, partial(processes.let_go, lab, node))
+            partial(helpers.persist, lab, node, partial(processes.let_go, lab, node))
             for node in nodes
             if self.signal == "STOP"
         ]
-        with mending.healed_by(*healing):
+        with helpers.healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
                 taken = list(pool.map(lambda node: processes.strike(lab, node, self.signal), nodes))
             strikes = dict(zip(nodes, taken, strict=True))

@@ -9,10 +9,10 @@ from quorate.lab.report.comparison import Comparison
 
 
 def compare(a: Path, b: Path) -> Comparison:
-    """The reports in the folders *a* and *b* side by side. Raises :class:`quorate.lib.problem.Problem`."""
+    """The reports in the folders *a* and *b* side by side. Raises :class:`quorate.lib.errors.Problem`."""
     return comparison.side_by_side(str(a), model.read_report(a), str(b), model.read_report(b))
 
 
 def write_page(path: Path, both: Comparison) -> None:
-    """Write *both* as one page. Raises :class:`quorate.lib.problem.Failed`."""
+    """Write *both* as one page. Raises :class:`quorate.lib.errors.Failed`."""
     model.put(path, compare_page.page(both))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.lab.report import parts
 from quorate.lab.report.comparison import COUNT, LATENCY, Comparison, Figure, Pair, Side, all_failed, worst_gap
+from quorate.lab.report.formatting import NONE, count, latency, ratio, seconds
 from quorate.lab.report.html import Html, join, tag
-from quorate.lab.report.words import NONE, count, latency, ratio, seconds
 
 _WIDE = 150.0
 _SIGNS = {-1: (" \u25be", "better"), 0: ("", None), 1: (" \u25b4", "worse")}

@@ -15,10 +15,10 @@ from lxml import etree
 
 import quorate
 from quorate.cib.safe_xml import parse_xml
-from quorate.lab.cluster import Lab
+from quorate.lab.chaos.runner import CIB_BEFORE, Outcome
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.report.model import Entry, Header, Machine
-from quorate.lab.run import CIB_BEFORE, Outcome
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 PACKAGES = {
     "pacemaker": "pacemaker",

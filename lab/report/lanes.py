@@ -10,9 +10,9 @@ from statistics import median
 
 from quorate.lab.history import FAIL, OK, Op
 from quorate.lab.report.axis import Axis
+from quorate.lab.report.formatting import latency, seconds, since
 from quorate.lab.report.html import Html, join, num, tag
 from quorate.lab.report.model import Load
-from quorate.lab.report.words import latency, seconds, since
 
 UP, DOWN = 34.0, 18.0
 HEIGHT = UP + DOWN + 14.0

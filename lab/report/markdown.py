@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Iterator
 
 from quorate.lab.report import parts
+from quorate.lab.report.formatting import NONE, seconds
 from quorate.lab.report.model import Entry, Header, Report
-from quorate.lab.report.words import NONE, seconds
 
 MARKDOWN = "report.md"
 """What the file is called in a report's folder."""

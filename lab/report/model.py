@@ -10,8 +10,8 @@ from math import isfinite
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
-from quorate.lab.checker import Verdict, worst
-from quorate.lib.problem import Failed, Problem
+from quorate.lab.checkers.base import Verdict, worst
+from quorate.lib.errors import Failed, Problem
 
 FORMAT = 1
 """The number that a report.json begins with; raised when an older reader would misunderstand it."""

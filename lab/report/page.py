@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from quorate.lab.checker import INVALID, SHOWN, VALID, Verdict
 from quorate.lab.checkers.availability import Availability
+from quorate.lab.checkers.base import INVALID, SHOWN, VALID, Verdict
 from quorate.lab.history import History
-from quorate.lab.report import parts, story
+from quorate.lab.report import parts, summary
+from quorate.lab.report.formatting import NONE, count, figures, latency, seconds, since
 from quorate.lab.report.html import Child, Html, join, tag
 from quorate.lab.report.model import Entry, Load, Part, Report
 from quorate.lab.report.timeline import timeline
-from quorate.lab.report.words import NONE, count, figures, latency, seconds, since
 
 _HEAT = (0.5, 2.0, 5.0, 15.0)
 """Seconds without a success from which a cell of the overview is shaded, and more so at each further one."""
@@ -26,7 +26,7 @@ def page(report: Report, sections: Iterator[Html]) -> str:
         f"Chaos report: {title}, {date}",
         tag("h1", "Chaos report", id="top"),
         tag("p", f"{date} · {parts.code_version(report.header)}", class_="when"),
-        tag("p", story.headline(report), class_="lead"),
+        tag("p", summary.headline(report), class_="lead"),
         _odd(report),
         _facts(report),
         _overview(report),
@@ -44,7 +44,7 @@ def _odd(report: Report) -> Html | None:
         tag(
             "li",
             tag("a", entry.name, href=f"#{_anchor(number, entry)}"),
-            f" is {entry.value}, {entry.expect} was expected. {story.lost(entry)}",
+            f" is {entry.value}, {entry.expect} was expected. {summary.lost(entry)}",
         )
         for number, entry in enumerate(report.entries, 1)
         if not entry.expected
@@ -170,10 +170,13 @@ def section(number: int, entry: Entry, history: History | None) -> Html:
             *(
                 join(tag("dt", term), tag("dd", said))
                 for term, said in (
-                    ("what broke", story.broke(entry)),
-                    ("the cluster", story.took(entry)),
-                    ("clients", tag("ul", *(tag("li", tag("b", who), f": {said}") for who, said in story.saw(entry)))),
-                    ("data and promises", story.lost(entry)),
+                    ("what broke", summary.broke(entry)),
+                    ("the cluster", summary.took(entry)),
+                    (
+                        "clients",
+                        tag("ul", *(tag("li", tag("b", who), f": {said}") for who, said in summary.saw(entry))),
+                    ),
+                    ("data and promises", summary.lost(entry)),
                 )
             ),
             class_="story",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.lab.checker import INVALID, UNKNOWN, VALID
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.report.html import Child, Html, join, tag
 from quorate.lab.report.model import Header
 from quorate.lab.report.style import STYLE

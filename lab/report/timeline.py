@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from quorate.lab.history import FAULT, HEALED, HEALING, INJECTED, RECOVERED, History
 from quorate.lab.report import lanes
 from quorate.lab.report.axis import Axis, axis
+from quorate.lab.report.formatting import seconds
 from quorate.lab.report.html import Html, join, num, tag
 from quorate.lab.report.model import Entry
 from quorate.lab.report.track import track, tracks
-from quorate.lab.report.words import seconds
 
 WIDTH, LEFT, RIGHT = 1200.0, 150.0, 1130.0
 _TOP = 42.0

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 
 from quorate.lab.report.axis import Axis
+from quorate.lab.report.formatting import since
 from quorate.lab.report.html import Html, join, num, tag
 from quorate.lab.report.model import Moment
-from quorate.lab.report.words import since
 
 _CHARACTER = 5.6
 """Pixels that a character of a label takes."""

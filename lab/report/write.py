@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from types import TracebackType
 
-from quorate.lab.cluster import Lab
+from quorate.lab.chaos.runner import Outcome
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.history import INJECTED, read_history
-from quorate.lab.report import figures, header, model
+from quorate.lab.report import header, metrics, model
 from quorate.lab.report.html import Html
 from quorate.lab.report.model import Entry, Header, Report
 from quorate.lab.report.page import page, section
-from quorate.lab.run import Outcome
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 PAGE = "index.html"
 HISTORY = "history.jsonl"
@@ -89,7 +89,7 @@ def entry(outcome: Outcome, folder: Path) -> Entry:
     scenario, seen = outcome.scenario, outcome.history
     injected = seen.mark(INJECTED)
     detail = injected.detail if injected else {}
-    detect, one, whole = figures.recovery(seen)
+    detect, one, whole = metrics.recovery(seen)
     return Entry(
         name=scenario.name,
         about=scenario.about,
@@ -102,13 +102,13 @@ def entry(outcome: Outcome, folder: Path) -> Entry:
         value=outcome.value,
         expect=scenario.expect,
         trouble=outcome.trouble,
-        marks=figures.marks(seen),
+        marks=metrics.marks(seen),
         detect=detect,
         one=one,
         whole=whole,
         verdicts=outcome.verdicts,
-        loads=tuple(figures.load(seen, name, outcome.verdicts) for name in seen.workloads),
-        events=figures.moments(seen),
+        loads=tuple(metrics.load(seen, name, outcome.verdicts) for name in seen.workloads),
+        events=metrics.moments(seen),
         remade=outcome.remade,
     )
 

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from quorate.lab.brokers import door
-from quorate.lab.config import AMQP_USER
+from quorate.lab.cluster.broker_adapter import door
+from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
@@ -23,11 +23,11 @@ from quorate.lab.swarm.swarm import Swarm, allow_descriptors
 from quorate.lab.swarm.tally import Latency, Recovery, latency, recovery
 from quorate.lab.swarm.usage import Sample
 from quorate.lab.swarm.wire import Login
-from quorate.lib.broker.ctl import Ctl
-from quorate.lib.broker.reading import policy, read_members, text
+from quorate.lib.admin.rabbitmq.collect import policy, read_members, text
+from quorate.lib.admin.rabbitmq.ctl import Ctl
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 VHOST = "swarm"
 _EVERY = 5.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
 
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 KINDS = ("classic", "quorum", "all-quorum")
 """All queues classic; those of topics quorum (``rabbit_quorum_queue``); replies and fanouts as well

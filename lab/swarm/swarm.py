@@ -13,7 +13,7 @@ from quorate.lab.swarm.service import Service, Surroundings
 from quorate.lab.swarm.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
 from quorate.lab.swarm.tally import DOWN, OK, UP, Tally, connected
 from quorate.lab.swarm.wire import Login, Lost
-from quorate.lib.problem import Problem
+from quorate.lib.errors import Problem
 
 DOWN_EVERY = 3
 """A hypervisor is called once while it calls so often itself."""

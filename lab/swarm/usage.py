@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 _PATIENCE = 10.0
 # The broker is the largest: a rabbitmqctl that runs just then is a beam.smp too.

@@ -10,7 +10,7 @@ import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
-from quorate.lab.workload import CONNECT_TIMEOUT, Place, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, Place, Refused
 from quorate.lab.workloads.link import HELLO_TIMEOUT, shut
 
 PORT = 5672

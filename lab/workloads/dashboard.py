@@ -10,13 +10,13 @@ from collections.abc import Generator, Iterator
 from http.cookies import CookieError, SimpleCookie
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.provision import DEMO_USER
-from quorate.lab.workload import Call, Pace, Place
+from quorate.lab.cluster.provision import DEMO_USER
+from quorate.lab.workloads.base import Call, Pace, Place
 from quorate.lab.workloads.http import Http, Reply
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 PORT = 80

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.lab.workload import Place
+from quorate.lab.workloads.base import Place
 from quorate.lab.workloads.link import connect, shut
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from quorate.lab.provision import DEMO_PROJECT, DEMO_USER
-from quorate.lab.workload import Place, Refused
+from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
+from quorate.lab.workloads.base import Place, Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
 PORT = 5000
 TOKENS = "/v3/auth/tokens"

@@ -13,15 +13,15 @@ from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.tokens import TokenChecker
+from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
 from quorate.lab.history import OK
-from quorate.lab.provision import DEMO_PROJECT, DEMO_USER
-from quorate.lab.workload import Call, Pace, Place, Rejected
+from quorate.lab.workloads.base import Call, Pace, Place, Rejected
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.identity import PORT, TOKENS, issue, service_token
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 _ROUND = ("issue", "validate", "validate", "revoke", "validate", "look back")

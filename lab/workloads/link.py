@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 
-from quorate.lab.workload import CONNECT_TIMEOUT, Place, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, Place, Refused
 
 HELLO_TIMEOUT = 3.0
 """Seconds a client waits for the first words of a server whose kernel has accepted the connection."""

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.history import OK
-from quorate.lab.workload import Call, Pace, Place, Refused, Rejected
+from quorate.lab.workloads.base import Call, Pace, Place, Refused, Rejected
 from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
 from quorate.lab.workloads.identity import admin_token, demo_token
-from quorate.lib.problem import Failed
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 PORT = 8774

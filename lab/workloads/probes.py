@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any
 import pika
 import pymysql
 
-from quorate.lab.config import AMQP_USER
-from quorate.lab.workload import Call, Pace, Place, Session, Workload
+from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.workloads import dashboard, identity, nova_api
 from quorate.lab.workloads.amqp import ERRORS, Channels
+from quorate.lab.workloads.base import Call, Pace, Place, Session, Workload
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.sql import Links, make_database
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 RATE = 20.5

@@ -17,14 +17,14 @@ import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 
 from quorate.lab.checkers.queue import QueueChecker
-from quorate.lab.config import AMQP_USER
-from quorate.lab.workload import Call, Pace, Place, Refused, Rejected, Uncertain
+from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.workloads.amqp import ERRORS, Channels
-from quorate.lib.problem import Failed
+from quorate.lab.workloads.base import Call, Pace, Place, Refused, Rejected, Uncertain
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 _PREFIX = "chaos-"

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
-from quorate.lab.workload import Place, Refused, Rejected
+from quorate.lab.workloads.base import Place, Refused, Rejected
 from quorate.lab.workloads.link import HELLO_TIMEOUT, connect, shut
-from quorate.lib.tables import durable
+from quorate.lib.admin.ndb_schema import durable
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster import Lab
+    from quorate.lab.cluster.lab import Lab
 
     _Connection = pymysql.connections.Connection[pymysql.cursors.Cursor]
 else:

@@ -11,12 +11,12 @@ import pymysql
 from pymysql.constants import ER
 
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.workload import Call, Pace, Place, Refused, Rejected
+from quorate.lab.workloads.base import Call, Pace, Place, Refused, Rejected
 from quorate.lab.workloads.sql import NOT_READY, ROLLED_BACK, SYNC_READS, Link, Links, code_of, make_database
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 _DATABASE = "chaos_bank"

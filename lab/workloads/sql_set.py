@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 
 from quorate.lab.checkers.sets import SetChecker
-from quorate.lab.workload import Call, Pace, Place
+from quorate.lab.workloads.base import Call, Pace, Place
 from quorate.lab.workloads.sql import SYNC_READS, Links, make_database
 
 if TYPE_CHECKING:
-    from quorate.lab.checker import Checker
-    from quorate.lab.cluster import Lab
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
 _DATABASE = "chaos_set"

@@ -11,7 +11,7 @@ import select
 import signal
 import time
 
-from quorate.lib.host import TIMED_OUT, Result
+from quorate.lib.system.host import TIMED_OUT, Result
 
 # Where pidfd_open is missing, the end of a command is looked for this often (seconds).
 POLL = 0.005

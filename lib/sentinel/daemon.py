@@ -13,34 +13,34 @@ import signal
 import sys
 from collections import deque
 
-from quorate.lib.attributes import ENVIRONMENT
-from quorate.lib.host import RealHost
-from quorate.lib.log import Log
-from quorate.lib.process import Record, look_recorded
-from quorate.lib.sentinel import door, records, status, telling, vouching
-from quorate.lib.sentinel.cluster import Cluster
-from quorate.lib.sentinel.deaths import INTERVAL, Deaths
-from quorate.lib.sentinel.door import Door, Occupied
-from quorate.lib.sentinel.foreign import main_process
+from quorate.lib.ocf.log import Log
+from quorate.lib.sentinel import health_lease, records, reporter, server, status
+from quorate.lib.sentinel.check_scheduler import Rounds
+from quorate.lib.sentinel.health_checks import Looker
+from quorate.lib.sentinel.health_lease import Vouching
 from quorate.lib.sentinel.isolation import Isolation
-from quorate.lib.sentinel.judgement import ALIVE, Judgement
-from quorate.lib.sentinel.looks import Looker
-from quorate.lib.sentinel.lost import Lost
+from quorate.lib.sentinel.lost_nodes import Lost
+from quorate.lib.sentinel.pacemaker import Cluster
+from quorate.lib.sentinel.pid_watch import INTERVAL, Deaths
+from quorate.lib.sentinel.pidfiles import main_process
 from quorate.lib.sentinel.records import Refused, Watched, named
-from quorate.lib.sentinel.rounds import Rounds
+from quorate.lib.sentinel.reporter import Outcome, Telling
+from quorate.lib.sentinel.server import Door, Occupied
+from quorate.lib.sentinel.state_machine import ALIVE, Judgement
 from quorate.lib.sentinel.status import Entry
-from quorate.lib.sentinel.telling import Outcome, Telling
-from quorate.lib.sentinel.vouching import Vouching
+from quorate.lib.system.attributes import ENVIRONMENT
+from quorate.lib.system.host import RealHost
+from quorate.lib.system.process import Record, look_recorded
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, TypedDict
 
-    from quorate.lib.agent import Agent
-    from quorate.lib.host import Host
-    from quorate.lib.sentinel.judgement import Incident, Key
-    from quorate.lib.sentinel.looks import Look
+    from quorate.lib.ocf.agent import Agent
+    from quorate.lib.sentinel.health_checks import Look
+    from quorate.lib.sentinel.state_machine import Incident, Key
+    from quorate.lib.system.host import Host
 
     class Options(TypedDict):
         foreign: dict[str, str]
@@ -115,7 +115,7 @@ class Sentinel:
             settles=lambda incident: self._is_foreign(incident.key[0]),
             report=self._bring,
         )
-        self._vouching = Vouching(host, run + vouching.FOLDER.removeprefix(RUN))
+        self._vouching = Vouching(host, run + health_lease.FOLDER.removeprefix(RUN))
         self._instance = instance
         self._lost = (
             Lost(peers, Isolation(isolated, self._cluster, log), self._cluster, log, instance) if peers else None
@@ -139,12 +139,14 @@ class Sentinel:
         self._open_door()
         if self._metrics_port:
             try:
-                listener = door.listen_loopback(self._metrics_port)
+                listener = server.listen_loopback(self._metrics_port)
             except OSError as error:
                 # Nobody's service depends on figures.
                 self._log.error(f"no metrics: cannot listen at port {self._metrics_port}: {error.strerror}")
             else:
-                self._metrics = Door(self._poll, listener, door.whole_head, lambda r: door.http(r, self._metrics_page))
+                self._metrics = Door(
+                    self._poll, listener, server.whole_head, lambda r: server.http(r, self._metrics_page)
+                )
 
     def end(self, *_: object) -> None:
         """Let ``serve`` return. May be called by a signal's handler."""
@@ -325,15 +327,15 @@ class Sentinel:
         again = entry is not None and entry.told == said
         if entry is not None:
             entry.told = said
-        if outcome.what == telling.TOLD:
+        if outcome.what == reporter.TOLD:
             self._judgement.told(incident, now)
             known = self._watched.get(instance)
             if known is not None and known.key == incident.key:
                 self._rounds.leave(instance)
             self._log.warning(f"{instance}: {incident.why}; Pacemaker was told {now - incident.at:.3f} s later")
-        elif outcome.what == telling.DROPPED:
+        elif outcome.what == reporter.DROPPED:
             self._judgement.dropped(incident)
-        elif outcome.what == telling.FAILED:
+        elif outcome.what == reporter.FAILED:
             self._judgement.untold(incident, now)
             if not again:
                 self._log.error(f"{instance}: {incident.why}, but telling Pacemaker failed: {outcome.reason}")
@@ -443,9 +445,9 @@ class Sentinel:
         self._vouching.open()
 
     def _open_door(self) -> None:
-        listener = door.listen_unix(self._socket)
+        listener = server.listen_unix(self._socket)
         self._socket_id = _identity(self._socket)
-        self._door = Door(self._poll, listener, door.whole_line, self._answer)
+        self._door = Door(self._poll, listener, server.whole_line, self._answer)
 
     def _restore(self) -> None:
         """Somebody removed the socket, or all of the folder."""

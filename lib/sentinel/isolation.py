@@ -18,8 +18,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from quorate.lib.log import Log
-    from quorate.lib.sentinel.cluster import Cluster
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.sentinel.pacemaker import Cluster
 
 TIMEOUT = 3.0
 # Seconds within which a lost node has been fenced, or else is left to itself.

@@ -7,7 +7,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
-    from quorate.lib.sentinel.judgement import Incident, Judgement
+    from quorate.lib.sentinel.state_machine import Incident, Judgement
 
 VERSION = 1
 # How many reports are kept to be shown.

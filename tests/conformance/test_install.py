@@ -23,9 +23,9 @@ import pytest
 from quorate import __version__
 from quorate.agents.launch import CLASSES, load
 from quorate.agents.registry import AGENTS, BY_NAME
-from quorate.lib.host import RealHost
+from quorate.lib.sentinel.health_lease import FOLDER, Vouching
 from quorate.lib.sentinel.records import SOCKET, read
-from quorate.lib.sentinel.vouching import FOLDER, Vouching
+from quorate.lib.system.host import RealHost
 
 ROOT = Path(__file__).parents[2]
 PYTHON = "/usr/bin/python3" if os.access("/usr/bin/python3", os.X_OK) else sys.executable
@@ -132,7 +132,7 @@ def test_the_lists_of_agents_agree() -> None:
     assert len(BY_NAME) == len(AGENTS)
     for name, class_name in CLASSES.items():
         assert BY_NAME[name].__name__ == class_name
-        assert BY_NAME[name].__module__ == f"quorate.agents.{name.replace('-', '_')}"
+        assert BY_NAME[name].__module__ == class_name[0]
 
 
 def test_exactly_the_expected_tree(tree: Path) -> None:
@@ -141,7 +141,11 @@ def test_exactly_the_expected_tree(tree: Path) -> None:
     )
     tag = version.stdout.strip()
     sources = {"usr/lib/ocf/lib/quorate/__init__.py"}
-    for folder in ("lib", "lib/sentinel", "agents"):
+    for folder in (
+        path.parent.relative_to(ROOT) for top in ("lib", "agents") for path in (ROOT / top).rglob("__init__.py")
+    ):
+        if folder.is_relative_to("lib/admin"):
+            continue
         sources |= {f"usr/lib/ocf/lib/quorate/{folder}/{path.name}" for path in (ROOT / folder).glob("*.py")}
     expected = sources | {f"usr/lib/ocf/resource.d/quorate/{name}" for name in NAMES} | {*COMMANDS}
     for source in sources:
@@ -288,8 +292,8 @@ path, run, out, *argv = sys.argv[1:]
 root = path.partition('/resource.d/')[0]
 sys.path.insert(0, root + '/lib')
 if run:
-    import quorate.lib.daemon
-    quorate.lib.daemon.RUN = run
+    import quorate.lib.ocf.daemon
+    quorate.lib.ocf.daemon.RUN = run
     if path.endswith('/sentinel'):
         import quorate.lib.sentinel.records
         quorate.lib.sentinel.records.SOCKET = run + '/sentinel.sock'
@@ -339,7 +343,7 @@ def assert_light(tree: Path, loaded: dict[str, str | None]) -> None:
 def test_the_spy_sees_what_is_heavy(tree: Path, tmp_path: Path) -> None:
     # A stop of galera runs a command of the cluster, for which subprocess is needed.
     _, loaded = spy(tree, tmp_path, "galera", "stop", OCF_RESOURCE_INSTANCE=instance())
-    assert {"subprocess", "quorate.agents.galera"} <= set(loaded)
+    assert {"subprocess", "quorate.agents.galera.agent"} <= set(loaded)
     with pytest.raises(AssertionError):
         assert_light(tree, dict(loaded))
 
@@ -349,7 +353,7 @@ def test_meta_data_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) ->
     rc, loaded = spy(tree, tmp_path, name, "meta-data")
     assert rc == 0
     assert_light(tree, dict(loaded))
-    other = {f"quorate.agents.{n.replace('-', '_')}" for n in NAMES if n != name}
+    other = {CLASSES[n][0] for n in NAMES if n != name}
     assert not other & set(loaded)
 
 
@@ -468,7 +472,7 @@ def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
     assert listener.connections == 1
     assert_light(tree, dict(loaded))
     assert "_socket" in loaded
-    assert "quorate.lib.watched" not in loaded
+    assert "quorate.lib.ocf.sentinel_client" not in loaded
     assert ("quorate.lib.sentinel" in loaded) == (name == "sentinel")
 
 
@@ -483,7 +487,7 @@ def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
     assert path.exists() == (name != "sentinel")
     if name == "sentinel":
         return
-    assert {"quorate.lib.watched", "json"} <= set(loaded)
+    assert {"quorate.lib.ocf.sentinel_client", "json"} <= set(loaded)
     assert path.stat().st_mode & 0o777 == 0o600
     assert path.parent.stat().st_mode & 0o777 == 0o700
     written = read(str(path.parent), mine)
@@ -556,7 +560,7 @@ def test_the_command_loads_what_is_installed_and_no_agent(tree: Path) -> None:
     )
     loaded = set(done.stdout.split())
     assert {"quorate.agents.launch", "quorate.lib.sentinel.daemon"} <= loaded
-    assert not {f"quorate.agents.{n.replace('-', '_')}" for n in NAMES} & loaded
+    assert not {CLASSES[n][0] for n in NAMES} & loaded
 
 
 def test_the_loader_knows_every_agent_and_nothing_else() -> None:

@@ -10,8 +10,8 @@ from lxml import etree
 from quorate import __version__
 from quorate.agents.registry import AGENTS
 from quorate.cib.secret import objection
-from quorate.lib.agent import Agent
-from quorate.lib.metadata import render
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.metadata import render
 
 RNG = Path(__file__).parents[2].parent / "shared/ocf/ra-api-1.1.rng"
 DTD = Path("/usr/share/resource-agents/ra-api-1.dtd")

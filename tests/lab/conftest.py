@@ -9,12 +9,15 @@ import os
 from collections.abc import Iterator
 
 import pytest
-from tests.lab.by_hand import maintained
-from tests.lab.release import RELEASE, TOPOLOGY
-from tests.lab.sandbox import Sandbox, open_sandbox
 
-from quorate.lab import bringup, engine, images, layout, whole
-from quorate.lab.cluster import Lab, open_lab
+from quorate.lab import layout
+from quorate.lab.cluster import bringup, health
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from quorate.lab.images import layers
+from tests.support.lab.by_hand import maintained
+from tests.support.lab.release import RELEASE, TOPOLOGY
+from tests.support.lab.sandbox import Sandbox, open_sandbox
 
 NAME = os.environ.get("QUORATE_LAB") or layout.DEFAULT_NAME
 SUBNET = os.environ.get("QUORATE_SUBNET") or None
@@ -47,7 +50,7 @@ def lab(shared_lab: Lab) -> Lab:
     Pacemaker alone would not say: of what was killed or frozen it knows only after its next monitor, 10 s later.
     """
     shared_lab.wait_healthy(180)
-    whole.wait_whole(shared_lab)
+    health.wait_whole(shared_lab)
     return shared_lab
 
 
@@ -61,7 +64,7 @@ def maintenance(lab: Lab) -> Iterator[Lab]:
 @pytest.fixture(scope="session")
 def node_image() -> str:
     """The tag of the node image with this checkout's agents, unless QUORATE_NODE_IMAGE names another image."""
-    return os.environ.get("QUORATE_NODE_IMAGE") or images.ensure(engine.connect(), release=RELEASE)
+    return os.environ.get("QUORATE_NODE_IMAGE") or layers.ensure(engine.connect(), release=RELEASE)
 
 
 @pytest.fixture

@@ -11,16 +11,16 @@ from concurrent.futures import ThreadPoolExecutor
 import pymysql
 import pytest
 from click.testing import CliRunner
-from tests.lab.queues import add, await_leader, fill, left, members, one_broker_cluster
-from tests.lab.release import COPIED
-from tests.lab.tables import database, kill, one_primary_component, rows, write
 
 from quorate.cli.main import quorate_command
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
-from quorate.lab.disks import Disk
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.disks import Disk
 from quorate.lab.services import service
 from quorate.lab.workloads.probes import prepare_database
+from tests.support.lab.queues import add, await_leader, fill, left, members, one_broker_cluster
+from tests.support.lab.release import COPIED
+from tests.support.lab.tables import database, kill, one_primary_component, rows, write
 
 pytestmark = pytest.mark.long
 LEFT = ("n1", "n2")
@@ -50,7 +50,7 @@ def unpowered(lab: Lab) -> Iterator[Lab]:
         lab.exec("n1", ["crm_attribute", "--name", "stonith-action", "--delete"])
         lab.cleanup()
         lab.wait_healthy(300)
-        whole.wait_whole(lab)
+        health.wait_whole(lab)
 
 
 def await_database(lab: Lab, nodes: tuple[str, ...], password: str, patience: float) -> tuple[int, float]:

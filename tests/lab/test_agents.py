@@ -10,21 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 from xml.etree import ElementTree
 
 import pytest
-from tests.lab.by_hand import NODE, act, fails_while_held, maintained, pass_the_tester, pid_of, reason
-from tests.lab.queues import fill, mirrors
-from tests.lab.release import needs_mirrors
 
 from quorate.agents.registry import AGENTS, BY_NAME
-from quorate.lab.cluster import Lab
-from quorate.lib.rc import (
-    DEGRADED,
-    ERR_CONFIGURED,
-    ERR_GENERIC,
-    ERR_INSTALLED,
-    ERR_PERM,
-    NOT_RUNNING,
-    SUCCESS,
-)
+from quorate.lab.cluster.lab import Lab
+from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
+from tests.support.lab.by_hand import NODE, act, fails_while_held, maintained, pass_the_tester, pid_of, reason
+from tests.support.lab.queues import fill, mirrors
+from tests.support.lab.release import needs_mirrors
 
 NAMES = tuple(agent.name for agent in AGENTS)
 # Those that this lab can run: MySQL Cluster has a lab of its own.

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import collect
-from quorate.lab.audit import AUDITS, audit
-from quorate.lab.cluster import Lab
-from quorate.lab.events import cluster_events
+from quorate.lab.audits.runner import AUDITS, audit
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.logs import collect
+from quorate.lab.logs.events import cluster_events
 
 NODE = "n3"
 CHAIN = "QUORATE-CHAOS"

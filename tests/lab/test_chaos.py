@@ -22,13 +22,15 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.main import quorate_command
-from quorate.lab import engine, history, run, scenarios
-from quorate.lab.checker import INVALID, UNKNOWN
-from quorate.lab.cluster import Lab
-from quorate.lab.fault import Injected
+from quorate.lab import history
+from quorate.lab.chaos import runner, scenarios
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.checkers.base import INVALID, UNKNOWN
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import engine
 from quorate.lab.faults import firewall
+from quorate.lab.faults.base import Injected
 from quorate.lab.faults.process import Signal
-from quorate.lab.scenario import Scenario
 
 
 def verdicts(folder: Path) -> dict[str, str]:
@@ -113,7 +115,7 @@ def gateway(lab: Lab) -> Any:
 def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path) -> None:
     scenario = Scenario("never-back", "", NeverBack(), ("sql-set",), recovery=10)
     try:
-        outcome = run.run(scenario, lab, tmp_path / "out")
+        outcome = runner.run(scenario, lab, tmp_path / "out")
     finally:
         gateway(lab).unpause()
         lab.power_on("n3")
@@ -206,7 +208,7 @@ def test_an_engine_that_goes_away_makes_the_result_unknown(
     seen_through = Lab(lab.name, lab.topology, docker.DockerClient(base_url=f"unix://{relay.path}", timeout=20))
     scenario = Scenario("engine-gone", "", EngineGone(relay), ("sql-set",), recovery=20)
     began = time.monotonic()
-    outcome = run.run(scenario, seen_through, tmp_path / "out")
+    outcome = runner.run(scenario, seen_through, tmp_path / "out")
     assert time.monotonic() - began < 120
     assert outcome.value == UNKNOWN
     assert outcome.trouble

@@ -13,13 +13,17 @@ from pathlib import Path
 import docker.types
 import pytest
 from click.testing import CliRunner, Result
-from tests.lab.release import RELEASE, TOPOLOGY
 
 from quorate.cli.main import quorate_command
-from quorate.lab import bringup, collect, config, containers, engine, images, layout, record
-from quorate.lab.cluster import Lab, open_lab
-from quorate.lab.remote import Deadline
-from quorate.lib.problem import Failed, Problem, Unavailable
+from quorate.lab import layout
+from quorate.lab.cluster import bringup, config, state
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import containers, engine
+from quorate.lab.docker.exec import Deadline
+from quorate.lab.images import layers
+from quorate.lab.logs import collect
+from quorate.lib.errors import Failed, Problem, Unavailable
+from tests.support.lab.release import RELEASE, TOPOLOGY
 
 NAMES = ("n1", "n2", "n3")
 
@@ -37,7 +41,7 @@ def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
 
 def test_up_again_changes_nothing(lab: Lab) -> None:
     before = {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)}
-    text = record.topology_file(lab.name).read_text()
+    text = state.topology_file(lab.name).read_text()
     begun = time.monotonic()
     assert bringup.up(lab, RELEASE, text) is False
     assert time.monotonic() - begun < 30
@@ -45,7 +49,7 @@ def test_up_again_changes_nothing(lab: Lab) -> None:
 
 
 def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
-    image = images.ensure(lab.client, release=RELEASE)
+    image = layers.ensure(lab.client, release=RELEASE)
     looked = lab.client.containers.run(
         image,
         [
@@ -123,7 +127,7 @@ def test_an_unknown_node_is_one_sentence(lab: Lab) -> None:
 
 def test_the_gateway_obeys_only_for_its_own_nodes(lab: Lab) -> None:
     """Against the real engine: neither the gateway itself nor another lab's or anybody's container."""
-    image = images.ensure(lab.client, release=RELEASE)
+    image = layers.ensure(lab.client, release=RELEASE)
     labels = {engine.LAB_LABEL: "another", engine.ROLE_LABEL: "node", engine.NODE_LABEL: "foreign"}
     foreign = lab.client.containers.run(image, ["sleep", "300"], detach=True, labels=labels, network_mode="none")
     try:
@@ -242,7 +246,7 @@ def second() -> Iterator[str]:
     client = engine.connect()
     try:
         assert not containers.of_lab(client, name)
-        assert not record.folder(name).exists()
+        assert not state.folder(name).exists()
     finally:
         bringup.down(name, client)
 
@@ -273,7 +277,7 @@ def test_a_lab_that_runs_is_not_given_up_for_one_that_cannot_be(lab: Lab, monkey
         patch.setenv("QUORATE_STATE", elsewhere)
         with pytest.raises(Problem, match=f"the lab '{lab.name}' is running and belongs to another checkout"):
             bring_up_second(lab.name, None)
-        assert not record.folder(lab.name).exists()
+        assert not state.folder(lab.name).exists()
     assert lab.running() == lab.nodes
     assert lab.missing() == ()
 
@@ -289,7 +293,7 @@ def test_a_subnet_that_a_foreign_network_has_is_named(lab: Lab, second: str) -> 
 
 
 def test_a_container_name_that_somebody_has_is_named(lab: Lab, second: str) -> None:
-    image = images.ensure(lab.client, release=RELEASE)
+    image = layers.ensure(lab.client, release=RELEASE)
     foreign = lab.client.containers.create(image, ["true"], name=f"{second}-n2", network_mode="none")
     try:
         with pytest.raises(Problem, match="a container 'clash-n2' that is not of the lab 'clash'"):

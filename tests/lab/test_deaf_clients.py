@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 from pika import exceptions
-from tests.lab.by_hand import NODE, act
-from tests.lab.queues import channel
 
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import SUCCESS
+from tests.support.lab.by_hand import NODE, act
+from tests.support.lab.queues import channel
 
 GONE = "deleted-under-its-client"
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from tests.lab.sandbox import Sandbox
-
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
+from tests.support.lab.sandbox import Sandbox
 
 
 def wait_for(sandbox: Sandbox, condition: str) -> None:

@@ -7,16 +7,17 @@ import threading
 
 import pytest
 
-from quorate.lab import disks, services
-from quorate.lab.cluster import Lab
-from quorate.lab.fault import NotInjected
-from quorate.lab.faults import firewall, mending
+from quorate.lab import services
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import disks
+from quorate.lab.faults import firewall, helpers
+from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.disk import DiskFull
 from quorate.lab.faults.firewall import Drops, Port, dropping
 from quorate.lab.faults.network import Partition
+from quorate.lab.faults.partitions import BRIDGE
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Processes, Signal
-from quorate.lab.faults.shapes import BRIDGE
 
 DISTRIBUTION = Port("tcp", 25672)
 REACHES = """
@@ -106,8 +107,8 @@ def test_a_signal_to_nobody_is_void(lab: Lab) -> None:
 def test_a_frozen_node_is_unfrozen(lab: Lab) -> None:
     with Power("pause").inject(lab, random.Random(1)) as seen:
         (node,) = seen.nodes
-        assert mending.boot(lab, node)[0] == "paused"
-    assert mending.boot(lab, node)[0] != "paused"
+        assert helpers.boot(lab, node)[0] == "paused"
+    assert helpers.boot(lab, node)[0] != "paused"
     # Held for longer than corosync's token it was fenced, and boots.
     lab.wait_healthy(240)
     nothing_left(lab)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.lab.sandbox import Sandbox
+from tests.support.lab.sandbox import Sandbox
 
 
 def test_mariadb_starts_and_recovers_unprivileged_on_a_symlinked_datadir(sandbox: Sandbox) -> None:

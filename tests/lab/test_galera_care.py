@@ -6,13 +6,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from tests.lab import downtime
-from tests.lab.tables import one_primary_component, rows, stopped, without_data, write
 
-from quorate.lab import drill, sentinels, whole
-from quorate.lab.cluster import Lab
+from quorate.lab.bench import drill
+from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.probes import DATABASE, prepare_database
+from tests.support.lab import downtime
+from tests.support.lab.tables import one_primary_component, rows, stopped, without_data, write
 
 pytestmark = pytest.mark.long
 ROWS = 50
@@ -84,7 +85,7 @@ def test_a_backup_is_put_back_everywhere(lab: Lab, password: str) -> None:
             run(lab, saved, PUT_BACK, 120)
             for node in (first, *others):
                 without_data(lab, node)
-        whole.wait_whole(lab)
+        health.wait_whole(lab)
         assert [rows(lab, node, password) for node in lab.nodes] == [before] * len(lab.nodes)
         one_primary_component(lab)
     finally:

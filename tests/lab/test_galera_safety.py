@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from tests.lab.recovery import recover, wait_for_exit_reason, wait_until
-from tests.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
 
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.workloads.probes import prepare_database
+from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
+from tests.support.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
 
 GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
 LOAD_DUMP_STANDALONE = """
@@ -50,7 +50,7 @@ def same_cluster_afterwards(lab: Lab) -> Iterator[None]:
     query = ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_state_uuid'"]
     before = lab.exec("n1", query).out
     yield
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
     one_primary_component(lab)
     assert lab.exec("n1", query).out == before
 
@@ -97,7 +97,7 @@ def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, passw
         for node in lab.nodes:
             without_data(lab, node)
         lab.exec("n2", ["sh", "-ec", LOAD_DUMP_STANDALONE], timeout=180)
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
     one_primary_component(lab)
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.lab import certificates
-from tests.lab.certificates import FOLDER
-from tests.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
 
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
-from quorate.lab.config import File
+from quorate.lab.cluster import health
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults import operations
 from quorate.lab.workloads.probes import prepare_database
+from tests.support.lab import certificates
+from tests.support.lab.certificates import FOLDER
+from tests.support.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
 
 pytestmark = pytest.mark.long
 CONFIG = "/etc/mysql/mariadb.conf.d/70-tls.cnf"
@@ -55,7 +55,7 @@ def encrypted(lab: Lab) -> Iterator[Lab]:
             for node in lab.nodes:
                 lab.exec(node, ["rm", "-f", CONFIG])
         lab.wait_healthy(180)
-        whole.wait_whole(lab)
+        health.wait_whole(lab)
 
 
 @pytest.mark.timeout(1200)
@@ -85,6 +85,6 @@ def test_members_clients_and_copies_are_encrypted(encrypted: Lab, tmp_path: Path
     assert {rows(lab, node, password) for node in lab.nodes} == {20 * len(lab.nodes)}
 
     kill(lab, *lab.nodes)
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
     one_primary_component(lab)
     assert {rows(lab, node, password) for node in lab.nodes} == {20 * len(lab.nodes)}

@@ -6,18 +6,20 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
-from tests.lab.release import RELEASE, TOPOLOGY
 
-from quorate.cib.build import build
-from quorate.cib.compare import difference
-from quorate.cib.meaning import meaning
-from quorate.cib.render_crm import render_crm
-from quorate.cib.render_pcs import render_pcs
-from quorate.cib.render_xml import render_cib
-from quorate.cib.topology import Topology
-from quorate.lab import bringup, engine, layout
-from quorate.lab.cluster import Lab, open_lab
-from quorate.lab.config import File
+from quorate.cib.canonical.exact import difference
+from quorate.cib.canonical.normalize import meaning
+from quorate.cib.generate.build import build
+from quorate.cib.generate.crm import render_crm
+from quorate.cib.generate.pcs import render_pcs
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.model import Topology
+from quorate.lab import layout
+from quorate.lab.cluster import bringup
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from tests.support.lab.release import RELEASE, TOPOLOGY
 
 NAME = "loading"
 SUBNET = "172.30.79.0/24"

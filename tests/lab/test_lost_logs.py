@@ -6,11 +6,11 @@ import json
 from collections.abc import Iterator
 
 import pytest
-from tests.lab.by_hand import act, reason
-from tests.lab.queues import fill
 
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS
+from tests.support.lab.by_hand import act, reason
+from tests.support.lab.queues import fill
 
 QUEUE = "lost"
 COLUMNS = ("name", "state", "online", "leader")

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 from click.testing import CliRunner
-from tests.lab.queues import channel
 
 from quorate.cli.main import quorate_command
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster.lab import Lab
+from tests.support.lab.queues import channel
 
 QUEUE = "migrate-plan-conductor"
 

@@ -6,13 +6,12 @@ import json
 import time
 from typing import cast
 
-from tests.lab.queues import channel, fill, left
-from tests.lab.release import needs_mirrors
-
-from quorate.agents.rabbitmq_ctl import Control
-from quorate.agents.rabbitmq_free import free
-from quorate.lab.cluster import Lab
-from quorate.lib.log import Log
+from quorate.agents.rabbitmq.ctl import Control
+from quorate.agents.rabbitmq.queue_repair import free
+from quorate.lab.cluster.lab import Lab
+from quorate.lib.ocf.log import Log
+from tests.support.lab.queues import channel, fill, left
+from tests.support.lab.release import needs_mirrors
 
 QUEUE = "waits-for-a-mirror"
 ITS_MIRRORS = f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>))'

@@ -10,25 +10,29 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from tests.lab import certificates, commits, downtime, migrations
-from tests.lab.alone import alone
-from tests.lab.by_hand import fails_while_held, maintained, pass_the_tester
-from tests.lab.recovery import recover, wait_for_exit_reason, wait_until
 
-from quorate.lab import apt, bringup, engine, images, layout, mysql_cluster, ndb, paths, run, scenarios, whole
-from quorate.lab.checker import VALID
-from quorate.lab.cluster import Lab, open_lab
-from quorate.lab.config import File
-from quorate.lab.provision import DATABASES
+from quorate.agents.ndb import config
+from quorate.lab import layout, paths
+from quorate.lab.chaos import runner, scenarios
+from quorate.lab.checkers.base import VALID
+from quorate.lab.cluster import bringup, health, ndb
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.cluster.provision import DATABASES
+from quorate.lab.docker import engine
+from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.workloads.probes import prepare_database
-from quorate.lib import ndb_config
-from quorate.lib.tables import durable
-from quorate.lib.tables.convert import Conversion, convert
-from quorate.lib.tables.live import alters
-from quorate.lib.tables.loading import portable
-from quorate.lib.tables.reading import read_schema
-from quorate.lib.tables.schema import Table
-from quorate.lib.tables.source import read_source
+from quorate.lib.admin.ndb_schema import durable
+from quorate.lib.admin.ndb_schema.convert import Conversion, convert
+from quorate.lib.admin.ndb_schema.live import alters
+from quorate.lib.admin.ndb_schema.loading import portable
+from quorate.lib.admin.ndb_schema.reading import read_schema
+from quorate.lib.admin.ndb_schema.schema import Table
+from quorate.lib.admin.ndb_schema.source import read_source
+from tests.support.lab import certificates, commits, downtime, migrations
+from tests.support.lab.alone import alone
+from tests.support.lab.by_hand import fails_while_held, maintained, pass_the_tester
+from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 
 pytestmark = pytest.mark.skipif(
     not os.environ.get("QUORATE_NDB"), reason="MySQL Cluster is built first: `make test-ndb` runs it (QUORATE_NDB=1)"
@@ -55,7 +59,7 @@ def own_lab() -> Iterator[Lab]:
 @pytest.fixture
 def cluster(own_lab: Lab) -> Lab:
     """That lab, whole at the beginning of the test whatever the one before did."""
-    whole.wait_whole(own_lab, 400)
+    health.wait_whole(own_lab, 400)
     return own_lab
 
 
@@ -73,7 +77,7 @@ def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", ["kill-ndb-data", "kill-ndb-sql"])
 def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -> None:
-    outcome = run.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
+    outcome = runner.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
     assert outcome.trouble == ""
     assert {verdict.checker: verdict.words for verdict in outcome.verdicts if verdict.value != VALID} == {}
 
@@ -90,7 +94,7 @@ def test_an_outage_takes_back_plain_commits_and_no_durable_one(cluster: Lab) -> 
         time.sleep(5)
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: cluster.exec(node, ["pkill", "-KILL", "ndbmtd"], check=False), cluster.nodes))
-    whole.wait_whole(cluster, 400)
+    health.wait_whole(cluster, 400)
     there = set(ask(cluster, cluster.nodes[0], f"SELECT id FROM {commits.DATABASE}.written").split())
     lost = {}
     for way in commits.WAYS:
@@ -134,7 +138,7 @@ def test_every_agent_passes_the_known_tester(cluster: Lab, name: str) -> None:
 def test_the_agents_pass_it_without_a_cluster_as_well(cluster: Lab) -> None:
     """One machine with one node of each kind, which need each other in this order."""
     options = {"options": "--plugin-dir=/opt/mysql-cluster/plugin"}
-    with alone(cluster.client, images.ensure(cluster.client, ndb=True)) as machine:
+    with alone(cluster.client, layers.ensure(cluster.client, ndb=True)) as machine:
         for name in AGENTS:
             machine.test(name, options if name == "ndb-sql" else None)
             if name != AGENTS[-1]:
@@ -178,7 +182,7 @@ def test_novas_savepoints_work_without_any(cluster: Lab) -> None:
     said = cluster.exec(
         node,
         ["python3", "-"],
-        stdin=Path(__file__).with_name("nova_savepoints.py").read_text(),
+        stdin=Path(commits.__file__).with_name("nova_savepoints.py").read_text(),
         user="nova",
         timeout=120,
     )
@@ -256,7 +260,7 @@ def test_a_backup_made_without_a_data_node_brings_back_what_was_dropped(cluster:
     ask(lab, first, "DROP DATABASE saved; CREATE DATABASE saved")
     restored = []
     for step in ("--restore-meta", "--restore-data"):
-        for node, host in enumerate(lab.nodes, ndb_config.DATA):
+        for node, host in enumerate(lab.nodes, config.DATA):
             folder = f"/var/lib/mysql-cluster/data/BACKUP/BACKUP-{number}"
             if (step == "--restore-meta" and host != first) or lab.exec(host, ["test", "-e", folder], check=False).rc:
                 continue
@@ -294,7 +298,7 @@ def test_a_total_outage_that_one_node_does_not_come_back_from(cluster: Lab) -> N
         lab.power_on(gone)
         wait_for_exit_reason(lab, "Data diverged from the cluster")
         recover(lab, "ndb-data", "--discard", gone)
-        lab.exec(gone, ["sh", "-c", f"rm -r {ndb_config.DATA_FOLDER}/*.discarded-*"])
+        lab.exec(gone, ["sh", "-c", f"rm -r {config.DATA_FOLDER}/*.discarded-*"])
     finally:
         lab.power_on(gone)
         lab.wait_online(120)

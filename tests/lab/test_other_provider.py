@@ -7,9 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import apt, bringup, engine, layout, paths, run, scenarios, whole
-from quorate.lab.checker import INVALID, UNKNOWN
-from quorate.lab.cluster import Lab, open_lab
+from quorate.lab import layout, paths
+from quorate.lab.chaos import runner, scenarios
+from quorate.lab.checkers.base import INVALID, UNKNOWN
+from quorate.lab.cluster import bringup, health
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from quorate.lab.images import apt
 from quorate.lab.services import SERVICES
 
 pytestmark = pytest.mark.long
@@ -35,7 +39,7 @@ def rival() -> Iterator[Lab]:
 def test_none_of_our_agents_runs_there(rival: Lab) -> None:
     assert 'provider="quorate"' not in rival.cib()
     assert {f"{name}-clone" for name in NAMES} < set(rival.clones())
-    assert whole.wanting(rival) == ()
+    assert health.wanting(rival) == ()
     promoted = {each.node for each in rival.health().instances if each.resource == "galera" and each.role == "Promoted"}
     assert promoted == set(rival.nodes)
 
@@ -44,7 +48,7 @@ def test_none_of_our_agents_runs_there(rival: Lab) -> None:
 @pytest.mark.parametrize("name", [f"kill-{name}" for name in NAMES])
 def test_a_killed_service_is_judged_like_ours(rival: Lab, tmp_path: Path, name: str) -> None:
     """Whatever the verdict is about those agents, it is one about them: the run itself is sound."""
-    outcome = run.run(scenarios.find(name), rival, tmp_path / name, seed=1)
+    outcome = runner.run(scenarios.find(name), rival, tmp_path / name, seed=1)
     assert outcome.trouble == ""
     assert {verdict.checker: verdict.words for verdict in outcome.verdicts if verdict.value == UNKNOWN} == {}
     assert "recovery" not in {verdict.checker for verdict in outcome.verdicts if verdict.value == INVALID}

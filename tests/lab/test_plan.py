@@ -17,19 +17,21 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
-from quorate.cib.meaning import configuration, meaning
+from quorate.cib.canonical.normalize import configuration, meaning
 from quorate.cib.plan.apply import Outcome, Patience, apply
-from quorate.cib.plan.loading import load
+from quorate.cib.plan.errors import ChangedSince, RolledBack
 from quorate.cib.plan.plan import Plan, make_plan
 from quorate.cib.plan.predict import Effect
-from quorate.cib.plan.problems import ChangedSince, RolledBack
+from quorate.cib.plan.push import load
 from quorate.cib.plan.reloading import of_cluster
-from quorate.cib.simulate import parse
+from quorate.cib.scheduler.runner import parse
 from quorate.cli.main import quorate_command
-from quorate.lab import logs, record, whole
-from quorate.lab.cluster import Lab
-from quorate.lab.config import File
-from quorate.lab.plan_cluster import LabCluster
+from quorate.lab.cluster import health
+from quorate.lab.cluster import state as record
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.cluster.plan_adapter import LabCluster
+from quorate.lab.logs import files
 
 PACEMAKER = "/var/log/pacemaker/pacemaker.log"
 RESULT = re.compile(r"Result of (start|stop|promote|demote|reload-agent) operation for (\S+) on (\S+): (?:ok|OK)")
@@ -180,13 +182,13 @@ class Log:
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        self.ends = {node: logs.sizes(lab, node, (PACEMAKER,)) for node in lab.nodes}
+        self.ends = {node: files.sizes(lab, node, (PACEMAKER,)) for node in lab.nodes}
 
     def acts(self) -> Counter[Act]:
         """Every operation that changed something and succeeded."""
         found: Counter[Act] = Counter()
         for node, end in self.ends.items():
-            for text in logs.read(self.lab, node, (PACEMAKER,), end).values():
+            for text in files.read(self.lab, node, (PACEMAKER,), end).values():
                 found.update(
                     (what, resource.partition(":")[0], where) for what, resource, where in RESULT.findall(text)
                 )
@@ -251,7 +253,7 @@ class Site:
 def site(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     lab = shared_lab
     lab.wait_healthy(180)
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
     former = lab.cib()
     site = Site(lab, tmp_path_factory.mktemp("copies"))
     try:
@@ -266,7 +268,7 @@ def site(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
         lab.exec(lab.nodes[0], ["crm_resource", "--wait", "--timeout=60s"], timeout=75, check=False)
         lab.cleanup()
         lab.wait_healthy(240)
-        whole.wait_whole(lab)
+        health.wait_whole(lab)
 
 
 @pytest.mark.parametrize("kind", KINDS)

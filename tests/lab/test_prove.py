@@ -12,9 +12,10 @@ from lxml import etree
 from quorate.cib.prove.cases import Event, FailedStart, Failure, Loss
 from quorate.cib.prove.engine import expected
 from quorate.cib.prove.proof import Places, Result
-from quorate.lab import drill, whole
-from quorate.lab.cluster import Lab
-from quorate.lib.problem import Failed
+from quorate.lab.bench import drill
+from quorate.lab.cluster import health as whole
+from quorate.lab.cluster.lab import Lab
+from quorate.lib.errors import Failed
 
 MONITOR = 10_000
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from tests.lab.release import needs_mirrors
-from tests.lab.sandbox import Sandbox
-
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, SUCCESS
+from tests.support.lab.release import needs_mirrors
+from tests.support.lab.sandbox import Sandbox
 
 SETUP = """
 echo -n cookie | install -o rabbitmq -m 400 /dev/stdin /var/lib/rabbitmq/.erlang.cookie

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from tests.lab.by_hand import NODE, act, reason
-from tests.lab.tables import kill
 
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
-from quorate.lab.config import File
+from quorate.lab.cluster import health
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS
+from tests.support.lab.by_hand import NODE, act, reason
+from tests.support.lab.tables import kill
 
 FOLDER = "/etc/rabbitmq/tls"
 CONFIG = "/etc/rabbitmq/conf.d/tls.conf"
@@ -37,7 +37,7 @@ chown rabbitmq node.key
 def start_anew(lab: Lab) -> None:
     """The broker of the node, by Pacemaker, with the configuration that is there now."""
     kill(lab, NODE, name="rabbitmq")
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
 
 
 @pytest.fixture

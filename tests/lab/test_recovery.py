@@ -6,16 +6,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from tests.lab.queues import add, await_leader, fill, left, members, mirrors, one_broker_cluster
-from tests.lab.release import COPIED, HAS_MIRRORS, TOPOLOGY, needs_mirrors
-from tests.lab.tables import database, one_primary_component, rows, write
 
-from quorate.cib.meaning import meaning
-from quorate.lab import drill, recovery
-from quorate.lab.cluster import Lab
+from quorate.cib.canonical.normalize import meaning
+from quorate.lab.bench import drill, recovery_time
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
 from quorate.lab.workloads.probes import prepare_database
+from tests.support.lab.queues import add, await_leader, fill, left, members, mirrors, one_broker_cluster
+from tests.support.lab.release import COPIED, HAS_MIRRORS, TOPOLOGY, needs_mirrors
+from tests.support.lab.tables import database, one_primary_component, rows, write
 
 QUEUE = "kept"
 MESSAGES = 200
@@ -172,9 +172,9 @@ def test_a_measured_recovery_leaves_the_lab_as_it_was(lab: Lab) -> None:
     """Each case once. The brokers begin without any data, so the services' user has to be made again."""
     before = meaning(lab.cib())
     broker = service("rabbitmq")
-    seen = recovery.measure(lab, broker, [recovery.contender(lab, TOPOLOGY, broker)], recovery.Rounds(1))
-    assert [one.case for one in seen] == list(recovery.CASES)
-    assert all(1 < one.seconds < recovery.PATIENCE for one in seen), seen
+    seen = recovery_time.measure(lab, broker, [recovery_time.contender(lab, TOPOLOGY, broker)], recovery_time.Rounds(1))
+    assert [one.case for one in seen] == list(recovery_time.CASES)
+    assert all(1 < one.seconds < recovery_time.PATIENCE for one in seen), seen
     assert meaning(lab.cib()) == before
     fill(lab, "n2", QUEUE, 1)
     one_broker_cluster(lab)

@@ -15,19 +15,20 @@ import pika
 import pytest
 from lxml import etree
 from pika.exceptions import AMQPError
-from tests.lab.release import HAS_MIRRORS
-from tests.lab.tables import kill
 
-from quorate.cib.meaning import configuration
+from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import Patience, apply
+from quorate.cib.plan.history_workarounds import lasting, probed
 from quorate.cib.plan.plan import make_plan
-from quorate.cib.plan.probed import lasting, probed
-from quorate.cib.simulate import parse
-from quorate.lab import services, whole
-from quorate.lab.cluster import Lab
-from quorate.lab.config import File
+from quorate.cib.scheduler.runner import parse
+from quorate.lab import services
+from quorate.lab.cluster import health
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.cluster.plan_adapter import LabCluster
 from quorate.lab.faults.process import Processes
-from quorate.lab.plan_cluster import LabCluster
+from tests.support.lab.release import HAS_MIRRORS
+from tests.support.lab.tables import kill
 
 BROKERS = services.service("rabbitmq")
 FILE = "/etc/quorate/reload-test.json"
@@ -122,7 +123,7 @@ def test_parameters_that_can_be_reloaded_restart_no_broker(prepared: Lab, tmp_pa
     await_log_in(lab)
     assert policies(lab, VHOST)[POLICY] == {"expires": 600_000}
     lab.wait_healthy(120)
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
 
 
 def await_log_in(lab: Lab) -> None:

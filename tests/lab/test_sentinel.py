@@ -7,17 +7,19 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from tests.lab.tables import database
 
-from quorate.cib.compare import difference
-from quorate.lab import actions, calm, reaction, sentinels
-from quorate.lab.cluster import Lab
-from quorate.lab.events import Event
+from quorate.cib.canonical.exact import difference
+from quorate.lab.bench import detection_time, false_positives
+from quorate.lab.bench.detection_time import TARGETS, Target
+from quorate.lab.cluster import sentinels
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.firewall import Drops, dropping
-from quorate.lab.faults.shapes import bridge, isolate
-from quorate.lab.reaction import TARGETS, Target
+from quorate.lab.faults.partitions import bridge, isolate
+from quorate.lab.logs import actions
+from quorate.lab.logs.events import Event
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads.probes import prepare_database
+from tests.support.lab.tables import database
 
 NAMES = tuple(service.name for service in SERVICES if not service.name.startswith("ndb-"))
 FOREIGN = "haproxy"
@@ -68,7 +70,7 @@ def watched(shared_lab: Lab) -> Iterator[Lab]:
         before = instances(lab)
     assert instances(lab) == before, "taking the sentinel away restarted a service"
     assert difference(former, lab.cib()) == ""
-    assert calm.fail_counts(lab.cib()) == ()
+    assert false_positives.fail_counts(lab.cib()) == ()
     for node in lab.nodes:
         # Brackets: or it would find the command that looks for it.
         assert lab.exec(node, ["pgrep", "-f", "[q]uorate-sentinel daemon"], check=False).out == ""
@@ -78,7 +80,7 @@ def watched(shared_lab: Lab) -> Iterator[Lab]:
 @pytest.fixture
 def ready(watched: Lab) -> Lab:
     """Whole, watched, and without failures of the test before."""
-    reaction.settle(watched)
+    detection_time.settle(watched)
     sentinels.await_watching(watched, instances=(*NAMES, FOREIGN))
     return watched
 
@@ -101,27 +103,27 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 @pytest.mark.parametrize(("name", "turn"), [(name, turn) for turn, name in enumerate(NAMES)])
 def test_a_killed_service_is_recovered_at_once(ready: Lab, name: str, turn: int) -> None:
     node = ready.nodes[turn % len(ready.nodes)]
-    seen = reaction.react(ready, target(name), node)
+    seen = detection_time.react(ready, target(name), node)
     assert seen.begun <= AT_ONCE
     sentinels.await_watching(ready, [node], [name])
 
 
 def test_a_stopped_service_is_recovered_within_seconds(ready: Lab) -> None:
     """SIGSTOP: the processes live and their sockets accept."""
-    seen = reaction.react(ready, target("keystone"), ready.nodes[1], stop=True)
+    seen = detection_time.react(ready, target("keystone"), ready.nodes[1], stop=True)
     assert seen.begun <= SOON
 
 
 def test_another_providers_resource_is_recovered_at_once_by_its_pid_file(ready: Lab) -> None:
-    seen = reaction.react(ready, target(FOREIGN), ready.nodes[2])
+    seen = detection_time.react(ready, target(FOREIGN), ready.nodes[2])
     assert seen.begun <= AT_ONCE
 
 
 def test_what_is_stopped_and_started_by_plan_is_not_reported(ready: Lab) -> None:
     noted, before = Noted(ready), instances(ready)
     # The other provider's resource announces no stop: its permission alone tells a plan from a failure.
-    calm.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{FOREIGN}-clone", ready.nodes[1])])
-    time.sleep(calm.AFTERMATH)
+    false_positives.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{FOREIGN}-clone", ready.nodes[1])])
+    time.sleep(false_positives.AFTERMATH)
     now = instances(ready)
     assert {key for key in now if now[key] != before[key]} == {(ready.nodes[0], "nova-api")}
     assert noted.told() == []
@@ -134,7 +136,7 @@ def test_a_killed_sentinel_comes_back_and_no_service_feels_it(ready: Lab) -> Non
     killed = sentinels.kill(ready, node)
     sentinels.await_watching(ready, [node], (*NAMES, FOREIGN))
     assert sentinels.status(ready, node).pid != killed
-    time.sleep(calm.AFTERMATH)
+    time.sleep(false_positives.AFTERMATH)
     assert instances(ready) == before
     assert noted.told() == []
 
@@ -145,7 +147,7 @@ def test_while_the_sentinel_is_held_polling_recovers_the_service(ready: Lab) -> 
     pid = sentinels.status(ready, node).pid
     ready.exec(node, ["kill", "-STOP", str(pid)])
     try:
-        seen = reaction.react(ready, target("dashboard"), node)
+        seen = detection_time.react(ready, target("dashboard"), node)
     finally:
         ready.exec(node, ["kill", "-CONT", str(pid)], check=False)
     assert seen.begun <= 90
@@ -158,7 +160,7 @@ def test_writers_hardly_wait_for_a_database_that_died(ready: Lab) -> None:
     dies, asked, _ = ready.nodes
     waits: list[float] = []
     with ThreadPoolExecutor(1) as beside, database(ready, asked, password) as link, link.cursor() as cursor:
-        recovery = beside.submit(reaction.react, ready, target("galera"), dies)
+        recovery = beside.submit(detection_time.react, ready, target("galera"), dies)
         while not recovery.done():
             begun = time.monotonic()
             cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (asked,))

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from tests.lab.queues import fill, left, one_broker_cluster
 
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
+from tests.support.lab.queues import fill, left, one_broker_cluster
 
 RESOURCE = "rabbitmq-clone"
 QUEUE = "outlives-a-change"
@@ -53,7 +53,7 @@ def stopped(lab: Lab) -> Iterator[Lab]:
         lab.exec(lab.nodes[0], ["crm_resource", "--clear", "--resource", RESOURCE], timeout=30)
         lab.cleanup()
         lab.wait_healthy(300)
-        whole.wait_whole(lab)
+        health.wait_whole(lab)
 
 
 def test_a_broker_that_outlived_the_others_does_not_wait_for_what_they_know(stopped: Lab) -> None:

@@ -9,11 +9,11 @@ from threading import Event
 
 import pika
 import pytest
-from tests.lab.queues import channel
-from tests.lab.release import needs_mirrors
 
-from quorate.lab import drill
-from quorate.lab.cluster import Lab
+from quorate.lab.bench import drill
+from quorate.lab.cluster.lab import Lab
+from tests.support.lab.queues import channel
+from tests.support.lab.release import needs_mirrors
 
 BEFORE, AFTER = 3.0, 10.0
 """Seconds for which the clients work before the kill, and after it."""

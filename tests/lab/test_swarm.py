@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.swarm import run
 from quorate.lab.swarm.settings import Settings
-from quorate.lib.broker.ctl import Ctl
+from quorate.lib.admin.rabbitmq.ctl import Ctl
 
 SMALL = Settings(hypervisors=30, kill="n2", interval=2.0, answer=12.0, before=3.0, after=3.0, settle=60.0)
 
@@ -33,4 +33,4 @@ def test_a_small_swarm_answers_before_and_after_a_kill(lab: Lab) -> None:
         assert run.VHOST not in vhosts
     finally:
         lab.wait_healthy(120)
-        whole.wait_whole(lab)
+        health.wait_whole(lab)

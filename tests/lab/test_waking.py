@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 
 import pytest
-from tests.lab.by_hand import pid_of
-from tests.lab.queues import add, fill, left, one_broker_cluster
-from tests.lab.release import needs_mirrors
 
-from quorate.lab import whole
-from quorate.lab.cluster import Lab
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
+from tests.support.lab.by_hand import pid_of
+from tests.support.lab.queues import add, fill, left, one_broker_cluster
+from tests.support.lab.release import needs_mirrors
 
 CLONE = "rabbitmq-clone"
 BANS = f"//rsc_location[starts-with(@id, 'cli-ban-{CLONE}')]"
@@ -46,7 +46,7 @@ def test_all_start_together_and_nothing_that_the_last_one_confirmed_is_lost(lab:
         # In one change: Pacemaker starts both together.
         lab.exec(LAST, ["cibadmin", "--force", "--delete-all", "--xpath", BANS])
     lab.wait_healthy(180)
-    whole.wait_whole(lab)
+    health.wait_whole(lab)
     assert pid_of(lab, "rabbitmq", LAST) == before, "it went on by itself"
     one_broker_cluster(lab)
     assert {node: left(lab, node, QUEUE) for node in lab.nodes} == dict.fromkeys(lab.nodes, 70)

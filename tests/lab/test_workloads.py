@@ -10,16 +10,17 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.lab.release import HAS_MIRRORS
 
-from quorate.lab import record, services, workloads
-from quorate.lab.checker import INVALID, judge
-from quorate.lab.cluster import Lab
+from quorate.lab import services, workloads
+from quorate.lab.chaos.recorder import Recorder
+from quorate.lab.chaos.runner import WARM_UP
+from quorate.lab.chaos.scenario import MIRRORED
+from quorate.lab.checkers.base import INVALID, judge
+from quorate.lab.cluster import state
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.history import FAULT, OK, TROUBLE, HistoryLog, read_history
-from quorate.lab.recorder import Recorder
-from quorate.lab.run import WARM_UP
-from quorate.lab.scenario import MIRRORED
-from quorate.lab.workload import Pace, Place, Workload
+from quorate.lab.workloads.base import Pace, Place, Workload
+from tests.support.lab.release import HAS_MIRRORS
 
 pytestmark = pytest.mark.usefixtures("alone")
 # MySQL Cluster is in Galera's place where it is, and its probe uses the same tables.
@@ -30,7 +31,7 @@ NAMES = [name for kind in workloads.WORKLOADS if (name := kind().name) not in AB
 @pytest.fixture
 def alone(lab: Lab) -> Iterator[None]:
     """No run is under way on the lab, which would have its tables taken away."""
-    with record.alone(lab.name):
+    with state.alone(lab.name):
         yield
 
 

@@ -1,4 +1,4 @@
-# MySQL Cluster, from the image that it was built into (lab/mysql_cluster.py), and an empty SQL node: only a lab with NDB has it.
+# MySQL Cluster, from the image that it was built into (lab/images/mysql_cluster.py), and an empty SQL node: only a lab with NDB has it.
 ARG BASE
 FROM ${BASE}
 COPY --from=@PREFIX@ /mysql-cluster /opt/mysql-cluster

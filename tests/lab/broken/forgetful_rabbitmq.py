@@ -11,8 +11,8 @@ import sys
 sys.path.insert(0, __file__.rpartition("/resource.d/")[0] + "/lib")
 
 import quorate
-from quorate.agents.rabbitmq import RabbitMQ
-from quorate.lib.dispatch import run
+from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.lib.ocf.dispatch import run
 
 MESSAGES = ("msg_stores", "quorum")
 """The folders of classic and of quorum queues."""

@@ -10,9 +10,9 @@ import sys
 sys.path.insert(0, __file__.rpartition("/resource.d/")[0] + "/lib")
 
 import quorate
-from quorate.agents.galera import Galera
-from quorate.agents.galera_start import Start
-from quorate.lib.dispatch import run
+from quorate.agents.galera.agent import Galera
+from quorate.agents.galera.start import Start
+from quorate.lib.ocf.dispatch import run
 
 
 class SelfishGalera(Galera):

@@ -11,18 +11,20 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.lab.release import needs_mirrors
-from tests.lab.tables import without_data
 
-from quorate.lab import archive, audit, run
-from quorate.lab.checker import INVALID, VALID
-from quorate.lab.cluster import Lab
-from quorate.lab.config import File
-from quorate.lab.faults.mending import ALL
+from quorate.lab.audits import runner
+from quorate.lab.chaos import runner as run
+from quorate.lab.chaos.runner import Outcome
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.checkers.base import INVALID, VALID
+from quorate.lab.cluster.config import File
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import archive
+from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.process import Signal
-from quorate.lab.run import Outcome
-from quorate.lab.scenario import Scenario
 from quorate.lab.workloads.queue import forget_queues
+from tests.support.lab.release import needs_mirrors
+from tests.support.lab.tables import without_data
 
 pytestmark = pytest.mark.long
 HERE = Path(__file__).parent
@@ -51,7 +53,7 @@ def assert_clean(lab: Lab) -> None:
     """The lab is whole, and no audit finds anything."""
     lab.cleanup()
     lab.wait_healthy(180)
-    assert [finding for finding in audit.audit(lab) if finding.value != VALID] == []
+    assert [finding for finding in runner.audit(lab) if finding.value != VALID] == []
 
 
 @needs_mirrors

@@ -1,0 +1,208 @@
+"""State shared by the Galera agent, the NDB data node agent and the ``quorate-recover`` command.
+
+None of it is in the CIB, where ``crm configure load`` would erase it:
+
+* ``DATADIR.timeline`` holds the node's timeline. It is beside the datadir, because an SST empties that.
+* The private node attribute ``quorate-RESOURCE-data`` holds the node's :class:`Report`. Probes and starts publish it,
+  and a stop leaves it in place, so it can be read between two start attempts.
+* The private node attribute ``quorate-RESOURCE-approval`` holds the operator's :class:`Approval`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import StrEnum
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorate.agents.common import timeline as timelines
+from quorate.agents.common.timeline import Survey, Timeline
+from quorate.lib.rc import ERR_GENERIC, OcfError
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+COMMAND = "quorate-recover"
+
+
+class Condition(StrEnum):
+    """What a datadir contains."""
+
+    NOT_READ = "not-read"
+    EMPTY = "empty"
+    USABLE = "usable"
+    STANDALONE = "standalone"
+    UNREADABLE = "unreadable"
+
+
+class DataState(NamedTuple):
+    """A datadir's condition, its cluster UUID (Galera only), and its seqno or global checkpoint (-1: none)."""
+
+    condition: Condition = Condition.NOT_READ
+    cluster: str = ""
+    position: int = -1
+
+    def encode(self) -> str:
+        return f"{self.condition}:{self.cluster}:{self.position}"
+
+    @classmethod
+    def decode(cls, text: str) -> DataState:
+        """Parse the output of :meth:`encode`. Raises ValueError."""
+        condition, cluster, position = text.split(":")
+        return cls(Condition(condition), cluster, int(position))
+
+    def can_follow(self, own: Timeline, target: Timeline) -> bool:
+        """Return whether this data, on timeline *own*, loses nothing by switching to *target*."""
+        position = self.position if self.condition is Condition.USABLE else None
+        return self.condition is Condition.EMPTY or timelines.can_follow(own, position, target)
+
+
+class Report(NamedTuple):
+    """A node's configured peers, its timeline, and what its last start attempt found in the datadir."""
+
+    peers: tuple[str, ...]
+    timeline: Timeline = ()
+    data: DataState = DataState()
+
+    def encode(self) -> str:
+        return f"{','.join(self.peers)}|{timelines.encode(self.timeline)}|{self.data.encode()}"
+
+    @classmethod
+    def decode(cls, text: str) -> Report:
+        """Parse the output of :meth:`encode`. Raises ValueError."""
+        peers, timeline, data = text.split("|")
+        return cls(tuple(peers.split(",")), timelines.decode(timeline), DataState.decode(data))
+
+
+class Operation(StrEnum):
+    """What an operator can approve."""
+
+    START_WITHOUT = "start-without"
+    DISCARD = "discard"
+
+
+class Approval(NamedTuple):
+    """The operator accepts losing what only *nodes* have.
+
+    It is valid until *expires* (seconds since the epoch), and only while the state that the operator was shown still
+    holds: *data* is the state to start from, or the state to discard.
+    """
+
+    operation: Operation
+    nodes: tuple[str, ...]
+    data: DataState
+    expires: int
+
+    def encode(self) -> str:
+        return f"{self.operation}|{','.join(self.nodes)}|{self.data.encode()}|{self.expires}"
+
+    @classmethod
+    def decode(cls, text: str) -> Approval:
+        """Parse the output of :meth:`encode`. Raises ValueError."""
+        operation, nodes, data, expires = text.split("|")
+        return cls(Operation(operation), tuple(nodes.split(",")), DataState.decode(data), int(expires))
+
+
+def report_attribute(resource: str) -> str:
+    return f"quorate-{resource}-data"
+
+
+def approval_attribute(resource: str) -> str:
+    return f"quorate-{resource}-approval"
+
+
+def read_reports(host: Host, resource: str) -> dict[str, Report]:
+    """Return the report of each node that has published a valid one. Raises OcfError if attrd does not answer."""
+    reports = {}
+    for node, text in host.attributes.all(report_attribute(resource)).items():
+        try:
+            reports[node] = Report.decode(text)
+        except ValueError:
+            continue
+    return reports
+
+
+class RecoveryState:
+    """One node's timeline and report. Methods raise OcfError if attrd does not answer."""
+
+    def __init__(self, host: Host, resource: str, node: str, peers: Iterable[str], datadir: str) -> None:
+        self._host = host
+        self._resource = resource
+        self._node = node
+        self._peers = tuple(peers)
+        self._path = f"{datadir.rstrip('/')}.timeline"
+        self._data = DataState()
+
+    def timeline(self) -> Timeline:
+        """Read this node's timeline from disk."""
+        try:
+            return timelines.decode(self._host.files.read(self._path).decode("utf-8", "replace").strip())
+        except FileNotFoundError:
+            return ()
+        except OSError:
+            return timelines.DAMAGED
+
+    def publish(self, data: DataState | None = None) -> None:
+        """Publish this node's timeline with *data*. Omit *data* when it has not been read or is about to change."""
+        self._data = data or DataState()
+        report = Report(self._peers, self.timeline(), self._data)
+        self._host.attributes.set(report_attribute(self._resource), report.encode())
+
+    def timelines(self) -> dict[str, Timeline]:
+        """Return each node's timeline. Call it after reading the node states, which are published after these."""
+        reports = read_reports(self._host, self._resource)
+        published = {node: report.timeline for node, report in reports.items() if node in self._peers}
+        return {**published, self._node: self.timeline()}
+
+    def timeline_of(self, nodes: Iterable[str]) -> Timeline:
+        """Return the newest timeline among *nodes*."""
+        known = self.timelines()
+        return timelines.newest(known.get(node, ()) for node in nodes)
+
+    def survey(self, positions: Mapping[str, int]) -> Survey:
+        """Compare the *positions* of the starting nodes that have usable data."""
+        return Survey(len(self._peers), self.timelines(), positions)
+
+    def can_follow(self, target: Timeline) -> bool:
+        """Return whether the data last given to :meth:`publish` is entirely contained in *target*."""
+        return self._data.can_follow(self.timeline(), target)
+
+    def require_not_diverged(self, target: Timeline) -> None:
+        """Raise OcfError(ERR_GENERIC) if this node may have transactions that timeline *target* lacks."""
+        if not self.can_follow(target):
+            shared = timelines.branch_point(self.timeline(), target)
+            own = self._data.position if self._data.condition is Condition.USABLE else "an unknown position"
+            raise self.needs_operator(f"Data diverged from the cluster after position {shared} (this node is at {own})")
+
+    def switch_to(self, target: Timeline) -> None:
+        """Store *target* durably as this node's timeline, then publish it."""
+        if target == self.timeline():
+            return
+        try:
+            self._host.files.write(self._path, timelines.encode(target).encode() + b"\n")
+        except OSError as error:
+            raise OcfError(ERR_GENERIC, f"Cannot write {self._path}: {error.strerror}") from None
+        self.publish(self._data)
+
+    def approved_absent(self, position: int) -> frozenset[str]:
+        """Return the nodes without which the operator has approved a start from *position*."""
+        approvals = self._approvals(Operation.START_WITHOUT)
+        return frozenset(node for each in approvals if each.data.position == position for node in each.nodes)
+
+    def discard_approved(self, data: DataState) -> bool:
+        """Return whether the operator has approved discarding exactly this *data* on this node."""
+        return any(self._node in each.nodes and each.data == data for each in self._approvals(Operation.DISCARD))
+
+    def needs_operator(self, cause: str) -> OcfError:
+        """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""
+        return OcfError(ERR_GENERIC, f"{cause}. Run: {COMMAND} {self._resource}")
+
+    def _approvals(self, operation: Operation) -> list[Approval]:
+        valid = []
+        for text in self._host.attributes.all(approval_attribute(self._resource)).values():
+            try:
+                approval = Approval.decode(text)
+            except ValueError:
+                continue
+            if approval.operation is operation and self._host.clock.time() < approval.expires:
+                valid.append(approval)
+        return valid

@@ -1,0 +1,117 @@
+"""A broker's data directory. Missing, empty or corrupt state files mean an unknown state, never an empty node."""
+
+from __future__ import annotations
+
+import re
+
+from quorate.agents.rabbitmq.environment import DEFAULT_BASE, is_node_name
+from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.rabbitmq.environment import NodeEnv
+    from quorate.lib.system.host import Host
+
+MEMBERS = "cluster_nodes.config"
+RUNNING = "nodes_running_at_shutdown"
+SCHEMA = "schema.DAT"
+SET_ASIDE = ".set-aside-"
+# Bytes 4 to 7 of every DETS file.
+DETS_MAGIC = b"\x00\xab\xcd\xef"
+MOVE_TIMEOUT = 20.0
+
+_LIST = r"\[([^\[\]]*)\]"
+_FORMATS = {MEMBERS: rf"\{{{_LIST},{_LIST}\}}\.", RUNNING: rf"{_LIST}\."}
+
+
+class DataDirectory:
+    """The directory that *env* names. The service *user* chooses its path, so changes are made as that user."""
+
+    def __init__(self, host: Host, env: NodeEnv, user: str) -> None:
+        self._host = host
+        self._env = env
+        self._user = user
+        self.path = env.directory
+
+    def has_data(self) -> bool:
+        """Whether the directory contains anything. Raises OcfError if it cannot be listed."""
+        return any(name != "lost+found" and not name.startswith(".") for name in self._list(self.path))
+
+    def has_database(self) -> bool:
+        """Whether a broker has booted far enough here to store definitions or messages."""
+        return self._is_database(self.path)
+
+    def uses_khepri(self) -> bool:
+        """Whether the metadata store is Khepri, which has no Mnesia schema and no cluster status files."""
+        return b"khepri_db" in self._read(f"{self._env.base}/{self._env.name}-feature_flags")
+
+    def members(self) -> frozenset[str]:
+        """The Erlang names of the cluster's members; empty if unknown."""
+        return self._node_lists(MEMBERS)[0]
+
+    def running_at_shutdown(self) -> frozenset[str]:
+        """The Erlang names of the members that were running when this broker stopped; empty if unknown."""
+        return self._node_lists(RUNNING)[0]
+
+    def has_lost_schema(self) -> bool:
+        """Whether the Mnesia schema of an existing database is unusable, so that RabbitMQ must not boot from it."""
+        lists = self._node_lists(MEMBERS)
+        members, disc_nodes = lists[0], lists[-1]
+        if self.uses_khepri() or self._env.name in members - disc_nodes:
+            return False
+        return (self.has_database() or len(members) > 1) and self._read(f"{self.path}/{SCHEMA}")[4:8] != DETS_MAGIC
+
+    def require_no_other_database(self, home: str) -> None:
+        """Raise OcfError(ERR_ARGS) if the broker would start empty beside a database of another name or location."""
+        if self.has_database():
+            return
+        for base in dict.fromkeys((self._env.base, self.path.rpartition("/")[0], f"{home}/mnesia", DEFAULT_BASE)):
+            for name in self._list(base):
+                if is_node_name(name) and SET_ASIDE not in name and self._is_database(f"{base}/{name}"):
+                    raise OcfError(
+                        ERR_ARGS,
+                        f"Found database {base}/{name}, but {self._env.name} would start empty in {self.path}: "
+                        "set NODENAME and MNESIA_BASE in rabbitmq-env.conf, or move that database away",
+                    )
+
+    def corrupt_status_files(self) -> list[str]:
+        """Paths of the cluster status files that RabbitMQ cannot parse. It recreates them only if they are missing."""
+        present = self._list(self.path)
+        return [f"{self.path}/{name}" for name in _FORMATS if name in present and not self._parse(name)]
+
+    def set_aside(self, path: str) -> str:
+        """Rename *path* durably and return its new name. Raises OcfError."""
+        target = f"{path}{SET_ASIDE}{int(self._host.clock.time())}"
+        for argv in (["mv", "-f", "-T", "--", path, target], ["sync", "--", path.rpartition("/")[0] or "/"]):
+            result = self._host.run(argv, timeout=MOVE_TIMEOUT, user=self._user, env={"PATH": "/usr/bin:/bin"})
+            if result.rc:
+                raise OcfError(ERR_GENERIC, f"Cannot move {path} aside as {self._user}: {result.words()}")
+        return target
+
+    def _is_database(self, path: str) -> bool:
+        return any(name in (SCHEMA, "msg_stores") or name.endswith(".DCD") for name in self._list(path))
+
+    def _parse(self, name: str) -> list[frozenset[str]]:
+        text = re.sub(r"[\s']", "", self._read(f"{self.path}/{name}").decode(errors="replace"))
+        match = re.fullmatch(_FORMATS[name], text)
+        lists = [frozenset(group.split(",")) - {""} for group in match.groups()] if match else []
+        return lists if all(is_node_name(node) for nodes in lists for node in nodes) else []
+
+    def _node_lists(self, name: str) -> list[frozenset[str]]:
+        return self._parse(name) or [frozenset()]
+
+    def _read(self, path: str) -> bytes:
+        try:
+            return self._host.files.read(path)
+        except FileNotFoundError:
+            return b""
+        except OSError as error:
+            raise OcfError(ERR_GENERIC, f"Cannot read {path}: {error.strerror}") from None
+
+    def _list(self, path: str) -> list[str]:
+        try:
+            return self._host.files.listdir(path)
+        except (FileNotFoundError, NotADirectoryError):
+            return []
+        except OSError as error:
+            raise OcfError(ERR_GENERIC, f"Cannot list {path}: {error.strerror}") from None

@@ -1,0 +1,96 @@
+"""The node name and data directory that RabbitMQ uses on this host (https://www.rabbitmq.com/docs/relocate).
+
+``rabbitmq-env.conf`` is a shell script that the service user can write. It is evaluated as that user, and the result
+is untrusted: root must not modify anything at the paths it names.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.common.clustered import ADDRESS
+from quorate.lib.ocf.daemon import BASE_PATH
+from quorate.lib.rc import ERR_ARGS, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.ocf.params import Params
+    from quorate.lib.system.host import Host
+
+ENV_FILE = "/etc/rabbitmq/rabbitmq-env.conf"
+DEFAULT_BASE = "/var/lib/rabbitmq/mnesia"
+DEFAULT_PREFIX = "rabbit"
+
+# A variable with the RABBITMQ_ prefix takes precedence over the same variable without it.
+SCRIPT = r"""
+cd "$HOME" || cd /
+CONF_ENV_FILE_PHASE=rabbitmq-prelaunch
+if [ -f "$1" ]; then . "$1" >/dev/null; fi
+set +eu
+case ${RABBITMQ_USE_LONGNAME:-$USE_LONGNAME} in
+    1 | [Tt]rue | TRUE | [Yy]es | YES) host=$(hostname -f) ;;
+    *) host=$(uname -n); host=${host%%.*} ;;
+esac
+printf '%s\n' "$host" "$RABBITMQ_NODENAME" "$NODENAME" \
+    "${RABBITMQ_MNESIA_BASE:-$MNESIA_BASE}" "${RABBITMQ_MNESIA_DIR:-$MNESIA_DIR}"
+"""
+
+
+class NodeEnv:
+    """The Erlang node *name*, ``MNESIA_BASE`` (*base*) and ``MNESIA_DIR`` (*directory*) of a broker."""
+
+    __slots__ = ("base", "directory", "name")
+
+    def __init__(self, name: str, base: str, directory: str) -> None:
+        self.name = name
+        self.base = base
+        self.directory = directory
+
+    def encode(self) -> bytes:
+        return f"{self.name}\n{self.base}\n{self.directory}\n".encode()
+
+    @classmethod
+    def decode(cls, content: bytes) -> NodeEnv:
+        """Reverse :meth:`encode`. Raises ValueError."""
+        name, base, directory, _ = content.decode().split("\n")
+        if not is_node_name(name):
+            raise ValueError(name)
+        return cls(name, base, directory)
+
+
+def is_node_name(name: str) -> bool:
+    """Whether *name* is ``prefix@host``, and safe in a path, a node attribute and an Erlang atom."""
+    prefix, _, host = name.partition("@")
+    return bool(prefix and host) and len(name) < 256 and not (prefix + host).strip(ADDRESS + "_")
+
+
+def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:
+    """Evaluate ``rabbitmq-env.conf`` on the Pacemaker node *node*.
+
+    Raises:
+        OcfError: ERR_ARGS if the file cannot be evaluated or gives an invalid node name.
+    """
+    home, user, prefix = params.text("home"), params.text("user"), params.text("nodename")
+    argv = ["/bin/sh", "-c", SCRIPT, "sh", ENV_FILE]
+    if host.user_id(user) is None:
+        raise OcfError(ERR_ARGS, f"User {user} does not exist (parameter user)")
+    result = host.run(argv, timeout=timeout, user=user, env={"PATH": BASE_PATH, "HOME": home})
+    values = result.out.splitlines()
+    if result.rc or len(values) != 5:
+        # The shell's message is omitted: it may quote a line that contains the Erlang cookie.
+        raise OcfError(ERR_ARGS, f"Cannot evaluate {ENV_FILE} as {user} (status {result.rc}): check syntax and mode")
+    hostname, forced, configured, base, directory = values
+    base = _absolute(base or DEFAULT_BASE, home)
+    own_prefix, _, own_host = (forced or configured).partition("@")
+    if forced or (configured and prefix == DEFAULT_PREFIX):
+        prefix = own_prefix
+    name = f"{prefix}@{own_host or hostname}"
+    # Version 0.1 named the broker after the Pacemaker node. Keep that name while its database is the one in use.
+    legacy, newest = f"{prefix}@{node}", host.files.newest
+    if not (own_host or directory) and legacy != name and newest(f"{base}/{legacy}") > newest(f"{base}/{name}"):
+        name = legacy
+    if not is_node_name(name):
+        raise OcfError(ERR_ARGS, f"Invalid RabbitMQ node name: check NODENAME in {ENV_FILE} and parameter nodename")
+    return NodeEnv(name, base, _absolute(directory or f"{base}/{name}", home))
+
+
+def _absolute(path: str, home: str) -> str:
+    return (path if path.startswith("/") else f"{home}/{path}").rstrip("/")

@@ -1,0 +1,32 @@
+"""Every rule, in the order in which they are documented."""
+
+from __future__ import annotations
+
+from quorate.cib.lint.rule import Rule
+from quorate.cib.lint.rules import (
+    clones,
+    cluster,
+    constraints,
+    fencing,
+    ids,
+    operations,
+    resources,
+    schema,
+    secrets,
+    values,
+)
+
+THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
+    ("Fencing", fencing.RULES),
+    ("Quorum and the whole cluster", cluster.RULES),
+    ("Clones, groups and bundles", clones.RULES),
+    ("Operations", operations.RULES),
+    ("Resources and their parameters", resources.RULES),
+    ("Constraints", constraints.RULES),
+    ("Secrets", secrets.RULES),
+    ("Ids and references", ids.RULES),
+    ("Names and values", values.RULES),
+    ("Schema and deprecated syntax", schema.RULES),
+)
+RULES: tuple[Rule, ...] = tuple(rule for _, rules in THEMES for rule in rules)
+BY_ID = {rule.id: rule for rule in RULES}

@@ -1,0 +1,28 @@
+"""The lab's brokers for those who ask any cluster of brokers: commands in the container of a node that runs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from quorate.lib.admin.rabbitmq.ctl import Run
+from quorate.lib.errors import Failed
+from quorate.lib.system.host import Result
+
+if TYPE_CHECKING:
+    from quorate.lab.cluster.lab import Lab
+
+
+def door(lab: Lab, node: str = "", *, without: str = "") -> Run:
+    """Commands on *node*; empty: on the first node whose power is on and that is not *without*."""
+    if not node:
+        running = [name for name in lab.running() if name != without]
+        if not running:
+            raise Failed(f"no other node of the lab {lab.name!r} is running" if without else "no node is running")
+        node = running[0]
+
+    def run(argv: Sequence[str], timeout: float) -> Result:
+        result = lab.exec(node, argv, timeout=timeout, check=False)
+        return Result(result.rc, result.out, result.err)
+
+    return run

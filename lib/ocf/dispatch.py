@@ -1,0 +1,184 @@
+"""From the words Pacemaker calls an agent with to its handler, and back to an exit code and one reason."""
+
+from __future__ import annotations
+
+import os
+import sys
+
+from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.params import Params
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_UNIMPLEMENTED, NOT_RUNNING, SUCCESS, OcfError, Rc
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+PREFIX = "OCF_RESKEY_"
+META = "OCF_RESKEY_CRM_meta_"
+# These must work on a node that lacks the service, its files or its parameters.
+WITHOUT_VALIDATION = ("stop", "monitor", "notify", "reload-agent")
+# In bytes. Names become part of file names, which need room for a suffix.
+MAX_NAME_LENGTH = 200
+# The limit of poll(2).
+MAX_TIMEOUT_MS = 2**31 - 1
+
+
+def usage(agent: type[Agent]) -> str:
+    """The one line that a wrong call is answered with."""
+    return f"usage: {agent.name} {{{'|'.join(dict.fromkeys(action.name for action in agent.actions))}}}"
+
+
+def api_version(environ: dict[str, str]) -> str:
+    """Which OCF API the caller speaks.
+
+    Pacemaker says so. ocf-tester does not, and lints against the 1.0 document type; it is the one caller that sets
+    an action's timeout without a version. Anybody else reads 1.1.
+    """
+    minor = environ.get("OCF_RA_VERSION_MINOR", "")
+    if minor == "0" or (not minor and f"{META}timeout" in environ):
+        return "1.0"
+    return "1.1"
+
+
+def is_valid_name(name: str) -> bool:
+    """Return whether a resource or node name can be used as a file name and as a single word."""
+    if not name.isprintable() or " " in name or "/" in name:
+        return False
+    return name not in ("", ".", "..") and len(name.encode()) <= MAX_NAME_LENGTH
+
+
+def require_utf8(agent: type[Agent], given: dict[str, str]) -> None:
+    """Raise OcfError(ERR_ARGS) if a parameter contains bytes that are not UTF-8."""
+    for parameter in agent.parameters:
+        try:
+            given.get(parameter.name, "").encode()
+        except UnicodeError:
+            raise OcfError(ERR_ARGS, f"Parameter {parameter.name} is not valid UTF-8") from None
+
+
+def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> Context:
+    """What *environ* says about this call. Raises OcfError(ERR_ARGS) for numbers that are none."""
+    interval = environ.get(f"{META}interval", "")
+    probe = action == "monitor" and interval == "0"
+    depth_text = environ.get("OCF_CHECK_LEVEL", "") or "0"
+    if action not in ("monitor", "validate-all"):
+        # Only these have levels; a stop must not fail for a word that does not concern it.
+        depth_text = "0"
+    if not (depth_text.isascii() and depth_text.isdecimal() and len(depth_text) < 10):
+        if not probe:
+            raise OcfError(ERR_ARGS, f"OCF_CHECK_LEVEL must be a number, not '{depth_text}'")
+        depth_text = "0"
+    depth = int(depth_text)
+    timeout = environ.get(f"{META}timeout", "")
+    milliseconds = int(timeout) if timeout.isdecimal() and len(timeout) <= 10 else 0
+    seconds = min(milliseconds, MAX_TIMEOUT_MS) / 1000 or agent.action_timeout(action, depth)
+    instance = environ.get("OCF_RESOURCE_INSTANCE", "") or agent.name
+    node = environ.get(f"{META}on_node", "")
+    return Context(
+        host,
+        Log(f"{agent.name}({instance})" if is_valid_name(instance) else agent.name, environ),
+        # An anonymous clone's instances are 'name:0', 'name:1'; on its node each is just the service.
+        instance=instance.partition(":")[0],
+        action=action,
+        timeout=seconds,
+        depth=depth,
+        depth_given="OCF_CHECK_LEVEL" in environ,
+        probe=probe,
+        recurring=action == "monitor" and interval not in ("", "0"),
+        node=node if is_valid_name(node) else "",
+    )
+
+
+def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
+    """Run one action; returns its code, or raises what the handler raised."""
+    action = context.action
+    # OCF 1.1: validate-all at check level 0 judges what can be judged on any host; unset means the whole check.
+    parameters_only = action == "validate-all" and context.depth_given and context.depth == 0
+    lenient = context.probe or action in ("stop", "notify")
+    if not is_valid_name(context.instance):
+        if lenient:
+            # Nothing can have been started under this name.
+            return NOT_RUNNING if context.probe else SUCCESS
+        raise OcfError(ERR_ARGS, f"Invalid resource name: use at most {MAX_NAME_LENGTH} bytes, without spaces or '/'")
+    if not lenient:
+        require_utf8(agent, given)
+    params = Params(agent.parameters, given, lenient=lenient, tolerant=action != "validate-all")
+    if action in ("start", "reload-agent"):
+        for problem in params.ignored:
+            context.log.warning(f"{action}: {problem}")
+    handler = agent(context, params)
+    if action not in WITHOUT_VALIDATION and not parameters_only:
+        handler.validate()
+    if action == "start":
+        handler.start()
+    elif action == "stop":
+        handler.stop()
+    elif action == "monitor":
+        return handler.monitor(context.depth)
+    elif action == "reload-agent":
+        handler.reload()
+        handler.reloaded()
+    elif action == "notify":
+        operation = given.get("CRM_meta_notify_operation", "")
+        nodes = given.get(f"CRM_meta_notify_{operation}_uname", "").split()
+        handler.notify(f"{given.get('CRM_meta_notify_type', '')}-{operation}", tuple(nodes))
+    return SUCCESS
+
+
+def main(agent: type[Agent], argv: list[str], environ: dict[str, str], host: Host, version: str) -> int:
+    """Run the action named in *argv*; returns the exit code. Writes metadata to stdout, one reason to stderr."""
+    action = argv[0] if len(argv) == 1 else ""
+    if action == "meta-data":
+        from quorate.lib.ocf.metadata import render
+
+        sys.stdout.write(render(agent, version, api_version(environ)))
+        return SUCCESS
+    if action in ("usage", "help"):
+        sys.stdout.write(usage(agent) + "\n")
+        return SUCCESS
+    if action not in {declared.name for declared in agent.actions}:
+        sys.stderr.write(usage(agent) + "\n")
+        return ERR_UNIMPLEMENTED
+    rc, reason = call(agent, action, environ, host)
+    if reason:
+        # The one line that Pacemaker shows in crm_mon.
+        sys.stderr.write("ocf-exit-reason:" + " ".join(reason.split()) + "\n")
+    return rc
+
+
+def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> tuple[Rc, str]:
+    """Run *action* as *environ* (``OCF_RESKEY_*``) says; the code, and the reason where there is one."""
+    given = {key[len(PREFIX) :]: value for key, value in environ.items() if key.startswith(PREFIX)}
+    log = Log(agent.name, environ)
+    try:
+        context = context_from(agent, action, environ, host)
+        log = context.log
+        return perform(agent, context, given), ""
+    except OcfError as error:
+        (log.warning if error.rc >= DEGRADED else log.error)(f"{action}: {error.reason}")
+        return error.rc, _redact(error.reason)
+    except OSError as error:
+        reason = f"{error.strerror}: {error.filename}" if error.filename else str(error)
+        log.error(f"{action}: {reason}")
+        return ERR_GENERIC, _redact(reason)
+    except Exception as error:
+        import traceback
+
+        log.error(f"{action}: unexpected {type(error).__name__}\n{traceback.format_exc()}")
+        what = _redact(f"{type(error).__name__}: {error}")
+        return ERR_GENERIC, f"internal error in {action}: {what}; the traceback is in the log"
+
+
+def _redact(reason: str) -> str:
+    from quorate.lib.redact import redact
+
+    return redact(reason)
+
+
+def run(agent: type[Agent], argv: list[str], version: str) -> int:
+    """The entry point of the launcher: this process's environment on this machine."""
+    from quorate.lib.system.host import RealHost
+
+    os.environ.setdefault("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+    return main(agent, argv, dict(os.environ), RealHost(), version)

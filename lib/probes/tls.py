@@ -1,0 +1,74 @@
+"""TLS over an exchange that has begun, under the same deadline.
+
+Apart from the other probes, since `ssl` alone costs a monitor as much as everything else that it imports.
+"""
+
+from __future__ import annotations
+
+import os
+import ssl
+
+from quorate.lib.probes.tcp import ProbeError, Untrusted
+from quorate.lib.system.files import RealFiles
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import TypeVar
+
+    from quorate.lib.probes.tcp import Exchange
+
+    _Result = TypeVar("_Result")
+
+
+def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
+    """Load a PEM certificate chain and its key, and trust the CA in that chain. Raises OSError.
+
+    OpenSSL would follow any link and wait on a FIFO, so it gets a copy in memory instead of the paths.
+    """
+    files = RealFiles()
+    with open(os.memfd_create("identity"), "wb", buffering=0) as copy:
+        path = f"/proc/self/fd/{copy.fileno()}"
+        copy.write(files.read_secret(certificate))
+        context.load_verify_locations(path)
+        copy.write(b"\n" + files.read_secret(key))
+        # Without a password, OpenSSL prompts for one if the key is encrypted.
+        context.load_cert_chain(path, password="")
+
+
+class Secured:
+    """What *exchange* carries from now on, encrypted as *context* says. Raises Untrusted where the handshake fails."""
+
+    def __init__(self, exchange: Exchange, context: ssl.SSLContext) -> None:
+        self.what = exchange.what
+        self._exchange = exchange
+        self._arriving, self._leaving = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._channel = context.wrap_bio(self._arriving, self._leaving)
+        self._until_done(self._channel.do_handshake)
+
+    def send(self, data: bytes) -> None:
+        self._until_done(lambda: self._channel.write(data))
+
+    def receive(self, size: int) -> bytes:
+        """Up to *size* bytes; an end of the stream is an error."""
+        data = self._until_done(lambda: self._channel.read(size))
+        if not data:
+            raise ProbeError(f"{self.what} closed the connection without an answer")
+        return data
+
+    def _until_done(self, step: Callable[[], _Result]) -> _Result:
+        while True:
+            try:
+                result = step()
+            except ssl.SSLWantReadError:
+                self._flush()
+                self._arriving.write(self._exchange.receive(16384))
+            except ssl.SSLError as error:
+                raise Untrusted(f"{self.what} does not speak TLS with this node: {error.reason or error}") from None
+            else:
+                self._flush()
+                return result
+
+    def _flush(self) -> None:
+        if self._leaving.pending:
+            self._exchange.send(self._leaving.read())

@@ -1,0 +1,374 @@
+"""The agent's only door to the machine. Tests pass a fake; :class:`RealHost` is the machine itself.
+
+Heavy modules (``subprocess``, ``pwd``) are imported inside what needs them: a shallow monitor must not pay for them.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import time
+
+from quorate.lib.system.files import RealFiles, open_log
+from quorate.lib.system.paths import resolve
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from subprocess import Popen
+    from typing import Protocol, TypedDict
+
+    from quorate.lib.system.listeners import Listener
+
+    class Socket(Protocol):
+        def settimeout(self, value: float | None, /) -> None: ...
+        def sendall(self, data: bytes, /) -> None: ...
+        def recv(self, size: int, /) -> bytes: ...
+        def close(self) -> None: ...
+
+    class Clock(Protocol):
+        """Seconds; ``sleep`` is here so that a test's clock can pass the time."""
+
+        def monotonic(self) -> float: ...
+        def time(self) -> float: ...
+        def sleep(self, seconds: float, /) -> None: ...
+
+    class Files(Protocol):
+        """The file system. Changes are on disk when a method returns.
+
+        A missing file raises FileNotFoundError. A refused one raises :class:`quorate.lib.system.paths.UnsafePathError`.
+        """
+
+        def read(self, path: str) -> bytes:
+            """Read a regular file of at most 4 MiB. Whoever can replace it must be able to read it."""
+
+        def read_secret(self, path: str) -> bytes:
+            """Like ``read``, but accept a root-only file in a service user's directory. Never quote the content."""
+
+        def head(self, path: str, size: int) -> bytes:
+            """Like ``read``, but return only the first *size* bytes of a file of any length."""
+
+        def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
+            """Replace *path* atomically with a file owned by *user*. A link at *path* is replaced, not followed.
+
+            Without *user*, the file belongs to the directory's owner, and whoever can replace it can read it.
+            """
+
+        def remove(self, path: str) -> None:
+            """Remove a file; one that is not there is no error."""
+
+        def exists(self, path: str) -> bool:
+            """False only if *path* is known to be absent: a refused path exists."""
+
+        def executable(self, path: str) -> bool: ...
+        def mode(self, path: str) -> int: ...
+        def listdir(self, path: str) -> list[str]: ...
+        def make_dir(self, path: str, mode: int, user: str = "root") -> None:
+            """A folder with its parents, owned by *user*; one that is there keeps what it has."""
+
+        def rename(self, old: str, new: str) -> None: ...
+        def link(self, path: str) -> str:
+            """What a symbolic link says; empty if it cannot be read."""
+
+        def give(self, path: str, user: str) -> None:
+            """Make *user* and its group the owners of *path*."""
+
+        def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
+            """The last *lines* lines after byte *since*; empty if the file is missing or refused."""
+
+        def size(self, path: str) -> int:
+            """Bytes; 0 if there is no such file."""
+
+        def free(self, path: str) -> int:
+            """Bytes that everybody can still write to the file system of *path*."""
+
+        def newest(self, folder: str) -> float:
+            """When a file in or below *folder* was last written (s since the epoch); 0 if there is none."""
+
+    class Attributes(Protocol):
+        """Transient attributes of the cluster's nodes, and the membership that this node sees."""
+
+        def set(self, name: str, value: str) -> None: ...
+        def clear(self, name: str) -> None: ...
+        def all(self, name: str) -> dict[str, str]:
+            """The value on each node that has one."""
+
+        def members(self) -> frozenset[str]:
+            """Names of the nodes in this node's partition."""
+
+        def unmanaged_reason(self, resource: str, node: str) -> str:
+            """Why Pacemaker does not manage *resource* on *node* at this moment; empty if it does."""
+
+        def quorate(self) -> bool: ...
+        def node(self) -> str:
+            """This node's name in the cluster."""
+
+    class _Identity(TypedDict, total=False):
+        user: int
+        group: int
+        extra_groups: list[int]
+
+    class Host(Protocol):
+        @property
+        def files(self) -> Files: ...
+        @property
+        def clock(self) -> Clock: ...
+        @property
+        def attributes(self) -> Attributes: ...
+        def alone(self, node: str) -> None:
+            """There is no cluster: *attributes* are from now on those of *node* alone."""
+
+        def run(
+            self,
+            argv: Sequence[str],
+            *,
+            timeout: float,
+            user: str = "",
+            env: Mapping[str, str] | None = None,
+            stdin: bytes = b"",
+        ) -> Result: ...
+        def spawn(self, argv: Sequence[str], *, user: str, env: Mapping[str, str], log: str, cwd: str) -> int: ...
+        def ended(self, pid: int) -> int | None:
+            """The exit status of a child that ended (negative: the signal), None while it runs or is not ours."""
+
+        def kill(self, pid: int, signal: int) -> None:
+            """Send a signal; a process that is gone is no error."""
+
+        def user_id(self, user: str) -> int | None:
+            """Return the uid that :meth:`spawn` would use for *user*, or None if there is no such account."""
+
+        def file_id(self, path: str) -> str:
+            """Return device and inode of *path* in the format of ``/proc/locks``, or "" if it is inaccessible."""
+
+        def listeners(self, port: int) -> list[Listener]:
+            """Return the TCP sockets that listen on *port*."""
+
+        def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
+            """Call *function* in the main thread. Interrupt it and raise TimeoutError after *seconds*."""
+
+        def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
+            """A connected stream socket: a path is a UNIX socket, a pair is IPv4 and port. Raises OSError."""
+
+
+class Result:
+    """What a finished command gave: *rc* is the exit status (124 when it was killed at its deadline)."""
+
+    __slots__ = ("err", "out", "rc")
+
+    def __init__(self, rc: int, out: str, err: str) -> None:
+        self.rc = rc
+        self.out = out
+        self.err = err
+
+    def words(self) -> str:
+        """The last line the command said, for a reason: standard error first."""
+        lines = [line for line in (self.err or self.out).splitlines() if line.strip()]
+        return lines[-1].strip() if lines else f"exit status {self.rc} and no message"
+
+
+TIMED_OUT = 124
+
+
+class _Interrupted(BaseException):
+    """Raised by the timer of ``call_with_timeout``. The interrupted code must not be able to catch it by accident."""
+
+
+class RealHost:
+    """The machine the agent runs on."""
+
+    __slots__ = ("_attributes", "_children", "_files")
+
+    def __init__(self) -> None:
+        self._files = RealFiles()
+        self._attributes: Attributes | None = None
+        self._children: dict[int, Popen[bytes]] = {}
+
+    @property
+    def files(self) -> RealFiles:
+        return self._files
+
+    @property
+    def clock(self) -> Clock:
+        return time
+
+    @property
+    def attributes(self) -> Attributes:
+        if self._attributes is None:
+            from quorate.lib.system.attributes import ClusterAttributes
+
+            self._attributes = ClusterAttributes(self)
+        return self._attributes
+
+    def alone(self, node: str) -> None:
+        from quorate.lib.system.standalone import Alone
+
+        self._attributes = Alone(node)
+
+    def run(
+        self,
+        argv: Sequence[str],
+        *,
+        timeout: float,
+        user: str = "",
+        env: Mapping[str, str] | None = None,
+        stdin: bytes = b"",
+    ) -> Result:
+        """Run to the end, or kill the command and all it started at *timeout* seconds (rc 124)."""
+        import signal
+        import subprocess
+
+        try:
+            process = subprocess.Popen(
+                argv,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                env=None if env is None else dict(env),
+                cwd="/" if user else None,
+                start_new_session=True,
+                **_as_user(user),
+            )
+        except KeyError:
+            return Result(126, "", f"{argv[0]}: user {user} does not exist")
+        except FileNotFoundError:
+            return Result(127, "", f"{argv[0]}: not found")
+        except OSError as error:
+            return Result(126, "", f"{argv[0]}: {error.strerror}")
+        try:
+            out, err = process.communicate(stdin, timeout=timeout)
+        except subprocess.TimeoutExpired:
+            try:
+                os.killpg(process.pid, signal.SIGKILL)
+            except ProcessLookupError:
+                pass
+            process.wait()
+            return Result(TIMED_OUT, "", f"{argv[0]} did not end within {timeout:.1f} s")
+        except _Interrupted:
+            self.kill(-process.pid, signal.SIGKILL)
+            raise
+        finally:
+            for pipe in (process.stdin, process.stdout, process.stderr):
+                if pipe:
+                    pipe.close()
+        return Result(process.returncode, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+
+    def spawn(self, argv: Sequence[str], *, user: str, env: Mapping[str, str], log: str, cwd: str) -> int:
+        """Start a daemon in a session of its own, its output appended to *log*; returns its pid."""
+        import subprocess
+
+        # Popen changes directory while it is still root.
+        with resolve(f"{cwd}/") as directory, open(open_log(log, create=True), "ab") as sink:
+            os.set_blocking(sink.fileno(), True)
+            process = subprocess.Popen(
+                argv,
+                stdin=subprocess.DEVNULL,
+                stdout=sink,
+                stderr=sink,
+                env=dict(env),
+                cwd=directory.alias,
+                start_new_session=True,
+                umask=0o027,
+                **_as_user(user),
+            )
+        self._children[process.pid] = process
+        return process.pid
+
+    def ended(self, pid: int) -> int | None:
+        if pid not in self._children:
+            return None
+        try:
+            done, status = os.waitpid(pid, os.WNOHANG)
+        except ChildProcessError:
+            return None
+        if not done:
+            return None
+        del self._children[pid]
+        return os.waitstatus_to_exitcode(status)
+
+    def kill(self, pid: int, signal: int) -> None:
+        try:
+            os.kill(pid, signal)
+        except ProcessLookupError:
+            pass
+
+    def user_id(self, user: str) -> int | None:
+        if not user or user == "root":
+            return os.geteuid()
+        import pwd
+
+        try:
+            return pwd.getpwnam(user).pw_uid
+        except (KeyError, ValueError):
+            return None
+
+    def file_id(self, path: str) -> str:
+        try:
+            with resolve(path, trust_root_entries=True) as file:
+                file.require_access(os.W_OK)
+                status = file.status
+        except (OSError, ValueError):
+            return ""
+        return f"{os.major(status.st_dev):02x}:{os.minor(status.st_dev):02x}:{status.st_ino}"
+
+    def listeners(self, port: int) -> list[Listener]:
+        from quorate.lib.system.listeners import query
+
+        return query(port)
+
+    def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
+        import signal
+
+        def interrupt(*_: object) -> None:
+            raise _Interrupted
+
+        handler = signal.signal(signal.SIGALRM, interrupt)
+        timer = signal.getitimer(signal.ITIMER_REAL)
+        try:
+            try:
+                signal.setitimer(signal.ITIMER_REAL, seconds)
+                function()
+            finally:
+                signal.setitimer(signal.ITIMER_REAL, 0)
+        except _Interrupted:
+            raise TimeoutError(f"timed out after {seconds:.1f} s") from None
+        finally:
+            signal.signal(signal.SIGALRM, handler)
+            signal.setitimer(signal.ITIMER_REAL, *timer)
+
+    def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
+        # `_socket` is the extension module under `socket`: a sixth of the price of importing `socket`.
+        import _socket
+
+        family = _socket.AF_UNIX if isinstance(address, str) else _socket.AF_INET
+        sock = _socket.socket(family, _socket.SOCK_STREAM)
+        try:
+            sock.settimeout(timeout)
+            if isinstance(address, str):
+                with resolve(address) as server:
+                    # The server sees root's credentials, so a link must not lead to another user's server.
+                    server.require_ownership()
+                    sock.connect(server.alias)
+            else:
+                sock.connect(address)
+        except TimeoutError:
+            sock.close()
+            raise OSError(errno.ETIMEDOUT, "no answer to the connection request") from None
+        except (TypeError, ValueError):
+            sock.close()
+            raise OSError(errno.EINVAL, "invalid address") from None
+        except BaseException:
+            sock.close()
+            raise
+        return sock
+
+
+def _as_user(user: str) -> _Identity:
+    """The arguments for Popen that drop to *user* with its groups; none for root or the present user."""
+    if not user or user == "root":
+        return {}
+    import grp
+    import pwd
+
+    entry = pwd.getpwnam(user)
+    groups = [g.gr_gid for g in grp.getgrall() if user in g.gr_mem]
+    return {"user": entry.pw_uid, "group": entry.pw_gid, "extra_groups": groups}

@@ -1,0 +1,155 @@
+"""Refuses other machines' new connections to a port while the service behind it boots, and while it is stopped.
+
+uWSGI and Apache listen long before the application is loaded. A client that comes in between is accepted by the kernel
+and then waits for the whole boot, where a refusal would have sent it to the next node at once. So the port is closed
+with a packet filter rule (a TCP reset, as if nobody listened) while the service boots; the loopback stays open, which
+is where the agent asks. A planned stop closes it as well, and lets those who are connected have their answers first.
+Rules match only the service's own addresses, because a load balancer may use the same port on another address. They
+are found by the resource name in their comment, so a stop removes them even if the parameters have changed.
+"""
+
+from __future__ import annotations
+
+import sys
+
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import TIMED_OUT
+from quorate.lib.system.listeners import ANY_IPV4, ANY_IPV6, covers, format_address, is_ipv4
+from quorate.lib.system.ownership import open_files
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.system.host import Host, Result
+
+PROGRAMS = ("iptables", "ip6tables")
+TIMEOUT = 3.0
+REMOVAL_ATTEMPTS = 5
+# What iptables ends with when another program holds its tables, and what we say when it did not end.
+BUSY = (4, TIMED_OUT)
+# Taking the rule away gets this long (s) even at the end of an action's time: left behind, it stays for ever.
+OPENING = 6.0
+POLL = 0.05
+TABLES = ("/proc/net/tcp", "/proc/net/tcp6")
+ESTABLISHED = "01"
+
+
+class Gate:
+    """The packet filter rules of one resource. Without iptables it has no effect.
+
+    *bind* is the address that the service will listen on, or "" if only its own configuration file says so.
+    """
+
+    __slots__ = ("_addresses", "_bind", "_comment", "_host", "_inserted", "_log", "_port")
+
+    def __init__(self, host: Host, log: Log, instance: str, port: int, bind: str) -> None:
+        self._host = host
+        self._log = log
+        self._port = port
+        self._bind = bind
+        self._comment = f"quorate:{instance}"
+        self._addresses: set[str] = set()
+        self._inserted: dict[str, list[list[str]]] = {}
+
+    def close(self, deadline: Deadline, pid: int = 0) -> bool:
+        """Reject new remote connections to the sockets of process *pid*, or else to the configured address.
+
+        An address that overlaps with another program's listener is never blocked.
+
+        Returns:
+            Whether the addresses of the service are known yet.
+        """
+        listeners = self._host.listeners(self._port)
+        descriptors = open_files(self._host, pid) if pid and listeners else []
+        own = [each for each in listeners if f"socket:[{each.inode}]" in descriptors]
+        foreign = [each.address for each in listeners if each not in own]
+        addresses = {each.address for each in own} or ({self._bind} if is_ipv4(self._bind) else set())
+        for address in sorted(addresses - self._addresses):
+            if not any(covers(address, other) or covers(other, address) for other in foreign):
+                self._block(address, deadline)
+        return bool(addresses)
+
+    def _block(self, address: str, deadline: Deadline) -> None:
+        self._addresses.add(address)
+        program = "ip6tables" if ":" in address else "iptables"
+        rule = ["INPUT"] if address in (ANY_IPV4, ANY_IPV6) else ["INPUT", "-d", address]
+        rule += ["-p", "tcp", "--dport", str(self._port), "--syn", "!", "-i", "lo"]
+        rule += ["-m", "comment", "--comment", self._comment, "-j", "REJECT", "--reject-with", "tcp-reset"]
+        result = self._run(program, ["-I", *rule], deadline)
+        # A command that timed out may have inserted the rule.
+        if result.rc in (0, TIMED_OUT):
+            self._inserted.setdefault(program, []).append(rule)
+        if result.rc != 0:
+            self._log.info(f"Cannot block port {self._port} on {address}: {result.words()}")
+
+    def open(self, deadline: Deadline) -> bool:
+        """Remove all rules of this resource. Return false if one that this action inserted may remain."""
+        until = Deadline(self._host.clock, max(deadline.remaining(), OPENING))
+        for program in PROGRAMS:
+            for _ in range(REMOVAL_ATTEMPTS):
+                if self._remove_rules(program, until):
+                    self._inserted.pop(program, None)
+                    break
+            else:
+                self._log.warning(f"Rules with comment {self._comment} may remain: check '{program} -S INPUT'")
+        self._addresses.clear()
+        return not self._inserted
+
+    def _remove_rules(self, program: str, deadline: Deadline) -> bool:
+        """Return false if the tables were locked and the removal must be repeated."""
+        listing = self._run(program, ["-S", "INPUT"], deadline)
+        # iptables cannot list a chain that contains native nftables rules.
+        rules = rules_with_comment(listing.out, self._comment) if listing.rc == 0 else self._inserted.get(program, [])
+        results = [self._run(program, ["-D", *rule], deadline) for rule in rules]
+        return all(result.rc not in BUSY for result in (listing, *results))
+
+    def drain(self, deadline: Deadline) -> int:
+        """Wait until nobody is connected to the port any more; how many still are at the deadline."""
+        while (connected := self._connected()) and not deadline.passed():
+            self._host.clock.sleep(POLL)
+        return connected
+
+    def _connected(self) -> int:
+        lines = []
+        for table in TABLES:
+            try:
+                lines += self._host.files.read(table).decode("ascii", "replace").splitlines()[1:]
+            except OSError:
+                # No IPv6 here.
+                continue
+        return established(lines, self._port, self._addresses)
+
+    def _run(self, program: str, arguments: list[str], deadline: Deadline) -> Result:
+        # -w: another program may hold the lock on the tables.
+        return self._host.run([program, "-w", "2", *arguments], timeout=deadline.at_most(TIMEOUT))
+
+
+def rules_with_comment(listing: str, comment: str) -> list[list[str]]:
+    """Return the REJECT rules in the output of ``iptables -S`` that have exactly *comment*, as arguments for ``-D``."""
+    if comment not in listing:
+        return []
+    import shlex
+
+    rules = []
+    for line in listing.splitlines():
+        try:
+            words = shlex.split(line) if comment in line else []
+        except ValueError:
+            continue
+        if words[:1] == ["-A"] and comment in words and "REJECT" in words:
+            rules.append(words[1:])
+    return rules
+
+
+def established(lines: list[str], port: int, addresses: Collection[str]) -> int:
+    """Count the connections to *port* on *addresses* in *lines* of ``/proc/net/tcp`` or ``tcp6``."""
+    count = 0
+    for fields in map(str.split, lines):
+        if len(fields) > 3 and fields[1].endswith(f":{port:04X}") and fields[3] == ESTABLISHED:
+            digits = fields[1].partition(":")[0]
+            words = (int(digits[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(digits), 8))
+            local = format_address(b"".join(words))
+            count += any(covers(address, local) for address in addresses)
+    return count

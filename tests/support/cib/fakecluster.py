@@ -1,0 +1,198 @@
+"""A cluster for the tests of plan and apply: Pacemaker's own scheduler and cibadmin on a file, and a crm that obeys."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+
+from lxml import etree
+
+from quorate.cib.canonical.normalize import configuration
+from quorate.cib.plan.apply import Patience
+from quorate.cib.plan.cluster import Ran
+from quorate.cib.scheduler.runner import Injection, parse, running, simulate
+from quorate.cib.scheduler.synthetic_status import pretend_promotable
+
+SMALL = """\
+<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.7" admin_epoch="0" epoch="7" num_updates="3" have-quorum="1">
+  <configuration>
+    <crm_config>
+      <cluster_property_set id="cib-bootstrap-options">
+        <nvpair id="o-name" name="cluster-name" value="small"/>
+        <nvpair id="o-version" name="dc-version" value="2.1.5-abc"/>
+        <nvpair id="o-fencing" name="stonith-enabled" value="false"/>
+      </cluster_property_set>
+    </crm_config>
+    <nodes><node id="11" uname="n1"/><node id="12" uname="n2"/><node id="13" uname="n3"/></nodes>
+    <resources>
+      <primitive id="d" class="ocf" provider="pacemaker" type="Dummy">
+        <instance_attributes id="d-params"><nvpair id="d-fake" name="fake" value="one"/></instance_attributes>
+        <operations><op id="d-monitor" name="monitor" interval="10s" timeout="20s"/></operations>
+      </primitive>
+      <clone id="web-clone">
+        <meta_attributes id="web-meta"><nvpair id="web-interleave" name="interleave" value="true"/></meta_attributes>
+        <primitive id="web" class="ocf" provider="pacemaker" type="Dummy">
+          <instance_attributes id="web-params"><nvpair id="web-fake" name="fake" value="one"/></instance_attributes>
+        </primitive>
+      </clone>
+    </resources>
+    <constraints/>
+  </configuration>
+  <status/>
+</cib>
+"""
+
+
+def changed(*pairs: tuple[str, str], cib: str = SMALL) -> str:
+    """*cib* with each first text replaced by the second."""
+    for old, new in pairs:
+        assert cib.count(old) == 1, f"{old!r} is there {cib.count(old)} times"
+        cib = cib.replace(old, new)
+    return cib
+
+
+def at_rest(cib: str) -> str:
+    """*cib* with the status of a cluster in which all of it runs."""
+    return running(cib).after
+
+
+class FakeCluster:
+    """Holds *cib* in a file of *folder*. When it is waited for, it does what the scheduler says; *failing* operations
+    fail then. *before_load* is called when a load begins, to come in between. *commands* are those that ran."""
+
+    name = "fake"
+
+    def __init__(self, cib: str, folder: Path, failing: Iterable[Injection] = ()) -> None:
+        self.file = folder / "cluster.xml"
+        self.file.write_text(cib)
+        self.failing = tuple(failing)
+        self.before_load: Callable[[], None] = lambda: None
+        self.waits_in_vain = False
+        self.idle = True
+        self.commands: list[tuple[str, ...]] = []
+        self.files: dict[str, str] = {}
+        self.shadows: dict[str, str] = {}
+        self.refusal: Ran | None = None
+
+    @property
+    def root(self) -> etree._Element:
+        """The CIB it holds."""
+        return parse(self.file.read_text())
+
+    def another_hand(self) -> None:
+        """Somebody changes the configuration."""
+        root = self.root
+        root.set("epoch", str(int(root.get("epoch", "0")) + 1))
+        self.file.write_text(etree.tostring(root, encoding="unicode"))
+
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+        """Do what the command would."""
+        assert timeout > 0
+        self.commands.append(tuple(argv))
+        match tuple(argv):
+            case ("cibadmin", "--query"):
+                return Ran(0, self.file.read_text(), "")
+            case ("cibadmin", "--patch", *_):
+                self.idle = False
+                self.before_load()
+                return self.refusal or self._patch(stdin)
+            case ("cibadmin", "--force", "--delete-all", "--xpath", records):
+                return self._delete(records)
+            case ("crm_resource", "--wait", _):
+                return self._act()
+            case ("crm_resource", "--cleanup", "--resource", name):
+                return self._cleanup(name)
+            case ("sh", "-c", _, "sh", path):
+                self.files[path] = stdin
+            case ("sh", "-c", _, "sh", path, shadow):
+                self.shadows[shadow] = self.files[path]
+                self.before_load()
+            case ("crm", "-F", "cib", "commit", shadow):
+                if self.refusal:
+                    return self.refusal
+                self.idle = False
+                self._commit(parse(self.shadows[shadow]))
+            case ("crm_shadow", "--delete", shadow, *_):
+                self.shadows.pop(shadow, None)
+            case ("rm", "-f", path):
+                self.files.pop(path, None)
+            case _:
+                return Ran(127, "", f"{argv[0]}: not found")
+        return Ran(0, "", "")
+
+    def _patch(self, patch: str) -> Ran:
+        environment = {**os.environ, "CIB_file": str(self.file), "PCMK_logfile": "none"}
+        done = subprocess.run(
+            ["cibadmin", "--patch", "--xml-pipe"],
+            input=patch,
+            capture_output=True,
+            text=True,
+            env=environment,
+            check=False,
+        )
+        return Ran(done.returncode, done.stdout, done.stderr)
+
+    def _delete(self, xpath: str) -> Ran:
+        root = self.root
+        for element in root.xpath(xpath):
+            element.getparent().remove(element)
+        self.file.write_text(etree.tostring(root, encoding="unicode"))
+        return Ran(0, "", "")
+
+    def _commit(self, shadow: etree._Element) -> None:
+        root = self.root
+        root.replace(configuration(root), configuration(shadow))
+        root.set("epoch", str(int(root.get("epoch", "0")) + 1))
+        self.file.write_text(etree.tostring(root, encoding="unicode"))
+
+    def _act(self) -> Ran:
+        if self.waits_in_vain:
+            return Ran(124, "", "Pending actions: start of d")
+        if self.idle:
+            return Ran(0, "", "")
+        self.idle = True
+        failing = [each for each in self.failing if f'id="{each.value.split("_")[0]}"' in self.file.read_text()]
+        for _ in range(3):
+            run = simulate(self.file.read_text(), failing)
+            root = parse(run.after)
+            pretend_promotable(root, {(each.resource, each.node) for each in run.active})
+            self.file.write_text(etree.tostring(root, encoding="unicode"))
+            if not run.steps:
+                break
+        return Ran(0, "", "")
+
+    def _cleanup(self, name: str) -> Ran:
+        root = self.root
+        for resource in root.iterfind(f"status//lrm_resource[@id='{name}']"):
+            for operation in list(resource):
+                if operation.get("rc-code") not in ("0", "7"):
+                    resource.remove(operation)
+        for pair in root.xpath(f"status//nvpair[contains(@name, '{name}#')]"):
+            pair.getparent().remove(pair)
+        self.file.write_text(etree.tostring(root, encoding="unicode"))
+        self.failing = ()
+        self.idle = False
+        return Ran(0, "", "")
+
+
+class Clock:
+    """Time that passes only when somebody sleeps."""
+
+    def __init__(self) -> None:
+        self.time = 0.0
+
+    def now(self) -> float:
+        """Seconds."""
+        return self.time
+
+    def sleep(self, seconds: float) -> None:
+        """They pass."""
+        self.time += seconds
+
+
+def patient(deadline: float = 30.0) -> Patience:
+    """A patience that costs no time."""
+    clock = Clock()
+    return Patience(deadline, clock.now, clock.sleep)

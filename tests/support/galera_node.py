@@ -1,0 +1,108 @@
+"""A fake node with MariaDB and Galera: a server that answers at once over its socket."""
+
+from __future__ import annotations
+
+from quorate.agents.galera.agent import Galera
+from quorate.agents.galera.election import WAIT, Position
+from quorate.lib.rc import SUCCESS, Rc
+from tests.support.calling import KeptLog, act
+from tests.support.fake_host import FakeCluster, FakeHost
+
+PEERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3"}
+U = "6b1e0000-0000-0000-0000-000000000001"
+
+
+def packet(sequence: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3, "little") + bytes([sequence]) + payload
+
+
+class GaleraNode:
+    """A node with MariaDB; its server answers at once, with *status*."""
+
+    def __init__(self, cluster: FakeCluster, name: str = "n1") -> None:
+        self.host = FakeHost(name, cluster)
+        self.name = name
+        self.log = KeptLog()
+        self.host.files.put("/usr/sbin/mariadbd", mode=0o755)
+        self.host.files.put("/var/lib/mysql/mysql/db.frm")
+        self.host.files.folders |= {"/var/lib", "/var/lib/mysql"}
+        self.host.behave = lambda process: self.answer()
+
+    def grastate(self, seqno: int, safe: int) -> None:
+        text = f"# GALERA saved state\nversion: 2.1\nuuid:    {U}\nseqno:   {seqno}\nsafe_to_bootstrap: {safe}\n"
+        self.host.files.put("/var/lib/mysql/grastate.dat", text)
+
+    def answer(self, component: str = "Primary", ready: str = "ON", **more: str) -> None:
+        """What the server says from now on, whatever it is asked; *more* are further variables and counters."""
+        status = {
+            "wsrep_cluster_state_uuid": U,
+            "wsrep_cluster_status": component,
+            "wsrep_local_state_comment": "Synced",
+            "wsrep_ready": ready,
+            **more,
+        }
+        rows = [b"".join(bytes([len(w)]) + w.encode() for w in row) for row in status.items()]
+        column = b"\x03def" + b"\0" * 20
+        parts = [b"\x02", column, column, b"\xfe\0\0\2\0", *rows, b"\xfe\0\0\2\0"]
+        self._serve(b"".join(packet(n + 1, part) for n, part in enumerate(parts)))
+
+    def refuse(self) -> None:
+        """Whatever is asked."""
+        self._serve(packet(1, b"\xff\xcf\x04#42000Variable 'wsrep_provider_options' can't be set"))
+
+    def _serve(self, answer: bytes) -> None:
+        self.host.serve(
+            "/run/mysqld/mysqld.sock",
+            packet(2, b"\0\0\0\2\0\0\0"),
+            answer,
+            greeting=packet(0, b"\x0a10.11\0" + b"\0" * 40),
+        )
+
+    def asked(self) -> str:
+        """Everything that was said to the server."""
+        return b"".join(socket.sent for socket in self.host.opened).decode("latin-1")
+
+    def act(
+        self, action: str, *, depth: int = 0, probe: bool = False, timeout: float = 60, **given: str
+    ) -> tuple[Rc, str]:
+        return act(
+            Galera,
+            self.host,
+            action,
+            {**PEERS, **given},
+            instance="galera",
+            timeout=timeout,
+            depth=depth,
+            probe=probe,
+            log=self.log,
+            node=self.name,
+        )
+
+    def said(self) -> str | None:
+        return self.host.cluster.views[self.name].get(("quorate-galera", self.name))
+
+
+def others_say(cluster: FakeCluster, seqno: int) -> None:
+    for name in ("n2", "n3"):
+        cluster.write(name, "quorate-galera", Position(WAIT, U, seqno).encode())
+
+
+def others_probed(cluster: FakeCluster) -> None:
+    """Pacemaker has probed the resource on n2 and n3, but does not start it there."""
+    for name in ("n2", "n3"):
+        GaleraNode(cluster, name).act("monitor", probe=True)
+
+
+def gvwstate(own: str, *others: str) -> str:
+    """``gvwstate.dat``, as Galera 26.4 writes it."""
+    members = "".join(f"member: {each} 0\n" for each in (own, *others))
+    return f"my_uuid: {own}\n#vwbeg\nview_id: 3 {own} 5\nbootstrap: 0\n{members}#vwend\n"
+
+
+def started(cluster: FakeCluster) -> GaleraNode:
+    """n1, which had the newest data and runs; the others wait for it."""
+    node = GaleraNode(cluster)
+    node.grastate(12, 0)
+    others_say(cluster, 11)
+    assert node.act("start") == (SUCCESS, "")
+    return node

@@ -1,0 +1,87 @@
+"""The tables of OpenStack services, made by the services' own migrations in a server with InnoDB."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from docker.models.containers import Container
+
+from quorate.lab.docker import engine
+from quorate.lab.images import layers
+from quorate.lib.admin.ndb_schema.convert import Conversion, convert
+from quorate.lib.admin.ndb_schema.reading import read_schema
+from quorate.lib.admin.ndb_schema.source import read_source
+
+SOCKET = "/run/mysqld/mysqld.sock"
+
+DATABASES = {
+    "keystone": ("database", "keystone-manage --config-file {file} db_sync"),
+    "nova_api": ("api_database", "nova-manage --config-file {file} api_db sync"),
+    "nova": ("database", "nova-manage --config-file {file} db sync --local_cell"),
+    "nova_cell0": ("database", "nova-manage --config-file {file} db sync --local_cell"),
+    "glance": ("database", "glance-manage --config-file {file} db_sync"),
+    "placement": ("placement_database", "placement-manage --config-file {file} db sync"),
+    "neutron": ("database", "neutron-db-manage --config-file {file} upgrade heads"),
+    "cinder": ("database", "cinder-manage --config-file {file} db sync"),
+}
+"""For each database the section of its service's configuration that names it, and what makes the tables there."""
+
+_PACKAGES = "glance-common placement-common neutron-common cinder-common"
+_INSTALL = f"""\
+set -eu
+export DEBIAN_FRONTEND=noninteractive
+echo 'dbconfig-common dbconfig-common/dbconfig-install boolean false' | debconf-set-selections
+apt-get -q update
+apt-get -q -y install {_PACKAGES}
+install -d -o mysql /run/mysqld
+mariadb-install-db --no-defaults --user=mysql --datadir=/srv/plain --skip-test-db
+setsid mariadbd --no-defaults --user=mysql --datadir=/srv/plain --socket={SOCKET} --skip-networking \\
+  --innodb-flush-log-at-trx-commit=0 </dev/null >/srv/log 2>&1 &
+for turn in $(seq 150); do if mariadb --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi; sleep 0.2; done
+tail -n 5 /srv/log; exit 1
+"""
+
+
+@dataclass(frozen=True)
+class Plain:
+    """A container with the services' tools and a MariaDB of its own, which nobody else reaches."""
+
+    container: Container
+
+    def run(self, script: str) -> str:
+        """What the shell's *script* writes. Raises :class:`AssertionError` with its last lines when it fails."""
+        done = self.container.exec_run(["sh", "-c", script], demux=True)
+        out, err = ((part or b"").decode(errors="replace") for part in done.output)
+        assert done.exit_code == 0, f"{err[-1500:]}{out[-1500:]}"
+        return out
+
+    def tables(self, database: str) -> Conversion:
+        """The tables that a service makes in *database*, as :func:`convert` changes them for NDB."""
+        section, make = DATABASES[database]
+        file = f"/srv/{database}.conf"
+        url = f"mysql+pymysql://root@localhost/{database}?unix_socket={SOCKET}"
+        self.run(f"mariadb --execute='CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8'")
+        self.run(f"printf '[{section}]\\nconnection = {url}\\n' >{file}; {make.format(file=file)}")
+        dump = self.run(f"mariadb-dump --skip-comments --no-data {database}")
+        return convert(read_schema(read_source(dump, f"{database}.sql")))
+
+
+@contextmanager
+def plain(image: str) -> Iterator[Plain]:
+    """A container of the lab's *image*, on the machine's network, where the packages come from; gone afterwards."""
+    container = engine.connect().containers.run(
+        image,
+        ["sleep", "infinity"],
+        entrypoint=[],
+        detach=True,
+        network_mode="host",
+        labels={layers.IMAGE_LABEL: "tables"},
+    )
+    try:
+        made = Plain(container)
+        made.run(_INSTALL)
+        yield made
+    finally:
+        container.remove(force=True)

@@ -1,0 +1,75 @@
+"""A throwaway container of the node image, for tests that run real services without a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from docker import DockerClient
+from docker.models.containers import Container
+
+from quorate.lab.docker.engine import IMAGE_LABEL
+
+NODE = "n1"
+PEERS = f"{NODE}=127.0.0.1"
+AGENT_LOG = "/tmp/agents.log"
+
+
+class Outcome(NamedTuple):
+    """Exit code, and standard output and standard error combined."""
+
+    rc: int
+    output: str
+
+
+class Sandbox:
+    """Runs commands and agents as root in *container*."""
+
+    def __init__(self, container: Container) -> None:
+        self.container = container
+
+    def run(self, *argv: str, user: str = "root") -> Outcome:
+        done = self.container.exec_run(list(argv), user=user)
+        return Outcome(done.exit_code, done.output.decode(errors="replace"))
+
+    def sh(self, script: str, user: str = "root") -> str:
+        """Run a bash script that must succeed, and return its stripped output."""
+        outcome = self.run("bash", "-ec", script, user=user)
+        assert outcome.rc == 0, f"{script}\n{outcome.output}"
+        return outcome.output.strip()
+
+    def agent(
+        self, name: str, action: str, /, *, instance: str = "", depth: int = 0, timeout: int = 120, **parameters: object
+    ) -> Outcome:
+        """Call an agent as Pacemaker would, killing it after *timeout* seconds. ``peers`` defaults to this host."""
+        values = {"peers": PEERS, "CRM_meta_timeout": timeout * 1000, **parameters}
+        environment = [f"OCF_RESOURCE_INSTANCE={instance or name}", f"HA_logfile={AGENT_LOG}"]
+        environment += [f"OCF_CHECK_LEVEL={depth}"] if depth else []
+        environment += [f"OCF_RESKEY_{key}={value}" for key, value in values.items()]
+        path = f"/usr/lib/ocf/resource.d/quorate/{name}"
+        return self.run("timeout", "-s", "KILL", str(timeout + 1), "env", *environment, path, action)
+
+
+@contextmanager
+def open_sandbox(client: DockerClient, image: str) -> Iterator[Sandbox]:
+    """Start a container of *image* with only a loopback interface, and remove it afterwards."""
+    container = client.containers.run(
+        image,
+        ["sleep", "infinity"],
+        entrypoint=[],
+        detach=True,
+        init=True,
+        hostname=NODE,
+        extra_hosts={NODE: "127.0.0.1"},
+        network_mode="none",
+        cap_add=["NET_ADMIN", "SYS_PTRACE", "IPC_LOCK"],
+        shm_size="256m",
+        labels={IMAGE_LABEL: "sandbox"},
+    )
+    try:
+        sandbox = Sandbox(container)
+        sandbox.sh(f"touch {AGENT_LOG}")
+        yield sandbox
+    finally:
+        container.remove(force=True, v=True)

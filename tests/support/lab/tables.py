@@ -1,0 +1,68 @@
+"""The lab's Galera: the rows of the probe's table, the component that the nodes form, and what is done to them."""
+
+from __future__ import annotations
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager
+
+import pymysql
+
+from quorate.lab.bench import drill
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.faults import operations
+from quorate.lab.workloads.probes import DATABASE
+
+
+def database(lab: Lab, node: str, password: str) -> pymysql.connections.Connection[pymysql.cursors.Cursor]:
+    return pymysql.connect(
+        host=lab.address(node),
+        user=DATABASE,
+        password=password,
+        database=DATABASE,
+        autocommit=True,
+        read_timeout=20,
+        ssl_disabled=True,
+    )
+
+
+def write(lab: Lab, node: str, password: str, count: int) -> None:
+    """Add *count* rows at *node*, each acknowledged."""
+    with database(lab, node, password) as link, link.cursor() as cursor:
+        for _ in range(count):
+            cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (node,))
+
+
+def rows(lab: Lab, node: str, password: str) -> int:
+    with database(lab, node, password) as link, link.cursor() as cursor:
+        # Whatever this node has been sent but not applied yet is waited for.
+        cursor.execute("SET SESSION wsrep_sync_wait = 1")
+        cursor.execute("SELECT COUNT(*) FROM rows_written")
+        return int(cursor.fetchone()[0])  # type: ignore[index]
+
+
+def one_primary_component(lab: Lab) -> None:
+    seen = set()
+    for node in lab.nodes:
+        out = lab.exec(node, ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_%'"]).out
+        status = dict(line.split("\t") for line in out.splitlines())
+        assert (status["wsrep_cluster_size"], status["wsrep_cluster_status"]) == ("3", "Primary")
+        seen.add(status["wsrep_cluster_state_uuid"])
+    assert len(seen) == 1
+
+
+def kill(lab: Lab, *nodes: str, name: str = "galera") -> None:
+    """The databases of *nodes* at once, or what *name* is there."""
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        list(pool.map(lambda node: drill.KillService(name).inject(lab, node), nodes))
+
+
+def stopped(lab: Lab) -> AbstractContextManager[object]:
+    """Galera inactive everywhere within."""
+    return operations.Restart("galera").inject(lab, random.Random(0))
+
+
+def without_data(lab: Lab, node: str) -> None:
+    """A new, empty database on *node*, whose server does not run. As docs/databases.md has it."""
+    fresh = "find /var/lib/mysql -mindepth 1 -delete && mariadb-install-db --user=mysql --datadir=/var/lib/mysql"
+    lab.exec(node, ["sh", "-c", fresh], timeout=60)

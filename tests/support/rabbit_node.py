@@ -1,0 +1,287 @@
+"""A fake node with RabbitMQ: a broker that comes up at once, and the command line tools that ask it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.agents.rabbitmq.datadir import DETS_MAGIC
+from quorate.lib.rc import Rc
+from quorate.lib.system.host import Result
+from tests.support.calling import KeptLog, act
+from tests.support.fake_host import AMQP_START, FakeCluster, FakeHost
+
+PEERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3"}
+TOOLS = "/usr/sbin"
+NO_SUCH_COMMAND = Result(64, "", "Command not found.")
+PATTERN = next(p.default for p in RabbitMQ.parameters if p.name == "mirror_pattern") or ""
+
+
+class RabbitNode:
+    """A node with RabbitMQ *release*, whose broker comes up at once; *running* is what it says of its cluster."""
+
+    def __init__(self, cluster: FakeCluster, name: str = "n1", release: str = "3.10.8") -> None:
+        self.host = FakeHost(name, cluster)
+        self.name = name
+        self.release = release
+        self.log = KeptLog()
+        self.running = [f"rabbit@{name}"]
+        self.members = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
+        # What another broker says when it is asked; one that joins is none of them yet.
+        self.theirs = [broker for broker in self.members if broker != f"rabbit@{name}"]
+        self.status: dict[str, object] = {}
+        # What brokers of other nodes say of their cluster instead; None for one that gives no answer.
+        self.views: dict[str, dict[str, object] | None] = {}
+        self.policies: list[dict[str, object]] = []
+        self.vhosts: dict[str, str] = {"/": "undefined"}
+        for path in ("/usr/lib/rabbitmq/bin/rabbitmq-server", "/usr/sbin/rabbitmqctl"):
+            self.host.files.put(path, mode=0o755)
+        self.host.files.put("/var/lib/rabbitmq/.erlang.cookie", "sesame", 0o400)
+        self.host.files.folders.add("/var/lib/rabbitmq")
+        self.data = f"/var/lib/rabbitmq/mnesia/rabbit@{name}"
+        self.host.behave = self.come_up
+        # The result of evaluating rabbitmq-env.conf.
+        self.env = {"host": name, "RABBITMQ_NODENAME": "", "NODENAME": "", "MNESIA_BASE": "", "MNESIA_DIR": ""}
+        self.host.commands["/bin/sh"] = lambda argv: Result(0, "\n".join(self.env.values()) + "\n", "")
+        self.host.commands["mv"] = self.move
+        self.host.commands["sync"] = Result(0, "", "")
+        for tool in ("rabbitmqctl", "rabbitmq-queues", "rabbitmq-diagnostics"):
+            self.host.commands[f"{TOOLS}/{tool}"] = self.ctl
+        self.queues: list[dict[str, object]] = []
+        self.raft: list[dict[str, object]] = []
+        self.certificates = Result(0, '{"result":"ok"}', "")
+        self.users = {"guest"}
+        self.refuses_definitions = False
+        # Queues that wait for a mirror, and whether they can be freed.
+        self.stuck = 0
+        self.frees = True
+        # Logs of quorum queues that the broker would not find again.
+        self.misnamed = 0
+        # Quorum queues that are listed as led by this broker, and are not.
+        self.unled: list[str] = []
+        self.needed: dict[str, list[str]] = {}
+        self.partition_handling = "pause_minority"
+        self.shrunk: list[dict[str, object]] = []
+        # What clients' channels are, and the consumers that queues know of.
+        self.channels: list[dict[str, object]] = []
+        self.consumers: list[dict[str, object]] = []
+
+    @property
+    def mirrors(self) -> bool:
+        return int(self.release.partition(".")[0]) < 4
+
+    def move(self, argv: Sequence[str]) -> Result:
+        self.host.files.rename(*argv[-2:])
+        return Result(0, "", "")
+
+    def put_database(self, members: str = "rabbit@n1,rabbit@n2,rabbit@n3") -> None:
+        """Create the files of a broker that stopped together with all *members*."""
+        files = self.host.files
+        files.put(f"{self.data}/cluster_nodes.config", f"{{[{members}],[{members}]}}.\n")
+        files.put(f"{self.data}/nodes_running_at_shutdown", f"[{members}].\n")
+        files.put(f"{self.data}/msg_stores/0.rdq", "messages")
+        files.content[f"{self.data}/schema.DAT"] = bytes(4) + DETS_MAGIC
+        files.times[f"{self.data}/msg_stores/0.rdq"] = 1000.0
+
+    def come_up(self, process: object) -> None:
+        self.host.files.put(f"{self.data}/cluster_nodes.config", "x")
+        self.host.serve(("127.0.0.1", 5672), AMQP_START)
+
+    def ctl(self, argv: Sequence[str]) -> Result:
+        """What rabbitmqctl answers: ``--quiet --timeout N COMMAND ...``."""
+        command, words = argv[4], list(argv[5:])
+        vhost = words[words.index("--vhost") + 1] if "--vhost" in words else "/"
+        if vhost not in self.vhosts:
+            return Result(65, "", f"Virtual host '{vhost}' does not exist")
+        handler = getattr(self, f"ctl_{command}", None)
+        return handler(words, vhost) if handler else NO_SUCH_COMMAND
+
+    def ctl_cluster_status(self, words: list[str], vhost: str) -> Result:
+        versions = {name: {"rabbitmq_version": self.release} for name in self.running}
+        members, said = self.members, self.status
+        if "--node" in words:
+            members = self.theirs
+            view = self.views.get(words[words.index("--node") + 1], said)
+            if view is None:
+                return Result(69, "", "Error: unable to perform an operation on node")
+            said = view
+        status = {"running_nodes": self.running, "disk_nodes": members, "versions": versions, **said}
+        return Result(0, json.dumps(status), "")
+
+    def ctl_list_policies(self, words: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps([row for row in self.policies if row.get("vhost", "/") == vhost]), "")
+
+    def ctl_set_policy(self, words: list[str], vhost: str) -> Result:
+        name, pattern, definition = words[-3:]
+        if pattern == "(":
+            return Result(70, "", "Error:\nValidation failed\n(, invalid regular expression")
+        if "ha-mode" in definition and not self.mirrors:
+            return Result(70, "", "Error:\nValidation failed\n[...] are not recognised policy settings")
+        self.ctl_clear_policy([name], vhost)
+        priority = next((int(word.partition("=")[2]) for word in words if word.startswith("--priority=")), 0)
+        row = {"vhost": vhost, "name": name, "pattern": pattern, "definition": definition, "priority": priority}
+        self.policies.append({**row, "apply-to": words[words.index("--apply-to") + 1]})
+        return Result(0, "", "")
+
+    def ctl_clear_policy(self, words: list[str], vhost: str) -> Result:
+        self.policies = [row for row in self.policies if (row.get("vhost", "/"), row["name"]) != (vhost, words[-1])]
+        return Result(0, "", "")
+
+    def ctl_list_vhosts(self, words: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps([{"name": n, "default_queue_type": t} for n, t in self.vhosts.items()]), "")
+
+    def ctl_update_vhost_metadata(self, words: list[str], vhost: str) -> Result:
+        if tuple(map(int, self.release.split(".")[:2])) < (3, 11):
+            return NO_SUCH_COMMAND
+        self.vhosts[words[0]] = words[2]
+        return Result(0, "", "")
+
+    def ctl_list_queues(self, words: list[str], vhost: str) -> Result:
+        if "slave_pids" in words and not self.mirrors:
+            return Result(64, "", "Info key(s) slave_pids are not supported")
+        if self.stuck:
+            return Result(75, "", 'value: {:badrpc, {:timeout, 8.0, "Some queue(s) are unresponsive"}}')
+        return Result(0, json.dumps([row for row in self.queues if row.get("vhost", "/") == vhost]), "")
+
+    def ctl_eval(self, words: list[str], vhost: str) -> Result:
+        """What is evaluated disconnects clients, frees mirrored queues, or sees to quorum queues' logs or leaders."""
+        if "sys:get_state" in words[0]:
+            return Result(0, str([row["pid"] for row in self.channels if not row.get("healthy")]), "")
+        if "close_connections" in words[0]:
+            self.channels = [row for row in self.channels if f'"{row["connection"]}"' not in words[0]]
+            return Result(0, "ok\n", "")
+        if "list_local_leaders" in words[0]:
+            corrected = 0
+            if "ra_directory" in words[0]:
+                corrected, self.misnamed = self.misnamed, 0
+            unled = [{"vhost": "/", "name": name} for name in self.unled]
+            return Result(0, json.dumps({"result": "ok", "value": {"corrected": corrected, "unled": unled}}), "")
+        freed = self.stuck if self.frees else 0
+        self.stuck -= freed
+        return Result(0, f"{freed}\n", "")
+
+    def ctl_list_channels(self, words: list[str], vhost: str) -> Result:
+        return Result(0, "".join("\t".join(str(row[key]) for key in words[:4]) + "\n" for row in self.channels), "")
+
+    def ctl_list_consumers(self, words: list[str], vhost: str) -> Result:
+        rows = [row for row in self.consumers if row.get("vhost", "/") == vhost]
+        return Result(0, "".join(f"{row[words[2]]}\n" for row in rows), "")
+
+    def ctl_sync_queue(self, words: list[str], vhost: str) -> Result:
+        (row,) = [row for row in self.queues if (row.get("vhost", "/"), row["name"]) == (vhost, words[-1])]
+        if row.get("too long"):
+            row["state"] = "syncing"
+            return Result(69, "", "Error: operation sync_queue timed out")
+        row["synchronised_slave_pids"] = row["slave_pids"]
+        return Result(0, "", "")
+
+    def ctl_quorum_status(self, words: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps(self.raft), "")
+
+    def ctl_check_certificate_expiration(self, words: list[str], vhost: str) -> Result:
+        return self.certificates
+
+    def critical(self, what: str) -> Result:
+        queues = self.needed.get(what, [])
+        if not queues:
+            return Result(0, '{"result":"ok"}', "")
+        named = [{"name": name, "readable_name": f"queue '{name}' in virtual host '/'"} for name in queues]
+        return Result(69, "", json.dumps({"queues": named, "result": "error"}))
+
+    def ctl_check_if_node_is_quorum_critical(self, words: list[str], vhost: str) -> Result:
+        return self.critical("quorum")
+
+    def ctl_check_if_node_is_mirror_sync_critical(self, words: list[str], vhost: str) -> Result:
+        return self.critical("mirrors")
+
+    def ctl_import_definitions(self, words: list[str], vhost: str) -> Result:
+        path = words[0]
+        assert self.host.files.owners[path] == "rabbitmq", "the tool runs as the broker's user"
+        said = json.loads(self.host.files.read(path))
+        if self.refuses_definitions:
+            return Result(70, "", f"Error: cannot import {said}")
+        self.users |= {user["name"] for user in said.get("users", [])}
+        self.vhosts |= {row["name"]: "undefined" for row in said.get("vhosts", [])}
+        return Result(0, "", "")
+
+    def ctl_list_users(self, words: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps([{"user": name, "tags": []} for name in sorted(self.users)]), "")
+
+    def ctl_delete_user(self, words: list[str], vhost: str) -> Result:
+        self.users.remove(words[0])
+        return Result(0, "", "")
+
+    def ctl_forget_cluster_node(self, words: list[str], vhost: str) -> Result:
+        if "--node" in words:
+            self.theirs.remove(words[0])
+            return Result(0, "", "")
+        if words[-1] not in self.members:
+            return Result(70, "", 'Error:\n{:not_a_cluster_node, ~c"The node selected is not in the cluster."}')
+        return Result(0, "", "")
+
+    def ctl_force_boot(self, words: list[str], vhost: str) -> Result:
+        return Result(0, "", "")
+
+    def ctl_shrink(self, words: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps(self.shrunk), "")
+
+    def ctl_grow(self, words: list[str], vhost: str) -> Result:
+        return Result(0, "", "")
+
+    def ctl_delete_member(self, words: list[str], vhost: str) -> Result:
+        for row in self.queues:
+            if row["name"] == words[-2]:
+                row["members"] = [name for name in self.members if name != words[-1]]
+        return Result(0, "", "")
+
+    def ctl_add_member(self, words: list[str], vhost: str) -> Result:
+        for row in self.queues:
+            if row["name"] == words[-2]:
+                row["members"] = row["online"] = self.members
+        return Result(0, "", "")
+
+    def ctl_environment(self, words: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps({"rabbit": {"cluster_partition_handling": self.partition_handling}}), "")
+
+    def asked(self, command: str) -> list[list[str]]:
+        """Each call of *command* of one of the tools: its words."""
+        return [argv[5:] for argv in self.host.ran if argv[4:5] == [command]]
+
+    def act(
+        self,
+        action: str,
+        *,
+        depth: int = 0,
+        timeout: float = 60,
+        probe: bool = False,
+        recurring: bool = False,
+        **given: str,
+    ) -> tuple[Rc, str]:
+        return act(
+            RabbitMQ,
+            self.host,
+            action,
+            {**PEERS, **given},
+            instance="rabbitmq",
+            timeout=timeout,
+            depth=depth,
+            probe=probe,
+            recurring=recurring,
+            log=self.log,
+            node=self.name,
+        )
+
+
+def say(cluster: FakeCluster, **words: str) -> None:
+    for name, word in words.items():
+        cluster.write(name, "quorate-rabbitmq", word)
+
+
+def started(cluster: FakeCluster, release: str = "3.10.8", **given: str) -> RabbitNode:
+    """The first of three fresh nodes, which has formed its cluster."""
+    node = RabbitNode(cluster, release=release)
+    say(cluster, n2="fresh", n3="fresh")
+    rc, reason = node.act("start", **given)
+    assert (int(rc), reason) == (0, "")
+    return node

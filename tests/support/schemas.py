@@ -1,0 +1,48 @@
+"""Schemas for the tests of ``quorate ndb``, read from literal SQL."""
+
+from __future__ import annotations
+
+from quorate.lib.admin.ndb_schema.check import check
+from quorate.lib.admin.ndb_schema.convert import Conversion, convert
+from quorate.lib.admin.ndb_schema.reading import read_schema
+from quorate.lib.admin.ndb_schema.rules import Finding, Severity
+from quorate.lib.admin.ndb_schema.schema import Schema, Table
+from quorate.lib.admin.ndb_schema.source import read_source
+
+
+def schema(sql: str, charset: str = "utf8mb4") -> Schema:
+    return read_schema(read_source(sql, "t.sql"), charset)
+
+
+def table(sql: str, charset: str = "utf8mb4") -> Table:
+    (only,) = schema(sql, charset).tables
+    return only
+
+
+def findings(sql: str, charset: str = "utf8mb4") -> tuple[Finding, ...]:
+    return check(schema(sql, charset))
+
+
+def ids(sql: str) -> list[str]:
+    return [finding.rule.id for finding in findings(sql)]
+
+
+def refused(sql: str) -> list[str]:
+    return [finding.rule.id for finding in findings(sql) if finding.rule.severity is Severity.REFUSES]
+
+
+def conversion(sql: str) -> Conversion:
+    return convert(schema(sql))
+
+
+def converted(sql: str) -> str:
+    done = conversion(sql)
+    assert done.refusals == ()
+    return done.text
+
+
+def whys(sql: str) -> list[tuple[str, str]]:
+    """What is not converted: the rule and the reason."""
+    done = conversion(sql)
+    assert done.text == sql
+    return [(refusal.finding.rule.id, refusal.why) for refusal in done.refusals]

@@ -1,0 +1,166 @@
+"""Timelines, the forced-start policy and ``quorate-recover``, with the Galera agent on fake nodes."""
+
+from __future__ import annotations
+
+import io
+
+import pytest
+
+from quorate.agents import recover_command
+from quorate.agents.common import timeline
+from quorate.agents.common.recovery import Approval, Condition, DataState, Operation, Report
+from quorate.agents.common.timeline import Fork, Survey, Timeline
+from quorate.agents.registry import BY_NAME
+from quorate.lib.ocf.params import Params
+from quorate.lib.rc import ERR_GENERIC, SUCCESS
+from tests.support.damage import DAMAGES
+from tests.support.fake_host import FakeCluster, FakeProcess
+from tests.support.galera_node import GaleraNode, U, others_probed
+
+NODES = ("n1", "n2", "n3")
+WITHOUT_N1: Timeline = (Fork(1, 42, ("n1",)),)
+WITHOUT_N3: Timeline = (Fork(1, 42, ("n3",)),)
+HINT = "Run: quorate-recover galera"
+
+
+@pytest.fixture
+def cluster() -> FakeCluster:
+    return FakeCluster(NODES)
+
+
+def peer_runs(node: GaleraNode, on: Timeline) -> None:
+    node.host.cluster.write("n2", "quorate-galera-data", Report(NODES, on).encode())
+    node.host.cluster.write("n2", "quorate-galera", f"run:{U}")
+    node.host.serve(("10.0.0.2", 4567))
+
+
+@pytest.fixture
+def waiting(cluster: FakeCluster) -> GaleraNode:
+    """n1 at seqno 42. It and n2 (41) have each failed to start once, because n3 is absent."""
+    cluster.partition(["n1", "n2"], ["n3"])
+    for name, seqno in (("n2", 41), ("n1", 42)):
+        node = GaleraNode(cluster, name)
+        node.grastate(seqno, 0)
+        assert node.act("start")[1].endswith(HINT)
+    return node
+
+
+def approve(cluster: FakeCluster, position: int, valid_for: int = 600) -> None:
+    data = DataState(Condition.USABLE, U, position)
+    approval = Approval(Operation.START_WITHOUT, ("n3",), data, int(cluster.clock.time()) + valid_for)
+    cluster.write("n2", "quorate-galera-approval", approval.encode())
+
+
+@pytest.mark.parametrize("damage", sorted(DAMAGES.keys() - {"missing"}))
+def test_a_damaged_timeline_shares_no_data_with_an_intact_one(damage: str) -> None:
+    text = timeline.encode(WITHOUT_N3 * 4)
+    assert timeline.decode(text) == WITHOUT_N3 * 4
+    found = timeline.decode((DAMAGES[damage](text.encode()) or b"").decode(errors="replace"))
+    assert not timeline.can_follow((), 1, found)
+
+
+def test_the_latest_timeline_wins_over_a_higher_position() -> None:
+    survey = Survey(3, {"n1": WITHOUT_N3, "n2": WITHOUT_N3, "n3": ()}, {"n1": 43, "n2": 42, "n3": 900})
+    assert (survey.position, survey.diverged, survey.is_current) == (43, {"n3"}, True)
+
+
+def test_a_fork_without_writes_costs_no_data_but_voids_proofs() -> None:
+    survey = Survey(3, {"n1": WITHOUT_N3, "n3": ()}, {"n1": 42, "n3": 900})
+    assert (survey.position, survey.diverged, survey.is_current) == (900, set(), False)
+
+
+@pytest.mark.parametrize("recorded", [(), ("n1",), ("n2",), ("n1", "n2")])
+def test_all_nodes_compute_the_same_fork(recorded: tuple[str, ...]) -> None:
+    assert Survey(3, dict.fromkeys(recorded, WITHOUT_N3), {"n1": 42, "n2": 41}).fork(["n3"]) == WITHOUT_N3
+
+
+@pytest.mark.parametrize("agent", ["galera", "ndb-data", "rabbitmq"])
+@pytest.mark.parametrize("value", ["48h", "never", "-1"])
+def test_an_invalid_timeout_never_forces_a_start(agent: str, value: str) -> None:
+    params = Params(BY_NAME[agent].parameters, {"peers": "n1=a", "patience": value}, tolerant=True)
+    assert params.seconds("patience") == 0
+    assert len(params.ignored) == 1
+
+
+def test_by_default_an_absent_node_is_awaited_indefinitely(waiting: GaleraNode) -> None:
+    for _ in range(10):
+        waiting.host.clock.sleep(200)
+        assert waiting.act("start")[1].endswith(HINT)
+
+
+def test_the_last_node_to_leave_bootstraps_only_if_no_peer_knows_a_later_fork(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(50, 1)
+    assert node.act("start")[1].endswith(HINT), "no peer has reported"
+    cluster.write("n2", "quorate-galera-data", Report(NODES, WITHOUT_N1).encode())
+    assert node.act("start")[1].endswith(HINT)
+    others_probed(cluster)
+    assert node.act("start") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize(("position", "valid_for"), [(41, 600), (42, -1)], ids=["other position", "expired"])
+def test_a_stale_approval_is_ignored(waiting: GaleraNode, position: int, valid_for: int) -> None:
+    approve(waiting.host.cluster, position, valid_for)
+    assert waiting.act("start")[1].endswith(HINT)
+
+
+def test_a_forced_bootstrap_waits_until_the_peers_have_stored_the_fork(waiting: GaleraNode) -> None:
+    approve(waiting.host.cluster, 42)
+    assert waiting.act("start")[0] == ERR_GENERIC
+    assert waiting.host.spawned == []
+    waiting.host.cluster.write("n2", "quorate-galera-data", Report(NODES, WITHOUT_N3).encode())
+    assert waiting.act("start") == (SUCCESS, "")
+
+
+def test_a_diverged_node_stays_out_until_its_data_is_discarded(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(43, 1)
+    before = dict(node.host.files.content)
+    peer_runs(node, WITHOUT_N1)
+    assert node.act("start")[1].endswith(HINT)
+    assert node.host.spawned == []
+    assert before.items() <= node.host.files.content.items()
+    cluster.clock.at(1, lambda: node.act("start"))
+    assert recover_command.run(["galera", "--discard", "n1", "--yes"], node.host) == 0
+    assert not any("start-position" in option for option in node.host.spawned[0])
+    assert node.host.attributes.all("quorate-galera-approval") == {}
+
+
+def test_an_interrupted_ist_past_the_fork_is_not_divergence(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(42, 0)
+    peer_runs(node, WITHOUT_N1)
+
+    def die_during_ist(process: FakeProcess) -> None:
+        node.grastate(55, 0)
+        process.end(1)
+
+    node.host.behave = die_during_ist
+    assert node.act("start")[0] == ERR_GENERIC
+    node.act("stop")
+    node.host.behave = lambda process: node.answer()
+    assert node.act("start") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize("answer", ["", "no\n", "y\n"])
+def test_the_command_shows_the_risk_and_changes_nothing_without_confirmation(
+    waiting: GaleraNode, answer: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.stdin", io.StringIO(answer))
+    writes = len(waiting.host.cluster.history)
+    assert recover_command.run(["galera"], waiting.host) == 1
+    assert len(waiting.host.cluster.history) == writes
+    output = capsys.readouterr().out
+    assert [line.split()[:2] for line in output.splitlines()[1:4]] == [
+        ["n1", f"{U}:42"],
+        ["n2", f"{U}:41"],
+        ["n3", "-"],
+    ]
+    assert "committed on n3 after position 42" in output
+
+
+@pytest.mark.parametrize("argv", [["galera-clone"], ["galera", "--discard", "n3"], ["galera", "--discard", ""]])
+def test_the_command_rejects_bad_input(waiting: GaleraNode, argv: list[str]) -> None:
+    writes = len(waiting.host.cluster.history)
+    assert recover_command.run([*argv, "--yes"], waiting.host) == 1
+    assert len(waiting.host.cluster.history) == writes

@@ -1,0 +1,183 @@
+"""RabbitMQ's agent finds its data, survives damaged state files, tracks removed nodes and respects unmanaged mode."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from quorate.agents.rabbitmq.environment import SCRIPT
+from quorate.agents.rabbitmq.policies import PRIORITY
+from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
+from tests.support.fake_host import FakeCluster
+from tests.support.rabbit_node import RabbitNode, say, started
+from tests.unit.agents.rabbitmq.test_absent import MARK, PEERS, removed, running, said_by
+from tests.unit.agents.rabbitmq.test_deaf import Node
+
+STATE = "/var/lib/rabbitmq/quorate-rabbitmq"
+DATA = "/var/lib/rabbitmq/mnesia/rabbit@n1"
+STATE_FILES = [
+    *(f"{DATA}/{name}" for name in ("cluster_nodes.config", "nodes_running_at_shutdown", "schema.DAT")),
+    *(f"{STATE}.{name}" for name in ("ended", "outlived", "claims", "room", "joining", "membership")),
+]
+
+
+@pytest.fixture
+def cluster() -> FakeCluster:
+    return FakeCluster(PEERS)
+
+
+def test_env_file_is_evaluated_as_shell(tmp_path: Path) -> None:
+    file = tmp_path / "env.conf"
+    file.write_text('echo noise\nset -u\nNODENAME="mq@$(echo c2)-int"\nRABBITMQ_MNESIA_BASE=/a\nMNESIA_BASE=/b\n')
+    output = subprocess.check_output(["/bin/sh", "-c", SCRIPT, "sh", file], text=True)
+    assert output.splitlines()[1:] == ["", "mq@c2-int", "/a", ""]
+
+
+@pytest.mark.parametrize(
+    ("env", "directory", "name"),
+    [
+        ({"NODENAME": "rabbit@c1-int"}, "/var/lib/rabbitmq/mnesia/rabbit@c1-int", "rabbit@c1-int"),
+        ({"NODENAME": "mq", "MNESIA_BASE": "/srv/"}, "/srv/mq@n1", "mq@n1"),
+        ({"host": "c1", "MNESIA_DIR": "/srv/db"}, "/srv/db", "rabbit@c1"),
+        ({"host": "c1"}, DATA, "rabbit@n1"),
+    ],
+)
+def test_existing_database_is_used(cluster: FakeCluster, env: dict[str, str], directory: str, name: str) -> None:
+    node = RabbitNode(cluster)
+    node.env |= env
+    node.data = directory
+    node.put_database(name)
+    say(cluster, n2="fresh", n3="fresh")
+    assert node.act("start") == (SUCCESS, "")
+    assert "fresh" not in said_by(cluster, "n1")
+    assert set(node.host.ran_as.values()) == {"rabbitmq"}
+    node.env["NODENAME"] = "edited@later"
+    node.act("monitor", depth=10)
+    assert (node.host.environments[-1] or {})["RABBITMQ_NODENAME"] == name
+
+
+@pytest.mark.parametrize("env", [{"NODENAME": "rabbit@other"}, {"MNESIA_BASE": "/srv"}, {"NODENAME": "../x@y"}])
+def test_no_empty_start_beside_another_database(cluster: FakeCluster, env: dict[str, str]) -> None:
+    node = running(cluster)
+    node.put_database()
+    node.env |= env
+    assert node.act("start")[0] == ERR_ARGS
+    assert not node.host.spawned
+    assert node.act("stop") == (SUCCESS, "")
+
+
+def test_peers_are_joined_by_their_published_names(cluster: FakeCluster) -> None:
+    node = running(cluster)
+    cluster.write("n2", MARK, "mq@c2-int/")
+    node.running = ["rabbit@n1", "mq@c2-int"]
+    assert node.act("start") == (SUCCESS, "")
+
+
+def test_peers_with_unknown_names_do_not_count_as_stopped_earlier(cluster: FakeCluster) -> None:
+    node = RabbitNode(cluster)
+    node.put_database("rabbit@n1,rabbit@c2-int,rabbit@c3-int")
+    node.act("start")
+    assert not node.asked("force_boot")
+
+
+@given(
+    st.dictionaries(st.sampled_from(STATE_FILES), st.sampled_from([None, b"", b"\xff\0 a b\n", b"[rabbit@n1", b"nan"]))
+)
+def test_damaged_state_files_never_make_a_node_empty(damage: dict[str, bytes | None]) -> None:
+    cluster = FakeCluster(PEERS)
+    node = RabbitNode(cluster)
+    node.put_database()
+    for path, content in damage.items():
+        node.host.files.remove(path)
+        if content is not None:
+            node.host.files.content[path] = content
+    say(cluster, n2="fresh", n3="fresh")
+    bootable = f"{DATA}/schema.DAT" not in damage
+    assert node.act("start")[0] == (SUCCESS if bootable else ERR_GENERIC)
+    assert bool(node.host.spawned) == bootable
+    assert "fresh" not in said_by(cluster, "n1")
+    assert not node.asked("force_boot")
+    assert node.host.files.exists(f"{DATA}/msg_stores")
+    assert node.act("stop") == (SUCCESS, "")
+
+
+def test_database_without_schema_is_kept_when_the_node_rejoins(cluster: FakeCluster) -> None:
+    node = running(cluster)
+    node.put_database()
+    node.host.files.remove(f"{DATA}/schema.DAT")
+    assert node.act("start") == (SUCCESS, "")
+    (kept,) = [path for path, content in node.host.files.content.items() if content == b"messages"]
+    assert ".set-aside-" in kept
+    assert node.host.ran_as["mv"] == "rabbitmq"
+
+
+@pytest.mark.parametrize(("members", "expected"), [("rabbit@n1,rabbit@n2", True), ("rabbit@n1", False)])
+def test_manual_removal_survives_a_cluster_restart_but_a_reset_is_no_removal(
+    cluster: FakeCluster, members: str, expected: bool
+) -> None:
+    survivor, returning = started(cluster), RabbitNode(cluster, "n3")
+    survivor.put_database()
+    survivor.act("monitor", depth=10)
+    survivor.put_database(members)
+    survivor.act("stop", timeout=120)
+    for view in cluster.views.values():
+        view.clear()
+    assert survivor.act("monitor", probe=True)[0] == NOT_RUNNING
+    returning.put_database()
+    returning.act("start")
+    assert removed(returning, "n3") == expected
+    assert bool(returning.host.spawned) != expected
+    assert returning.host.files.exists(f"{returning.data}/msg_stores")
+
+
+def test_members_written_by_a_booting_broker_remove_nobody(cluster: FakeCluster) -> None:
+    node = RabbitNode(cluster)
+    node.put_database()
+    node.host.behave = lambda process: node.put_database("rabbit@n1,rabbit@n2")
+    assert node.act("start")[0] == ERR_GENERIC
+    node.act("stop", timeout=120)
+    assert not removed(node, "n3")
+
+
+def test_start_lowers_the_priority_of_an_old_policy(cluster: FakeCluster) -> None:
+    node = running(cluster)
+    node.put_database()
+    node.policies = [{**started(FakeCluster(PEERS)).policies[0], "priority": 0}]
+    assert node.act("start") == (SUCCESS, "")
+    assert node.policies[0]["priority"] == PRIORITY < 0
+
+
+def test_monitor_changes_nothing_while_unmanaged() -> None:
+    clients = Node()
+    node = clients.fake
+    before = clients.look()
+    clients.connect("A2")
+    node.host.attributes.unmanaged = "rabbitmq is not managed"
+    assert clients.look() == before
+    node.policies = []
+    node.misnamed = 1
+    node.queues = [
+        {"name": "a", "policy": "quorate-mirror", "state": "running", "slave_pids": ["x"]},
+        {"name": "b", "type": "quorum", "members": node.members, "online": node.theirs, "leader": "rabbit@n2"},
+    ]
+    node.host.files.put("/etc/definitions.json", "{}", 0o600)
+    for stuck in (0, 1):
+        node.stuck = stuck
+        node.act("monitor", depth=20, recurring=True, definitions="/etc/definitions.json", default_queue_type="quorum")
+    assert {argv[4] for argv in node.host.ran if not argv[4].startswith("list_")} == {"cluster_status", "eval"}
+    assert (node.misnamed, node.stuck) == (1, 1)
+    node.host.attributes.unmanaged = ""
+    node.act("monitor", depth=20, recurring=True)
+    assert node.policies
+
+
+def test_differing_consumer_counts_alone_disconnect_nobody() -> None:
+    clients = Node()
+    before = clients.look()
+    clients.fake.channels = [{**row, "healthy": True} for row in clients.fake.channels]
+    clients.connect("A2")
+    assert clients.look() == before

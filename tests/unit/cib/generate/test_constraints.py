@@ -1,0 +1,66 @@
+"""What relates to what by the constraints' sets of resources, against Pacemaker's scheduler."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable
+
+import pytest
+from lxml import etree
+
+from quorate.cib.prove.inventory import read_inventory
+from quorate.cib.prove.links import links
+from quorate.cib.query.constraints import colocations, direct, orders
+from quorate.cib.scheduler.runner import settle
+from tests.support.cib.whys import cib, p
+
+NAMES = "abcde"
+
+
+def _set(number: int, names: str, more: str = "") -> str:
+    refs = "".join(f'<resource_ref id="{name}"/>' for name in names)
+    return f'<resource_set id="s{number}" {more}>{refs}</resource_set>'
+
+
+SETS = {
+    "one sequence": _set(1, "abcd"),
+    "two sequences": _set(1, "ab") + _set(2, "cd"),
+    "parallel, then a sequence": _set(1, "ab", 'sequential="false"') + _set(2, "cd"),
+    "a sequence, then parallel": _set(1, "ab") + _set(2, "cd", 'sequential="false"'),
+    "parallel twice": _set(1, "ab", 'sequential="false"') + _set(2, "cde", 'sequential="false"'),
+    "three sets": _set(1, "ab") + _set(2, "c") + _set(3, "de", 'sequential="false"'),
+}
+
+
+def _depending(edges: Iterable[tuple[str, str]], stopped: str) -> set[str]:
+    """*stopped* and what depends on it, by (dependent, on what)."""
+    pairs, found = set(edges), {stopped}
+    while more := {dependent for dependent, on in pairs if on in found} - found:
+        found |= more
+    return found
+
+
+def _without(constraint: str, stopped: str) -> set[str]:
+    """What the scheduler leaves stopped when *stopped* is."""
+    off = '<meta_attributes id="m"><nvpair id="m-t" name="target-role" value="Stopped"/></meta_attributes>'
+    text = cib("".join(p(name, off if name == stopped else "") for name in NAMES), constraint)
+    return set(NAMES) - {each.resource for each in settle(text)[-1].active}
+
+
+@pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
+@pytest.mark.parametrize("stopped", NAMES)
+@pytest.mark.parametrize("sets", SETS.values(), ids=SETS)
+def test_the_scheduler_stops_what_depends(sets: str, stopped: str) -> None:
+    together = f'<rsc_colocation id="x" score="INFINITY">{sets}</rsc_colocation>'
+    found = [(edge.first, edge.then) for edge in direct(colocations, etree.fromstring(cib("", together)))]
+    assert _without(together, stopped) == _depending(found, stopped)
+    after = f'<rsc_order id="x" kind="Mandatory">{sets}</rsc_order>'
+    found = [(edge.then, edge.first) for edge in direct(orders, etree.fromstring(cib("", after)))]
+    assert _without(after, stopped) == _depending(found, stopped)
+
+
+def test_a_proofs_reasons_come_from_the_sets() -> None:
+    """Members of a parallel set are no reason for one another."""
+    text = cib("".join(p(name) for name in NAMES), f'<rsc_order id="x">{SETS["parallel, then a sequence"]}</rsc_order>')
+    found = {(link.cause, link.effect) for link in links(read_inventory(etree.fromstring(text)))}
+    assert found == {("a", "c"), ("b", "c"), ("c", "d")}

@@ -1,0 +1,136 @@
+"""`quorate cib diff|drift|plan|apply|rollback` from the command line."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from quorate.cib.generate.build import build
+from quorate.cib.generate.crm import render_crm
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.plan.errors import ChangedSince
+from quorate.cib.topology.reader import parse_topology
+from quorate.cli.cib import plan
+from quorate.cli.cib.generate import cib
+from tests.support.cib.fakecluster import SMALL, FakeCluster, at_rest, changed, patient
+from tests.support.cib.topologies import LAB
+
+PARAMETER = ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"')
+BAN = (
+    "<constraints/>",
+    '<constraints><rsc_location id="cli-ban-d-on-n1" rsc="d" node="n1" score="-INFINITY"/></constraints>',
+)
+
+
+def run(*arguments: str) -> Result:
+    return CliRunner().invoke(cib, list(arguments))
+
+
+@pytest.fixture(scope="module")
+def rest() -> str:
+    return at_rest(SMALL)
+
+
+@pytest.fixture
+def files(tmp_path: Path, rest: str) -> dict[str, str]:
+    """old.xml (at rest), new.xml (two changes), and a plan between them to be written."""
+    texts = {"old": rest, "new": changed(BAN, PARAMETER)}
+    for name, text in texts.items():
+        (tmp_path / f"{name}.xml").write_text(text)
+    return {**{name: str(tmp_path / f"{name}.xml") for name in texts}, "plan": str(tmp_path / "change.plan")}
+
+
+@pytest.fixture
+def live(monkeypatch: pytest.MonkeyPatch, rest: str, tmp_path: Path) -> FakeCluster:
+    """The cluster that 'live' is; copies go to the test's folder, and waiting costs no time."""
+    cluster = FakeCluster(rest, tmp_path)
+    monkeypatch.setattr(plan, "LocalCluster", lambda: cluster)
+    monkeypatch.setattr(plan, "Patience", patient)
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    return cluster
+
+
+def test_diff_of_two_files(files: dict[str, str]) -> None:
+    result = run("diff", files["old"], files["new"])
+    assert result.exit_code == 1
+    assert result.output.splitlines() == [
+        "+ constraint cli-ban-d-on-n1: location d on n1 (score=-INFINITY)",
+        "~ d: parameter fake: one → two",
+    ]
+    assert run("diff", files["old"], files["old"]).output == "no difference\n"
+    told = json.loads(run("diff", files["old"], files["new"], "--json").output)
+    assert [(each["kind"], each["action"]) for each in told] == [("constraint", "added"), ("parameter", "changed")]
+
+
+def test_topology_xml_and_crmsh_text_are_alike(tmp_path: Path) -> None:
+    model = build(parse_topology(LAB))
+    texts = {"t.yaml": LAB, "t.xml": render_cib(model), "t.crm": render_crm(model)}
+    for name, text in texts.items():
+        (tmp_path / name).write_text(text)
+    for one, other in (("t.yaml", "t.xml"), ("t.xml", "t.crm")):
+        result = run("diff", str(tmp_path / one), str(tmp_path / other))
+        assert (result.exit_code, result.output) == (0, "no difference\n")
+
+
+def test_drift_names_leftovers(files: dict[str, str], live: FakeCluster) -> None:
+    live.file.write_text(Path(files["new"]).read_text())
+    result = run("drift", files["old"])
+    assert result.exit_code == 1
+    assert "left over from `crm resource ban`" in result.output
+    assert result.output.endswith("drifted in 2 places, 1 of them like a command's leftover\n")
+    live.file.write_text(Path(files["old"]).read_text())
+    result = run("drift", files["old"], "live")
+    assert (result.exit_code, result.output) == (0, "no drift\n")
+
+
+def test_plan_apply_and_rollback(files: dict[str, str], live: FakeCluster) -> None:
+    planned = run("plan", files["new"], "--save", files["plan"])
+    assert planned.exit_code == 0, planned.output
+    for line in (
+        "Cluster small: n1, n2, n3; epoch 0.7",
+        "2 changes:",
+        "  move d from n1 to n2",
+        "  d: n1 → n2",
+        "  ! the only instance of d moves from n1 to n2: nobody serves meanwhile",
+        f"saved: {files['plan']}",
+    ):
+        assert line in planned.output.splitlines()
+    applied = run("apply", files["plan"], "--with", "cibadmin")
+    assert applied.exit_code == 0, applied.output
+    assert applied.output.startswith("applied: all is as planned (0 s)\nthe former CIB: ")
+    copy = applied.output.rpartition("the former CIB: ")[2].strip()
+    assert isinstance(run("apply", files["plan"]).exception, ChangedSince)
+    back = run("rollback", copy, "--json")
+    assert back.exit_code == 0, back.output
+    assert json.loads(back.output)["differences"] == []
+    assert run("diff", files["old"]).exit_code == 0
+
+
+def test_a_plan_against_a_saved_cib(files: dict[str, str]) -> None:
+    told = json.loads(run("plan", files["new"], "--against", files["old"], "--json").output)
+    assert [each["kind"] for each in told["prediction"]["effects"]] == ["move"]
+    assert "configuration" not in told
+
+
+def test_what_differs_ends_with_1(files: dict[str, str], live: FakeCluster) -> None:
+    run("plan", files["new"], "--save", files["plan"])
+    live.waits_in_vain = True
+    result = run("apply", files["plan"], "--deadline", "9", "--with", "cibadmin")
+    assert result.exit_code == 1
+    assert result.output.startswith("differs: the cluster has not come to rest after 9 s")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        (("diff", "{old}", "{new}", "--lab", "x"), "neither of both is 'live'"),
+        (("plan", "{new}", "--against", "{old}", "--lab", "x"), "exclude each other"),
+        (("apply", "{old}"), "is not a plan"),
+    ],
+)
+def test_bad_input_is_one_sentence(arguments: tuple[str, ...], words: str, files: dict[str, str]) -> None:
+    result = run(*(argument.format(**files) for argument in arguments))
+    assert words in str(result.exception)

@@ -1,0 +1,262 @@
+"""Differences as changes that a person would name; and no secret in them."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from quorate.cib.canonical.normalize import meaning
+from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, differences, leftovers
+from quorate.cib.plan.predict import Effect, Instance, Prediction
+from quorate.cib.plan.reloading import annotated, declared, parse_metadata
+from quorate.cib.plan.risk import risks
+from quorate.lib.errors import Problem
+from quorate.lib.redact import REDACTED
+from tests.support.cib.fakecluster import SMALL, changed
+
+NONE = "<constraints/>"
+BAN = '<constraints><rsc_location id="{name}" rsc="d" node="n1" score="-INFINITY"/></constraints>'
+MONITOR = '<op id="d-monitor" name="monitor" interval="10s" timeout="20s"/>'
+N2 = '<node id="12" uname="n2"/>'
+
+
+def after(extra: str) -> tuple[str, str]:
+    """Sections behind the constraints."""
+    return NONE, NONE + extra
+
+
+def diff(*pairs: tuple[str, str]) -> tuple[Change, ...]:
+    return differences(meaning(SMALL), meaning(changed(*pairs)))
+
+
+def standby(value: str) -> tuple[str, str]:
+    inside = f'<instance_attributes id="i"><nvpair id="s" name="standby" value="{value}"/></instance_attributes>'
+    return N2, f'<node id="12" uname="n2">{inside}</node>'
+
+
+CASES = {
+    "parameter": (
+        ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"'),
+        Change("parameter", CHANGED, "d", "fake", "one", "two"),
+    ),
+    "meta": (
+        ('name="interleave" value="true"', 'name="interleave" value="no"'),
+        Change("meta", REMOVED, "web-clone", "interleave", "true"),
+    ),
+    "interval": (
+        ('interval="10s"', 'interval="11s"'),
+        Change("operation", CHANGED, "d", "monitor", "10s timeout=20s", "11s timeout=20s"),
+    ),
+    "timeout": (
+        ('timeout="20s"', 'timeout="30s"'),
+        Change("operation option", CHANGED, "d", "monitor 10s timeout", "20s", "30s"),
+    ),
+    "operation gone": ((MONITOR, ""), Change("operation", REMOVED, "d", "monitor 10s", "timeout=20s")),
+    "constraint": (
+        (NONE, '<constraints><rsc_order id="o" first="d" then="web-clone"/></constraints>'),
+        Change("constraint", ADDED, "o", new="order d then web-clone (kind=Mandatory)"),
+    ),
+    "property": (
+        ('name="stonith-enabled" value="false"', 'name="stonith-enabled" value="true"'),
+        Change("property", CHANGED, "", "stonith-enabled", "false", "true (by default)"),
+    ),
+    "node": (('<node id="13" uname="n3"/>', ""), Change("node", REMOVED, "n3", old="member")),
+    "node attribute": (standby("on"), Change("node attribute", ADDED, "n2", "standby", new="on")),
+    "tag": (after('<tags><tag id="t"><obj_ref id="d"/></tag></tags>'), Change("tag", ADDED, "t", new="d")),
+    "resource default": (
+        after(
+            '<rsc_defaults><meta_attributes id="m"><nvpair id="v" name="priority" value="7"/></meta_attributes>'
+            "</rsc_defaults>"
+        ),
+        Change("resource default", ADDED, "", "priority", new="7"),
+    ),
+    "level": (
+        after('<fencing-topology><fencing-level id="l" target="n1" index="1" devices="a, b"/></fencing-topology>'),
+        Change("fencing level", ADDED, "n1 1", new="a,b"),
+    ),
+    "alert": (
+        after('<alerts><alert id="a" path="/x"><recipient id="r" value="me"/></alert></alerts>'),
+        Change("alert", ADDED, "a", new="/x", details=("recipient me",)),
+    ),
+    "acl": (
+        after('<acls><acl_role id="r"><acl_permission id="p" kind="read" xpath="/cib"/></acl_role></acls>'),
+        Change("acl", ADDED, "role r", new="acl_permission (kind=read, xpath=/cib)"),
+    ),
+    "type": (
+        (
+            '<primitive id="d" class="ocf" provider="pacemaker" type="Dummy">',
+            '<primitive id="d" class="ocf" provider="x" type="Y">',
+        ),
+        Change("resource", CHANGED, "d", old="ocf:pacemaker:Dummy", new="ocf:x:Y"),
+    ),
+}
+
+
+@pytest.mark.parametrize(("pair", "wanted"), CASES.values(), ids=CASES)
+def test_each_kind_of_change(pair: tuple[str, str], wanted: Change) -> None:
+    assert diff(pair) == (wanted,)
+    told = json.loads(json.dumps(wanted.as_json()))
+    assert told["place"] == wanted.place
+    back = differences(meaning(changed(pair)), meaning(SMALL))
+    assert [(each.subject, each.old, each.new) for each in back] == [(wanted.subject, wanted.new, wanted.old)]
+
+
+def test_a_resource_comes_and_goes_as_a_whole() -> None:
+    more = '<primitive id="e" class="ocf" provider="p" type="T">'
+    more += '<operations><op id="e1" name="stop" timeout="9"/></operations>'
+    more += '<instance_attributes id="ei"><nvpair id="ep" name="a" value="b"/></instance_attributes></primitive>'
+    change = Change("resource", ADDED, "e", new="ocf:p:T", details=("operation stop timeout=9s", "parameter a=b"))
+    assert diff(('<clone id="web-clone">', f'{more}<clone id="web-clone">')) == (change,)
+
+
+def test_a_constraint_with_another_score_is_one_change_and_a_renamed_one_is_none() -> None:
+    one, other = (changed((NONE, BAN.format(name=name))) for name in ("x", "y"))
+    assert differences(meaning(one), meaning(other)) == ()
+    stronger = meaning(one.replace("-INFINITY", "-5"))
+    change = Change(
+        "constraint", CHANGED, "x", old="location d on n1 (score=-INFINITY)", new="location d on n1 (score=-5)"
+    )
+    assert differences(meaning(one), stronger) == (change,)
+
+
+def test_leftovers_are_named_on_the_cluster_s_side_only() -> None:
+    drifted = meaning(changed((NONE, BAN.format(name="cli-ban-d-on-n1")), standby("on")))
+    found = leftovers(differences(meaning(SMALL), drifted), "new")
+    assert ["crm resource ban" in found[0].note, "crm node standby" in found[1].note] == [True, True]
+    back = leftovers(differences(drifted, meaning(SMALL)), "old")
+    assert all(each.note for each in back)
+    assert not any(each.note for each in leftovers(differences(meaning(SMALL), drifted), "old"))
+
+
+@pytest.mark.parametrize(
+    "pair",
+    [
+        ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="passwd" value="hunter2"'),
+        ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="url" value="http://me:hunter2@x/"'),
+        after(
+            '<alerts><alert id="a" path="/x"><instance_attributes id="ai"><nvpair id="t" name="token" value="hunter2"/>'
+            "</instance_attributes></alert></alerts>"
+        ),
+        (
+            '<clone id="web-clone">',
+            '<primitive id="z" class="stonith" type="t"><instance_attributes id="zi"><nvpair id="zp" name="password" '
+            'value="hunter2"/></instance_attributes></primitive><clone id="web-clone">',
+        ),
+        (
+            '<clone id="web-clone">',
+            '<bundle id="z"><podman image="i" options="-e DB_PASSWORD=hunter2"/></bundle><clone id="web-clone">',
+        ),
+        (
+            '<clone id="web-clone">',
+            '<future id="z"><nvpair id="zp" name="password" value="hunter2"/></future><clone id="web-clone">',
+        ),
+    ],
+)
+def test_a_secret_is_never_told(pair: tuple[str, str]) -> None:
+    told = json.dumps([change.as_json() for change in diff(pair)])
+    assert REDACTED in told
+    assert "hunter2" not in told
+
+
+def test_a_changed_secret_is_a_change() -> None:
+    one, other = (
+        meaning(changed(('id="d-fake" name="fake" value="one"', f'id="d-fake" name="password" value="{value}"')))
+        for value in ("a", "b")
+    )
+    assert differences(one, other) == (Change("parameter", CHANGED, "d", "password", REDACTED, REDACTED),)
+
+
+# -- what can be reloaded --------------------------------------------------------------------------------------
+
+METADATA = """<?xml version="1.0"?><resource-agent name="x"><parameters>
+<parameter name="a" reloadable="1"/><parameter name="b" reloadable="0"/></parameters>
+<actions><action name="start"/>{more}</actions></resource-agent>"""
+
+
+def test_reloadable_parameters_come_from_the_metadata() -> None:
+    assert parse_metadata(METADATA.format(more='<action name="reload-agent"/>')) == {"a"}
+    assert parse_metadata(METADATA.format(more='<action name="reload"/>')) == frozenset()
+    with pytest.raises(Problem, match="metadata"):
+        parse_metadata("none")
+
+
+def test_ours_are_known_from_their_declarations() -> None:
+    assert "peers" not in (declared("ocf:quorate:dashboard") or ())
+    assert declared("ocf:quorate:dashboard")
+    assert declared("ocf:heartbeat:IPaddr2") is None
+
+
+@pytest.mark.parametrize(("known", "words"), [({"fake"}, "can reload"), (set(), "needs a restart"), (None, "")])
+def test_a_changed_parameter_says_whether_it_is_reloadable(known: set[str] | None, words: str) -> None:
+    pair = CASES["parameter"][0]
+    old, new = meaning(SMALL), meaning(changed(pair))
+    told = annotated(diff(pair), old, new, lambda agent: None if known is None else frozenset(known))
+    assert [words in change.note for change in told] == [True]
+    assert bool(told[0].note) is bool(words)
+
+
+# -- risks -----------------------------------------------------------------------------------------------------
+
+NODES = ("n1", "n2", "n3")
+WEB = tuple(Instance("web", node, "Started") for node in NODES)
+
+
+def codes(
+    old: str, new: str, *effects: Effect, before: tuple[Instance, ...] = WEB, left: tuple[Instance, ...] = WEB
+) -> list[str]:
+    first, then = meaning(old), meaning(new)
+    found = risks(differences(first, then), Prediction(effects, before, left), first, then)
+    return [risk.code for risk in found]
+
+
+def test_all_instances_at_once_are_a_risk_and_one_after_the_other_are_not() -> None:
+    at_once = tuple(Effect("restart", "web", node) for node in NODES)
+    assert codes(SMALL, SMALL, *at_once) == ["restart-all"]
+    assert codes(SMALL, SMALL, *at_once[:2]) == []
+    assert codes(SMALL, SMALL, *at_once[:2], Effect("stop", "web", "n3"), left=WEB[:2]) == ["restart-all"]
+    assert codes(SMALL, SMALL, *(Effect("restart", "web", node, already=True) for node in NODES)) == []
+    alone = (Instance("d", "n1", "Started"),)
+    assert codes(SMALL, SMALL, Effect("move", "d", "n1", "n2"), before=alone, left=alone) == ["restart-only"]
+
+
+def test_fencing_the_last_instance_and_what_is_blocked() -> None:
+    assert codes(SMALL, SMALL, Effect("fence", "", "n1")) == ["fencing"]
+    stops = tuple(Effect("stop", "web", node) for node in NODES)
+    assert codes(SMALL, SMALL, *stops, left=()) == ["last-instance"]
+    assert codes(SMALL, SMALL, *stops[:2], left=WEB[2:]) == []
+    assert codes(SMALL, SMALL, Effect("stop", "web", "n1", blocked=True)) == ["blocked"]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "code"),
+    [
+        ("stonith-enabled", "false", "stonith-off"),
+        ("no-quorum-policy", "ignore", "quorum-off"),
+        ("maintenance-mode", "yes", "maintenance"),
+        ("stop-all-resources", "true", "stop-all"),
+    ],
+)
+def test_properties_that_take_the_net_away(name: str, value: str, code: str) -> None:
+    fence = changed(('name="stonith-enabled" value="false"', 'name="stonith-enabled" value="true"'))
+    spot = '<nvpair id="o-fencing" name="stonith-enabled" value="true"/>'
+    new = fence.replace(spot, f'<nvpair id="o-x" name="{name}" value="{value}"/>')
+    assert codes(fence, new) == [code]
+    assert codes(new, new) == []
+
+
+def test_data_and_fencing_devices_that_go() -> None:
+    device = '<primitive id="f" class="stonith" type="fence_x"/><clone id="web-clone">'
+    database = '<primitive id="g" class="ocf" provider="heartbeat" type="galera"/><clone id="web-clone">'
+    with_device = changed(
+        ('<clone id="web-clone">', device),
+        ('name="stonith-enabled" value="false"', 'name="stonith-enabled" value="true"'),
+    )
+    without = with_device.replace(device, '<clone id="web-clone">')
+    assert codes(with_device, without) == ["fencing-device", "no-device"]
+    assert codes(changed(('<clone id="web-clone">', database)), SMALL) == ["removes-data-service"]
+    promotable = changed(
+        ('<nvpair id="web-interleave"', '<nvpair id="p" name="promotable" value="true"/><nvpair id="web-interleave"')
+    )
+    gone = promotable[: promotable.index("<clone ")] + promotable[promotable.index("</clone>") + 8 :]
+    assert codes(promotable, gone) == ["removes-data-service"]

@@ -1,0 +1,114 @@
+"""Any CIB read: XML, the configuration alone, crmsh text, a topology, the running cluster."""
+
+from __future__ import annotations
+
+import io
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from quorate.cib.canonical.exact import difference
+from quorate.cib.document import document_of, load_document, parse_document
+from quorate.cib.generate.build import build
+from quorate.cib.generate.crm import render_crm
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.reader import parse_topology
+from quorate.cib.topology.starter import starter
+from quorate.lib.errors import Problem, Unavailable
+
+Write = Callable[..., Path]
+
+XML = """<?xml version="1.0"?>
+<cib validate-with="pacemaker-3.7">
+  <configuration>
+    <crm_config/>
+    <nodes>
+      <node id="1" uname="n1"/>
+    </nodes>
+    <resources/>
+    <constraints/>
+  </configuration>
+</cib>
+"""
+
+
+def test_xml_keeps_the_lines() -> None:
+    document = parse_document(XML, "cib.xml")
+    node = document.root.find("configuration/nodes/node")
+    assert node is not None
+    assert (document.form, document.line(node), document.lines["1"]) == ("xml", 6, 6)
+    assert parse_document(document.xml(), "again").xml() == document.xml()
+
+
+def test_lines_count_from_the_top_of_the_file() -> None:
+    assert parse_document("\n\n" + XML, "cib.xml").lines["1"] == 8
+
+
+def test_a_configuration_alone_is_a_cib() -> None:
+    start, end = XML.index("<configuration>"), XML.index("</cib>")
+    document = parse_document(XML[start:end], "part.xml")
+    assert document.root.tag == "cib"
+    assert document.lines["1"] == 4
+
+
+def test_crm_text_knows_its_lines() -> None:
+    document = parse_document("node 1: n1\n\nprimitive p Dummy \\\n\top monitor interval=10s\n", "c.crm")
+    operation = document.root.find(".//op")
+    assert operation is not None
+    assert (document.form, document.lines["p"], document.lines["p-monitor-10s"]) == ("crm", 3, 4)
+    assert document.line(operation) == 4
+
+
+@pytest.mark.parametrize(
+    ("text", "sentence"),
+    [
+        ("<cib><configuration>", "f:1: not well-formed XML"),
+        ("\n<a/>", "f: is not a CIB: the root element is <a>"),
+        ("<cib/>", "f: is not a CIB: it has no <configuration>"),
+        ("", "f: has no configuration in it"),
+        ("# nothing\n", "f: has no configuration in it"),
+        ("nodes:\n- n1\n", "f:1: unknown command 'nodes:'; did you mean 'node'?"),
+    ],
+)
+def test_what_is_no_cib_is_said(text: str, sentence: str) -> None:
+    with pytest.raises(Problem) as caught:
+        parse_document(text, "f")
+    assert sentence in str(caught.value)
+
+
+def test_a_topology_is_generated_first(write: Write) -> None:
+    path = str(write(starter()))
+    document = document_of(path)
+    expected = render_cib(build(parse_topology(starter())))
+    assert difference(expected, document.xml()) == ""
+    assert document.lines == {}
+    node = document.root.find("configuration/nodes/node")
+    assert node is not None
+    assert document.line(node) is None
+
+
+def test_both_renderings_of_a_topology_are_the_same_cib(write: Write) -> None:
+    cib = build(parse_topology(starter()))
+    assert difference(render_cib(cib), load_document(str(write(render_crm(cib), "c.crm"))).xml()) == ""
+
+
+def test_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(buffer=io.BytesIO(XML.encode())))
+    document = load_document("-")
+    assert (document.name, document.lines["1"]) == ("standard input", 6)
+
+
+def test_live_asks_the_cluster(monkeypatch: pytest.MonkeyPatch, write: Write) -> None:
+    program = write("#!/bin/sh\n[ \"$1\" = --query ] && cat <<'.'\n" + XML + ".\n", "cibadmin")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{program.parent}:/bin")
+    assert load_document("live").name == "live"
+    program.write_text("#!/bin/sh\necho 'Could not connect' >&2; exit 102\n")
+    with pytest.raises(Unavailable, match="no running cluster gave its CIB: Could not connect"):
+        document_of("live")
+    monkeypatch.setenv("PATH", "/nonexistent")
+    with pytest.raises(Unavailable, match="cibadmin is not installed"):
+        load_document("live")

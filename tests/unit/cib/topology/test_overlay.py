@@ -1,0 +1,91 @@
+"""Environments as overlays of one base."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from quorate.cib.topology.model import Topology
+from quorate.cib.topology.reader import read_topology
+from quorate.lib.errors import Problem
+from tests.support.cib.topologies import LAB
+
+Write = Callable[..., Path]
+
+
+def over(write: Write, text: str) -> Topology:
+    return read_topology(write(LAB, "base.yaml"), [write(text, "prod.yaml")])
+
+
+def test_mappings_merge_and_lists_merge_by_name(write: Write) -> None:
+    topology = over(
+        write,
+        "cluster: {name: prod, options: {cluster-delay: 70s}}\n"
+        "nodes:\n  - {name: n2, address: 10.1.1.2}\n  - {name: n4, address: 10.1.1.4}\n"
+        "fencing: {power: {nodes: null, parameters: {ip: 10.1.1.9}}}\n"
+        "services: {dashboard: null, keystone: {id: identity}}\n",
+    )
+    assert topology.name == "prod"
+    assert {"dc-deadtime", "cluster-delay"} <= dict(topology.options).keys()
+    assert [(node.name, node.address) for node in topology.nodes] == [
+        ("n1", "172.30.77.11"),
+        ("n2", "10.1.1.2"),
+        ("n3", "172.30.77.13"),
+        ("n4", "10.1.1.4"),
+    ]
+    (device,) = topology.fencing
+    assert device.nodes == ("n1", "n2", "n3", "n4")
+    assert device.parameters == (("ip", "10.1.1.9"), ("passwd_script", "/etc/quorate/power"))
+    assert [service.id for service in topology.services] == ["galera", "rabbitmq", "identity", "nova-api"]
+
+
+def test_a_named_thing_is_removed_by_an_empty_value(write: Write) -> None:
+    topology = over(write, "nodes: {n3: null}\nfencing: {power: {nodes: [n1, n2]}}\n")
+    assert [node.name for node in topology.nodes] == ["n1", "n2"]
+
+
+def test_a_file_can_name_its_base(write: Write) -> None:
+    write(LAB, "base.yaml")
+    middle = write("base: base.yaml\ncluster: {name: middle}\n", "middle.yaml")
+    top = write(f"base: {middle.name}\nordering: mandatory\n", "top.yaml")
+    topology = read_topology(top)
+    assert topology.name == "middle"
+    assert {service.ordering for service in topology.services} == {"Mandatory"}
+
+
+def test_no_overlay_changes_nothing(write: Write) -> None:
+    assert over(write, "{}\n") == read_topology(write(LAB))
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("services: {keystone: {idd: x}}\n", "prod.yaml:1: services.keystone.idd: unknown key 'idd'"),
+        (
+            "services: {galeria: null}\n",
+            "prod.yaml:1: services.galeria: removes 'galeria', which the base does not have",
+        ),
+        ("nodes: {n9: null}\n", "prod.yaml:1: nodes.n9: removes 'n9', which the base does not have"),
+        ("nodes: {n9: {}}\n", "prod.yaml:1: nodes.n9: the key 'address' is missing"),
+        ("fencing: null\n", "base.yaml:1: the key 'fencing' is missing"),
+        ("nodes: {n1: {address: 172.30.77.12}}\n", "base.yaml:6: nodes[1].address: duplicate node address"),
+        ("base: other.yaml\n", "prod.yaml:1: base: an overlay has no base of its own"),
+        ("- 1\n", "prod.yaml:1: must be a mapping, not a list"),
+    ],
+)
+def test_complaints_name_the_file_that_holds_the_mistake(write: Write, text: str, words: str) -> None:
+    with pytest.raises(Problem) as caught:
+        over(write, text)
+    assert words in str(caught.value)
+    assert "\n" not in str(caught.value)
+
+
+def test_a_base_that_leads_back_or_nowhere(write: Write) -> None:
+    write("base: b.yaml\n", "a.yaml")
+    b = write("base: a.yaml\n", "b.yaml")
+    with pytest.raises(Problem, match=r"a\.yaml:1: base: \S+b\.yaml is its own base"):
+        read_topology(b)
+    with pytest.raises(Problem, match=r"c\.yaml:1: base: .*none\.yaml: cannot be read"):
+        read_topology(write("base: none.yaml\n", "c.yaml"))

@@ -1,0 +1,127 @@
+"""The published schema and the reader: what one takes the other takes, and both refuse what is unknown."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import jsonschema
+import pytest
+import yaml
+
+from quorate.cib.topology.reader import parse_topology
+from quorate.cib.topology.schema import topology_schema
+from quorate.cib.topology.starter import starter
+from quorate.lib.errors import Problem
+from tests.support.cib.topologies import LAB, VIP
+from tests.support.cib.whole import ROUND_ROBIN, RULED, WHOLE, document
+
+LABS = Path(__file__).parents[4] / "lab"
+EXAMPLES = {
+    "starter": starter(),
+    "lab": LAB + VIP,
+    "whole": WHOLE + RULED,
+    "round-robin": LAB + ROUND_ROBIN,
+    **{file.stem: file.read_text() for file in (LABS / "topology.yaml", LABS / "topologies" / "heartbeat.yaml")},
+}
+VALIDATOR = jsonschema.Draft202012Validator(topology_schema())
+
+
+def test_the_schema_is_one() -> None:
+    jsonschema.Draft202012Validator.check_schema(topology_schema())
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_every_example_validates(name: str) -> None:
+    VALIDATOR.validate(document(EXAMPLES[name]))
+
+
+# The operator's own names: no key is unknown there, and the reader judges them by what they name.
+FREE = (
+    "attributes",
+    "utilization",
+    "hosts",
+    "parameters",
+    "prefers",
+    "addresses",
+    "active",
+    "tags",
+    "resources",
+    "operations",
+)
+
+
+def records(value: Any, path: tuple[str | int, ...] = ()) -> Iterator[tuple[str | int, ...]]:
+    """The path of every mapping in a document whose keys are declared."""
+    if isinstance(value, dict):
+        if not path or path[-1] not in FREE:
+            yield path
+        for key, item in value.items():
+            yield from records(item, (*path, key))
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from records(item, (*path, index))
+
+
+def at(value: Any, path: tuple[str | int, ...]) -> Any:
+    for step in path:
+        value = value[step]
+    return value
+
+
+@pytest.mark.parametrize("name", ["whole", "round-robin"])
+def test_an_unknown_key_fails_in_both(name: str) -> None:
+    whole = document(EXAMPLES[name])
+    # One of each kind: the elements of a list are all read alike.
+    paths = {tuple(step for step in path if isinstance(step, str)): path for path in records(whole)}.values()
+    assert len(paths) > 10
+    for path in paths:
+        bad = copy.deepcopy(whole)
+        at(bad, path)["no-such-key"] = 1
+        assert not VALIDATOR.is_valid(bad), path
+        with pytest.raises(Problem, match="no-such-key"):
+            parse_topology(yaml.safe_dump(bad))
+
+
+def test_a_missing_key_fails_in_both() -> None:
+    whole = document(WHOLE)
+    for path in [
+        ("nodes",),
+        ("nodes", 0, "address"),
+        ("remotes", 0, "name"),
+        ("fencing", 0, "name"),
+        ("levels", 0, "devices"),
+        ("frontend", "kind"),
+        ("frontend", "addresses"),
+        ("alerts", 0, "path"),
+        ("resources", "web", "group", 0, "name"),
+    ]:
+        bad = copy.deepcopy(whole)
+        del at(bad, path[:-1])[path[-1]]
+        assert not VALIDATOR.is_valid(bad), path
+        with pytest.raises(Problem, match=f"the key '{path[-1]}' is missing"):
+            parse_topology(yaml.safe_dump(bad))
+
+
+@pytest.mark.parametrize(
+    ("path", "value"),
+    [
+        (("nodes",), "n1"),
+        (("nodes", 0, "roles"), "controller"),
+        (("cluster", "options", "placement-strategy"), "fair"),
+        (("services", "galera", "utilization", "cpu"), "much"),
+        (("fencing", 0, "template"), "ipmy"),
+        (("ordering",), "perhaps"),
+        (("promises", "back"), "perhaps"),
+        (("resources", "db", "operations", "monitor", "interval"), "soon"),
+        (("resources", "web", "group"), {}),
+    ],
+)
+def test_a_wrong_value_fails_in_both(path: tuple[str | int, ...], value: object) -> None:
+    bad = document(WHOLE)
+    at(bad, path[:-1])[path[-1]] = value
+    assert not VALIDATOR.is_valid(bad)
+    with pytest.raises(Problem):
+        parse_topology(yaml.safe_dump(bad))

@@ -1,0 +1,71 @@
+"""Commands that are imported when they are asked for: each is where its group says, and starting costs no library."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import click
+import docker.errors
+import pytest
+import requests.exceptions
+
+from quorate.cli import main
+from quorate.cli.cib import generate
+from quorate.cli.lab import cluster
+from quorate.cli.lazy import LazyGroup
+
+GROUPS = [main.quorate_command, generate.cib, cluster.lab]
+
+
+@pytest.mark.parametrize("group", GROUPS, ids=lambda group: group.name)
+def test_every_command_is_where_its_group_says_and_has_its_name(group: LazyGroup) -> None:
+    context = click.Context(group)
+    names = group.list_commands(context)
+    assert names == sorted(set(names))
+    for name in names:
+        command = group.get_command(context, name)
+        assert command is not None
+        assert command.name == name
+        assert command.get_short_help_str()
+
+
+def test_what_is_not_there_is_none() -> None:
+    assert main.quorate_command.get_command(click.Context(main.quorate_command), "nothing") is None
+
+
+def test_the_topology_s_commands_start_without_the_lab_s_libraries() -> None:
+    code = (
+        "import sys; from quorate.cli.main import quorate_command as q;"
+        "q.main(['cib', 'init'], standalone_mode=False);"
+        "sys.exit(str([m for m in ('docker', 'pika', 'pymysql', 'lxml', 'quorate.lab') if m in sys.modules] or ''))"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert (done.stderr.strip(), "services:" in done.stdout) == ("", True)
+
+
+@pytest.mark.parametrize(
+    "error",
+    [docker.errors.DockerException("gone"), requests.exceptions.ConnectionError("gone")],
+    ids=lambda error: type(error).__name__,
+)
+def test_an_engine_that_goes_away_is_one_sentence(
+    error: Exception, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def fail(*_args: object, **_kwargs: object) -> None:
+        raise error
+
+    monkeypatch.setattr(main.quorate_command, "main", fail)
+    with pytest.raises(SystemExit) as ended:
+        main.main([])
+    assert ended.value.code == 3
+    assert capsys.readouterr().err == "quorate: the Docker engine: gone\n"
+
+
+def test_any_other_error_is_a_mistake_of_ours_and_shown_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(*_args: object, **_kwargs: object) -> None:
+        raise ZeroDivisionError
+
+    monkeypatch.setattr(main.quorate_command, "main", fail)
+    with pytest.raises(ZeroDivisionError):
+        main.main([])

@@ -1,0 +1,68 @@
+"""A real small disk: made, filled to the last block, emptied and taken away. Root only."""
+
+from __future__ import annotations
+
+import dataclasses
+import errno
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import cast
+
+import docker
+import pytest
+
+from quorate.lab.docker import disks
+from quorate.lab.services import service
+from quorate.lib.errors import Failed
+
+
+@pytest.fixture
+def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[disks.Disk]:
+    if why := disks.objection():
+        pytest.skip(why)
+    monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
+    small = disks.Disk("unit", "n1", dataclasses.replace(service("rabbitmq"), disk=16 << 20))
+    try:
+        small.make()
+    except Failed as failure:
+        pytest.skip(str(failure))
+    yield small
+    small.unmount()
+
+
+def test_a_full_disk_takes_nothing_and_is_as_before_afterwards(disk: disks.Disk) -> None:
+    kept = disk.data / "kept"
+    kept.write_bytes(b"1")
+    before = disk.free()
+    disk.fill()
+    assert disk.free() < 4096
+    with pytest.raises(OSError, match="No space") as caught:
+        kept.write_bytes(bytes(64 << 10))
+    assert caught.value.errno == errno.ENOSPC
+    assert [path.name for path in disk.data.iterdir()] == ["kept"], "the service sees nothing of what fills its disk"
+    disk.relieve()
+    disk.relieve()
+    assert abs(disk.free() - before) <= 8192  # what `kept` grew by
+    assert disk.image.stat().st_blocks * 512 < 16 << 20, "filling it takes no space on this machine"
+
+
+def test_disks_are_removed_whatever_the_name_of_their_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
+    made = disks.disks_of("unit", ("n1.example.org", "n1"))
+    assert len({disk.mount_point for disk in made}) == len(made)
+    for disk in made:
+        disk.mount_point.mkdir(parents=True)
+        disk.image.touch()
+    engine = SimpleNamespace(volumes=SimpleNamespace(list=lambda filters: []))
+    assert disks.remove(cast(docker.DockerClient, engine), "unit") == len(made)
+    assert not made[0].image.parent.exists()
+
+
+def test_the_contents_outlast_an_unmount(disk: disks.Disk) -> None:
+    (disk.data / "kept").write_text("here")
+    disk.unmount()
+    assert not disk.mounted
+    disk.mount()
+    disk.mount()
+    assert (disk.data / "kept").read_text() == "here"

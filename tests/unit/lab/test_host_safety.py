@@ -1,0 +1,68 @@
+"""The lab leaves the host's files and services alone."""
+
+from __future__ import annotations
+
+import io
+import subprocess
+import tarfile
+from pathlib import Path
+from unittest.mock import MagicMock
+
+import pytest
+
+from quorate.lab.logs import collect, files
+
+
+@pytest.fixture
+def lab() -> MagicMock:
+    lab = MagicMock(nodes=["n1"])
+    lab.name = "test"
+    lab.exec().out = ""
+    lab.container().logs.return_value = lab.client.containers.get().logs.return_value = b""
+    return lab
+
+
+def test_collect_takes_only_regular_files(lab: MagicMock, tmp_path: Path) -> None:
+    victim = tmp_path / "victim"
+    victim.write_text("password=original")
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name, kind in (
+            ("symlink", tarfile.SYMTYPE),
+            ("hardlink", tarfile.LNKTYPE),
+            ("fifo", tarfile.FIFOTYPE),
+            ("device", tarfile.CHRTYPE),
+            (str(victim), tarfile.REGTYPE),
+            ("../" * 20 + str(victim)[1:], tarfile.REGTYPE),
+            ("good.log", tarfile.REGTYPE),
+        ):
+            entry = tarfile.TarInfo(name)
+            entry.type, entry.linkname, entry.mode = kind, str(victim), 0o4755
+            archive.addfile(entry)
+    lab.container().get_archive.return_value = [packed.getvalue()], {}
+    (collected,) = (collect.collect(lab, tmp_path / "out") / "n1/log").iterdir()
+    assert collected.name == "good.log"
+    assert not collected.stat().st_mode & 0o4111
+    assert victim.read_text() == "password=original"
+
+
+def test_run_logs_stay_in_their_directory(lab: MagicMock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = (f"{tmp_path}/absolute", "/var/log/../relative", "/var/log/good.log")
+    monkeypatch.setattr(files, "read", lambda *_: dict.fromkeys(names, "text"))
+    lab.exec().out = "=== quorate: ../state\ntext"
+    assert collect.collect_run(lab, tmp_path, {}, 0) == []
+    assert [path for path in tmp_path.rglob("*") if path.is_file()] == [tmp_path / "logs/n1/good.log"]
+
+
+def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
+    script = Path(collect.__file__).with_name("setup.sh").read_text()
+    script = script.replace("/usr/sbin/policy-rc.d", "policy").replace("/run/quorate-setup.lock", "lock")
+    stubs = """
+        id() { echo 0; }
+        apt-get() { [[ $* != *" install "* ]] || touch done; }
+        dpkg-query() { if [ "$4" = corosync ] || [ -e done ]; then echo installed; fi; }
+        systemctl() { [ "$1" = disable ] && echo "${@:3}" >>disabled; }
+    """
+    output = subprocess.check_output(["bash", "-c", stubs + script, "setup", "packages"], cwd=tmp_path, text=True)
+    assert (tmp_path / "disabled").read_text() == "pacemaker\n"
+    assert "pacemaker.service" in output

@@ -1,0 +1,262 @@
+"""The smallest change that NDB takes: each one as literal SQL before and after, and what is refused instead."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.lib.admin.ndb_schema.edits import diff
+from quorate.lib.admin.ndb_schema.live import alters
+from quorate.lib.admin.ndb_schema.rewriting import STRICT
+from tests.support.schemas import conversion, converted, ids, refused, whys
+
+PARENT = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDB;"
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("CREATE TABLE t (a int) ENGINE=InnoDB", "CREATE TABLE t (a int) ENGINE=NDB"),
+        ("create table t (a int)  engine = 'innodb' ;", "create table t (a int)  engine = NDB ;"),
+        (
+            "CREATE TABLE t (a int) COMMENT 'ENGINE=InnoDB';",
+            "CREATE TABLE t (a int) ENGINE=NDB COMMENT 'ENGINE=InnoDB';",
+        ),
+        ("CREATE TABLE t (a int) /*!50100 ENGINE=MyISAM */", "CREATE TABLE t (a int) /*!50100 ENGINE=NDB */"),
+        ("CREATE TABLE t (a int) ENGINE=ndbcluster", "CREATE TABLE t (a int) ENGINE=ndbcluster"),
+        ("CREATE TABLE t (a int) ENGINE=MEMORY", "CREATE TABLE t (a int) ENGINE=MEMORY"),
+        ("CREATE TEMPORARY TABLE t (a int)", "CREATE TEMPORARY TABLE t (a int) ENGINE=InnoDB"),
+        ("CREATE TEMPORARY TABLE t (a int) ENGINE=NDB", "CREATE TEMPORARY TABLE t (a int) ENGINE=InnoDB"),
+        ("CREATE TEMPORARY TABLE t (a int) ENGINE=MyISAM", "CREATE TEMPORARY TABLE t (a int) ENGINE=MyISAM"),
+    ],
+)
+def test_the_engine(before: str, after: str) -> None:
+    assert converted(before) == after
+
+
+def test_the_second_check_of_a_name_has_none() -> None:
+    """As MariaDB dumps a column that was a Boolean or JSON."""
+    shape = "CREATE TABLE t (a int,\n  CONSTRAINT `CONSTRAINT_1` CHECK (`a` in (0,1))\n) ENGINE=NDB;\n"
+    shape += "CREATE TABLE u (a int,\n  {0}CHECK (`a` in (0,1)),\n  {1}CHECK (a > 0)\n) ENGINE=NDB;"
+    before = shape.format("CONSTRAINT `CONSTRAINT_1` ", "CONSTRAINT `CONSTRAINT_2` ")
+    assert converted(before) == shape.format("", "CONSTRAINT `CONSTRAINT_2` ")
+    assert alters(conversion(before)) == "-- Nothing to change.\n"
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        # As few as suffice, the widest first, none of a key, none with a default.
+        (
+            "a varchar(5000) NOT NULL, b varchar(2000), c VARCHAR(6000) COLLATE utf8mb4_bin NOT NULL",
+            "a varchar(5000) NOT NULL, b varchar(2000), c TEXT COLLATE utf8mb4_bin NOT NULL",
+        ),
+        ("a varchar(500), b varchar(9000), KEY (a)", "a varchar(500), b text, KEY (a)"),
+        ("a varchar(7000) DEFAULT '', b varchar(600) DEFAULT NULL", "a varchar(7000) DEFAULT '', b text DEFAULT NULL"),
+        ("a varbinary(20000), b varbinary(9999), c varbinary(200)", "a blob, b varbinary(9999), c varbinary(200)"),
+        ("a varchar(4000), b varchar(4000), c varchar(4000)", "a text, b text, c varchar(4000)"),
+    ],
+)
+def test_a_row_too_big(before: str, after: str) -> None:
+    shape = "CREATE TABLE t (id int PRIMARY KEY, {}) ENGINE=NDB"
+    assert refused(shape.format(before)) == ["row-size"]
+    assert converted(shape.format(before)) == shape.format(after)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        # The nova table `migrations`: as many of the first columns as fit.
+        ("a varchar(500), b varchar(300), KEY k (id, a(9), b(9))", "a varchar(500), b varchar(300), KEY k (id, a(9))"),
+        (
+            "a text, KEY k (`id` DESC , a(9)) USING BTREE, KEY l (id)",
+            "a text, KEY k (`id`) USING BTREE, KEY l (id)",
+        ),
+        ("a text, KEY k (a(9)), KEY l (id)", "a text, KEY l (id)"),
+        ("a text, KEY l (id), KEY k (a(9))", "a text, KEY l (id)"),
+        ("a text, KEY j (a(8)), KEY l (id), KEY k (a(9)), KEY m (a(2))", "a text, KEY l (id)"),
+        ("a varchar(769),\n  KEY k (a), -- the name\n  KEY l (id)", "a varchar(769),\n  -- the name\n  KEY l (id)"),
+        ("a bit(1), -- the bit\n  KEY k (a)\n", "a bit(1) -- the bit\n"),
+        ("a bit(1) /* x */ ,KEY k (a) /* y */ , KEY l (id)", "a bit(1) /* x */ , /* y */ KEY l (id)"),
+        ("a geometry NOT NULL, SPATIAL KEY k (a)", "a geometry NOT NULL"),
+        ("a int, KEY k ((a + 1), id)", "a int"),
+        ("a int AS (id), UNIQUE KEY k (a)", "a int AS (id) STORED, UNIQUE KEY k (a)"),
+        ("a int GENERATED ALWAYS AS (id) virtual NULL, KEY (a)", "a int GENERATED ALWAYS AS (id) stored NULL, KEY (a)"),
+    ],
+)
+def test_an_index_that_ndb_does_not_take(before: str, after: str) -> None:
+    shape = "CREATE TABLE t (id int PRIMARY KEY, {}) ENGINE=NDB"
+    assert len(refused(shape.format(before))) >= 1
+    assert converted(shape.format(before)) == shape.format(after)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        # The keystone tables *_option: what the row has left, but for 2,048 bytes.
+        ("t text NOT NULL", "t varchar(6983) NOT NULL"),
+        ("t TEXT CHARACTER SET utf8mb3", "t VARCHAR(9311) CHARACTER SET utf8mb3"),
+        ("t text, u blob", "t varchar(3491), u varbinary(13966)"),
+        ("t tinytext, u tinyblob", "t varchar(255), u varbinary(255)"),
+        ("t tinytext, u text", "t varchar(255), u varchar(6727)"),
+    ],
+)
+def test_a_cascade_with_blobs(before: str, after: str) -> None:
+    shape = PARENT + "CREATE TABLE c (x int, {}, FOREIGN KEY (x) REFERENCES p (id) ON DELETE CASCADE) ENGINE=NDB"
+    assert refused(shape.format(before)) == ["fk-cascade-blob"]
+    # Where a column holds less than before, nothing may be cut.
+    strict = f"{STRICT}\n" if {"text", "blob"} & set(before.lower().split()) else ""
+    assert converted(shape.format(before)) == shape.format(after).replace("CREATE TABLE c", f"{strict}CREATE TABLE c")
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        # octavia's `pool`.
+        ("x varchar(16) NOT NULL", "x varchar(30) NOT NULL"),
+        ("x VARCHAR(16), y varchar(16) REFERENCES p (n)", "x VARCHAR(30), y varchar(30) REFERENCES p (n)"),
+        ("x varchar(30)", "x varchar(30)"),
+    ],
+)
+def test_a_foreign_key_of_strings_gets_the_parents_length(before: str, after: str) -> None:
+    shape = "CREATE TABLE p (n varchar(30) PRIMARY KEY) ENGINE=NDB;"
+    shape += "CREATE TABLE c ({}, CONSTRAINT f FOREIGN KEY (x) REFERENCES p (n)) ENGINE=NDB"
+    assert converted(shape.format(before)) == shape.format(after)
+
+
+def test_keys_in_descending_order_ascend() -> None:
+    shape = "CREATE TABLE t (a int, b int, UNIQUE u (a{0}), KEY k (a, b{1})) ENGINE=NDB"
+    assert converted(shape.format(" DESC", "  desc")) == shape.format("", "")
+
+
+def test_mariadbs_own_collation_becomes_mysqls_nearest() -> None:
+    """It is the default since MariaDB 11.5."""
+    shape = "CREATE TABLE t (a varchar(9) COLLATE {0}_{1}, b text COLLATE utf8mb4_bin) ENGINE=NDB COLLATE={2}_{1};"
+    for charset in ("utf8mb3", "utf8mb4"):
+        before = shape.format("utf8mb4", "uca1400_ai_ci", charset)
+        assert converted(before) == shape.format("utf8mb4", "unicode_520_ci", charset)
+
+
+def test_two_cascades_of_one_table_are_one_change() -> None:
+    key = "CONSTRAINT {0} FOREIGN KEY ({0}) REFERENCES p (id) ON DELETE CASCADE"
+    sql = PARENT + f"CREATE TABLE c (x int, y int, t text, {key.format('x')}, {key.format('y')})"
+    done = conversion(sql)
+    assert [(change.what, change.column) for change in done.changes] == [("fk-cascade-blob", "t"), ("engine", "")]
+    assert "it holds at most 6,982 characters (before: 65,535 bytes)" in done.changes[0].reason
+
+
+@pytest.mark.parametrize(
+    ("sql", "rule", "why"),
+    [
+        ("CREATE TABLE t (a varchar(20), UNIQUE KEY u (a(10)))", "unique-prefix", "it would take rows that it refuses"),
+        ("CREATE TABLE t (a varchar(800), UNIQUE KEY u (a))", "key-size", "blind to the collation"),
+        ("CREATE TABLE t (a bit(1), UNIQUE KEY u (a))", "key-bit", "it would refuse rows that it takes now"),
+        ("CREATE TABLE t (a int, UNIQUE KEY u ((a + 1)))", "virtual-key", "it would refuse rows"),
+        ("CREATE TABLE t (a text, FULLTEXT KEY f (a))", "fulltext", "MATCH"),
+        (
+            f"{PARENT} CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id) ON UPDATE CASCADE)",
+            "fk-update-cascade",
+            "1451",
+        ),
+        (f"{PARENT} CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (y))", "fk-not-unique", "a unique key there"),
+        (
+            "CREATE TABLE p (id int PRIMARY KEY) ENGINE=MEMORY; CREATE TABLE c (x int REFERENCES p (id))",
+            "fk-engine",
+            "which of the two",
+        ),
+        (
+            f"{PARENT} CREATE TABLE c (x int REFERENCES p (id) ON DELETE CASCADE, t mediumtext)",
+            "fk-cascade-blob",
+            "'t' is MEDIUMTEXT",
+        ),
+        (
+            f"{PARENT} CREATE TABLE c (x int REFERENCES p (id) ON DELETE CASCADE, t json)",
+            "fk-cascade-blob",
+            "'t' is JSON",
+        ),
+        (
+            f"{PARENT} CREATE TABLE c (x int REFERENCES p (id) ON DELETE CASCADE, t text, v varchar(7000))",
+            "fk-cascade-blob",
+            "do not fit",
+        ),
+        (
+            f"{PARENT} CREATE TABLE c (x int REFERENCES p (id) ON DELETE CASCADE, a varchar(5000), b varchar(5000))",
+            "row-size",
+            "CASCADE rules out",
+        ),
+        ("CREATE TABLE t (a varchar(8000) NOT NULL DEFAULT 'x')", "row-size", "it would still have 32,012 bytes"),
+        ("CREATE TABLE t (a text DEFAULT 'x')", "blob-default", "without it"),
+        ("CREATE TABLE t (a int AUTO_INCREMENT, KEY (a))", "auto-increment-primary", "the service's choice"),
+        ("CREATE TABLE t (a int PRIMARY KEY) PARTITION BY HASH (a)", "partitions", "the service's choice"),
+        ("SAVEPOINT a", "savepoint", "leave the statement out"),
+        (
+            "CREATE TABLE p (u int, UNIQUE a (u), UNIQUE b (u));"
+            "CREATE TABLE c (x int REFERENCES p (u)); DROP INDEX a ON p",
+            "fk-index-dropped",
+            "drop the foreign key before it",
+        ),
+        # An index that is needed is not shortened.
+        (
+            "CREATE TABLE p (u varchar(9), UNIQUE (u));"
+            "CREATE TABLE c (x varchar(800), KEY k (x), CONSTRAINT f FOREIGN KEY (x) REFERENCES p (u))",
+            "key-size",
+            "foreign key 'f' needs an index of all of its columns",
+        ),
+        (
+            "CREATE TABLE t (id int PRIMARY KEY, n int AUTO_INCREMENT, b bit(1), KEY k (b, n))",
+            "key-bit",
+            "AUTO_INCREMENT column 'n' needs an index",
+        ),
+        # What later statements bring is not in the CREATE TABLE.
+        ("CREATE TABLE t (a int); ALTER TABLE t ADD b text, ADD KEY k (b(9))", "key-blob", "mysqldump --no-data"),
+        (
+            "CREATE TABLE t (a int) ENGINE=InnoDB; ALTER TABLE t ENGINE=MEMORY",
+            "other-engine",
+            "leave that statement out",
+        ),
+        # What would be changed makes a new obstacle.
+        (
+            "CREATE TABLE t (id int PRIMARY KEY, a varchar(5000) DEFAULT '', b varchar(4999) AS (a), KEY (id, b))",
+            "row-size",
+            "does not suffice",
+        ),
+    ],
+)
+def test_what_is_refused(sql: str, rule: str, why: str) -> None:
+    said = whys(sql)
+    assert rule in [one[0] for one in said]
+    assert any(why in one[1] for one in said)
+
+
+def test_one_refusal_refuses_the_file() -> None:
+    sql = "CREATE TABLE t (a int) ENGINE=InnoDB;\nCREATE TABLE u (a text, FULLTEXT KEY f (a)) ENGINE=InnoDB"
+    done = conversion(sql)
+    assert done.text == sql
+    assert done.changes == ()
+    (only,) = done.refusals
+    assert (only.finding.table, only.finding.column, only.finding.line) == ("u", "f", 2)
+
+
+def test_the_diff_gives_the_reason_of_each_change() -> None:
+    sql = "SET a = 1;\n\nCREATE TABLE t (\n  a text,\n  KEY k (a(9))\n) ENGINE=InnoDB;\n"
+    done = conversion(sql)
+    assert diff("t.sql", sql, done.text, done.changes) == (
+        "# t.sql:5: t.k: key-blob: removed: column 'a' of this index is TEXT; it only saves time, so queries that"
+        " USE INDEX or FORCE INDEX it need a change\n"
+        "# t.sql:6: t: engine: InnoDB becomes NDB\n"
+        "--- t.sql\n+++ t.sql (NDB)\n@@ -1,6 +1,5 @@\n SET a = 1;\n \n CREATE TABLE t (\n"
+        "-  a text,\n-  KEY k (a(9))\n-) ENGINE=InnoDB;\n+  a text\n+) ENGINE=NDB;\n"
+    )
+    assert diff("t.sql", done.text, done.text, ()) == ""
+    last = conversion("CREATE TABLE t (a int)")
+    assert diff("t", "CREATE TABLE t (a int)", last.text, ()).count("\\ No newline at end of file\n") == 2
+
+
+def test_the_converted_is_clean_and_stays() -> None:
+    sql = PARENT + (
+        "CREATE TABLE c (x int, t text, b bit(1), v int AS (x) VIRTUAL, KEY k (b), KEY (x, b), KEY (v),"
+        "FOREIGN KEY (x) REFERENCES p (id) ON DELETE CASCADE)"
+    )
+    once = converted(sql)
+    assert ids(once) == []
+    assert converted(once) == once
+    assert conversion(once).changes == ()

@@ -1,0 +1,40 @@
+"""Which primary keys of small tables do without their ordered index."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.lib.admin.ndb_schema.convert import convert
+from quorate.lib.admin.ndb_schema.live import alters
+from tests.support.schemas import schema
+
+
+def table(keys: str, engine: str = "NDB") -> str:
+    return f"CREATE TABLE t (a int, b int, c text, {keys}) ENGINE={engine} COMMENT='NDB_TABLE=FULLY_REPLICATED=1';"
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("PRIMARY KEY (a)", "PRIMARY KEY (a) USING HASH"),
+        ("CONSTRAINT p PRIMARY KEY (a), UNIQUE KEY (b)", "CONSTRAINT p PRIMARY KEY (a) USING HASH, UNIQUE KEY (b)"),
+        ("PRIMARY KEY (a), KEY k (c(9))", "PRIMARY KEY (a) USING HASH"),
+        ("PRIMARY KEY (a, b)", "PRIMARY KEY (a, b)"),
+        ("PRIMARY KEY (a) USING BTREE", "PRIMARY KEY (a) USING BTREE"),
+        ("d int PRIMARY KEY", "d int PRIMARY KEY"),
+        ("KEY (a)", "KEY (a)"),
+    ],
+)
+def test_a_key_of_one_column_is_a_hash_unless_somebody_chose(before: str, after: str) -> None:
+    assert convert(schema(table(before)), small=True).text == table(after)
+    assert convert(schema(table(after)), small=True).changes == ()
+
+
+def test_only_small_tables_of_ndb() -> None:
+    assert convert(schema(table("PRIMARY KEY (a)"))).changes == ()
+    assert convert(schema(table("PRIMARY KEY (a)", "MEMORY")), small=True).changes == ()
+
+
+def test_a_live_table_gets_its_key_anew_in_one_statement() -> None:
+    text = alters(convert(schema(table("PRIMARY KEY (a)")), small=True))
+    assert "ALTER TABLE `t`\n  DROP INDEX `PRIMARY`,\n  ADD PRIMARY KEY (a) USING HASH;" in text

@@ -1,0 +1,62 @@
+"""A converted dump in the order in which NDB takes its tables."""
+
+from __future__ import annotations
+
+from quorate.lib.admin.ndb_schema.loading import loadable, parents_first, portable
+from tests.support.schemas import conversion
+
+HEAD = "/*!40014 SET FOREIGN_KEY_CHECKS=0 */;\n"
+TAIL = "/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n/*!40014 SET FOREIGN_KEY_CHECKS=@OLD_FOREIGN_KEY_CHECKS */;\n"
+
+
+def table(name: str) -> str:
+    return f"DROP TABLE IF EXISTS `{name}`;\nCREATE TABLE `{name}` (\n  `id` int NOT NULL\n) ENGINE=NDB;\n"
+
+
+def test_a_table_comes_after_those_that_it_refers_to() -> None:
+    dump = HEAD + table("a") + table("b") + table("c") + TAIL
+    parents = {"a": {"b", "a"}, "b": {"c", "elsewhere"}, "c": set()}
+    assert parents_first(dump, parents) == HEAD + table("c") + table("b") + table("a") + TAIL
+
+
+def test_a_file_that_is_in_order_stays_as_it_is() -> None:
+    dump = HEAD + table("a") + table("c") + table("b") + table("d") + TAIL
+    assert parents_first(dump, {"b": {"a"}, "d": {"c"}}) == dump
+
+
+def test_comments_and_rows_go_with_their_table() -> None:
+    """And nothing is lost of a view, which older tools write down twice."""
+    a, b = (f"--\n-- Table {name}\n--\n\n{table(name)}INSERT INTO `{name}` VALUES (1);\n" for name in "ab")
+    view = "DROP TABLE IF EXISTS `v`;\nCREATE VIEW v AS SELECT 1;\n"
+    assert parents_first(HEAD + a + view + b + view + TAIL, {"a": {"b"}}) == HEAD + view + b + a + view + TAIL
+
+
+def test_the_tables_of_a_database_stay_in_it() -> None:
+    def child(name: str, parent: str) -> str:
+        return table(name).replace(
+            "NOT NULL\n", f"NOT NULL PRIMARY KEY,\n  FOREIGN KEY (`id`) REFERENCES `{parent}` (`id`)\n"
+        )
+
+    key = table("b").replace("NOT NULL", "NOT NULL PRIMARY KEY")
+    one, two = "CREATE DATABASE `one`;\n\nUSE `one`;\n", "CREATE DATABASE `two`;\n\nUSE `two`;\n"
+    dump = HEAD + one + key + child("c", "b") + two + child("a", "b") + key + TAIL
+    assert loadable(conversion(dump)) == HEAD + one + key + child("c", "b") + two + key + child("a", "b") + TAIL
+
+
+def test_views_come_after_their_tables() -> None:
+    view = "--\n-- Final view structure for view `v`\n--\n\n/*!50001 CREATE VIEW `v` AS SELECT id FROM a */;\n"
+    dump = HEAD + table("a") + table("b") + view + TAIL
+    assert parents_first(dump, {"a": {"b"}}) == HEAD + table("b") + table("a") + view + TAIL
+
+
+def test_a_circle_keeps_its_order() -> None:
+    dump = HEAD + table("a") + table("b") + TAIL
+    assert parents_first(dump, {"a": {"b"}, "b": {"a"}}) == dump
+
+
+def test_nothing_to_order() -> None:
+    assert parents_first(HEAD, {}) == HEAD
+
+
+def test_the_line_that_only_mariadbs_tools_read_goes() -> None:
+    assert portable("/*M!999999\\- enable the sandbox mode */ \n" + table("a")) == table("a")

@@ -1,0 +1,307 @@
+"""The gate: closed before a service is started, open when the start is over, however it ended."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Sequence
+from typing import Any
+
+import pytest
+
+from quorate.agents.openstack.dashboard import Dashboard
+from quorate.agents.openstack.keystone import Keystone
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import Result
+from quorate.lib.system.listeners import Listener
+from quorate.lib.system.port_block import established
+from tests.support.calling import act
+from tests.support.fake_host import FakeHost, FakeProcess
+
+HTTP_OK = b"HTTP/1.1 200 OK\r\n\r\n"
+CONFIG = {"/etc/keystone/keystone-uwsgi.ini": 0o644, "/etc/keystone/keystone.conf": 0o640}
+
+
+class Filter:
+    """iptables: the rules it holds, and what happened in which order."""
+
+    def __init__(self) -> None:
+        self.rules: list[tuple[str, ...]] = []
+        self.events: list[str] = []
+
+    def __call__(self, argv: list[str]) -> Result:
+        verb, rule = argv[3], (argv[0], *argv[4:])
+        if verb == "-S":
+            return Result(0, "".join(f"-A {' '.join(each[1:])}\n" for each in self.rules if each[0] == argv[0]), "")
+        if verb == "-I":
+            self.rules.append(rule)
+            self.events.append("close")
+            return Result(0, "", "")
+        if rule in self.rules:
+            self.rules.remove(rule)
+            self.events.append("open")
+            return Result(0, "", "")
+        return Result(1, "", "iptables: Bad rule (does a matching rule exist in that chain?).")
+
+
+@pytest.fixture
+def filter_() -> Filter:
+    return Filter()
+
+
+@pytest.fixture
+def host(filter_: Filter) -> FakeHost:
+    host = FakeHost()
+    host.files.put("/usr/bin/uwsgi_python3", mode=0o755)
+    for path, mode in CONFIG.items():
+        host.files.put(path, mode=mode)
+    for program in ("iptables", "ip6tables"):
+        host.commands[program] = filter_
+
+    def boot(process: FakeProcess) -> None:
+        filter_.events.append("spawn")
+        host.clock.at(2, lambda: host.serve(("127.0.0.1", 5000), HTTP_OK))
+
+    host.behave = boot
+    return host
+
+
+def test_closed_while_it_boots_and_open_after(host: FakeHost, filter_: Filter) -> None:
+    assert act(Keystone, host, "start") == (SUCCESS, "")
+    assert filter_.events == ["close", "spawn", "open"]
+    assert filter_.rules == []
+
+
+def test_the_loopback_stays_open_and_the_rule_names_the_instance(host: FakeHost, filter_: Filter) -> None:
+    seen: list[tuple[str, ...]] = []
+    host.behave = lambda process: seen.extend(filter_.rules) or process.end(1)
+    act(Keystone, host, "start")
+    rule = " ".join(seen[0])
+    assert "--dport 5000 --syn ! -i lo" in rule
+    assert "quorate:" in rule
+
+
+def test_open_after_a_start_that_failed(host: FakeHost, filter_: Filter) -> None:
+    host.behave = lambda process: host.clock.at(0.3, lambda: process.end(1))
+    assert act(Keystone, host, "start")[0] == ERR_GENERIC
+    assert "close" in filter_.events
+    assert filter_.rules == []
+
+
+def test_a_stop_opens_what_a_killed_start_left(host: FakeHost, filter_: Filter) -> None:
+    seen: list[tuple[str, ...]] = []
+    host.behave = lambda process: seen.extend(filter_.rules) or process.end(1)
+    act(Keystone, host, "start")
+    filter_.rules.extend(seen)
+    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert filter_.rules == []
+
+
+def test_without_a_packet_filter_the_service_starts_all_the_same(host: FakeHost) -> None:
+    for program in ("iptables", "ip6tables"):
+        host.commands[program] = Result(127, "", f"{program}: not found")
+    assert act(Keystone, host, "start") == (SUCCESS, "")
+
+
+def test_it_can_be_turned_off(host: FakeHost, filter_: Filter) -> None:
+    assert act(Keystone, host, "start", {"gate": "false"}) == (SUCCESS, "")
+    assert filter_.events == ["spawn"]
+
+
+# As in /proc/net/tcp: local address, remote address, state (01 established, 0A listening, 06 waiting for its end).
+HEAD = "  sl  local_address rem_address   st tx_queue rx_queue"
+LISTENS = "   0: 00000000:1388 00000000:0000 0A 00000000:00000000"
+CLIENT = "   1: 0B4D1EAC:1388 0C4D1EAC:A2F0 01 00000000:00000000"
+ENDING = "   2: 0B4D1EAC:1388 0C4D1EAC:A2F2 06 00000000:00000000"
+ELSEWHERE = "   3: 0B4D1EAC:A2F4 0C4D1EAC:1388 01 00000000:00000000"
+
+
+def test_who_is_connected() -> None:
+    assert established([LISTENS, CLIENT, ENDING, ELSEWHERE, ""], 5000, ["0.0.0.0"]) == 1
+    assert established([CLIENT], 5000, ["172.30.77.11"]) == 1
+    assert established([CLIENT], 5000, ["172.30.77.100", "::"]) == 0
+    assert established([LISTENS, CLIENT], 5001, ["0.0.0.0"]) == 0
+
+
+def connected(host: FakeHost, *lines: str) -> None:
+    host.files.put("/proc/net/tcp", "\n".join([HEAD, LISTENS, *lines]))
+
+
+def test_a_stop_lets_clients_have_their_answers_and_nobody_new_in(host: FakeHost, filter_: Filter) -> None:
+    act(Keystone, host, "start")
+    filter_.events.clear()
+    (process,) = host.processes.values()
+    signalled = process.signalled
+
+    def watched(signal: int) -> None:
+        filter_.events.append(f"signal {signal}")
+        signalled(signal)
+
+    process.signalled = watched  # type: ignore[method-assign]
+    connected(host, CLIENT)
+    begun = host.clock.now
+    host.clock.at(1.2, lambda: connected(host, ENDING))
+    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert filter_.events[:2] == ["close", "signal 15"]
+    assert filter_.events[-1] == "open"
+    assert filter_.rules == []
+    assert 1.2 <= host.clock.now - begun < 2
+
+
+def test_a_client_that_never_goes_does_not_keep_a_stop(host: FakeHost, filter_: Filter) -> None:
+    act(Keystone, host, "start")
+    connected(host, CLIENT)
+    begun = host.clock.now
+    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert 3 <= host.clock.now - begun < 4
+    assert filter_.rules == []
+
+
+@pytest.mark.parametrize("state", ["hung", "held", "dead", "no gate"])
+def test_a_service_that_will_not_answer_is_stopped_at_once(host: FakeHost, filter_: Filter, state: str) -> None:
+    act(Keystone, host, "start")
+    filter_.events.clear()
+    (process,) = host.processes.values()
+    connected(host, CLIENT)
+    if state == "hung":
+        host.serve(("127.0.0.1", 5000))
+    if state == "held":
+        process.state = "T"
+    if state == "dead":
+        process.end(-9)
+    begun = host.clock.now
+    assert act(Keystone, host, "stop", {"gate": "false"} if state == "no gate" else None) == (SUCCESS, "")
+    assert "close" not in filter_.events
+    assert host.clock.now - begun < 2
+
+
+class Busy(Filter):
+    """Another program holds the tables when a rule is to be taken away, for the first *times*."""
+
+    def __init__(self, times: int) -> None:
+        super().__init__()
+        self.times = times
+
+    def __call__(self, argv: list[str]) -> Result:
+        if argv[3] == "-D" and (argv[0], *argv[4:]) in self.rules and self.times:
+            self.times -= 1
+            return Result(4, "", "Another app is currently holding the xtables lock.")
+        return super().__call__(argv)
+
+
+def test_a_rule_is_taken_away_when_the_tables_are_free_again(host: FakeHost) -> None:
+    busy = Busy(2)
+    host.commands["iptables"] = host.commands["ip6tables"] = busy
+    assert act(Keystone, host, "start") == (SUCCESS, "")
+    assert busy.rules == []
+
+
+def test_a_rule_that_stays_is_a_start_that_failed(host: FakeHost) -> None:
+    """Nobody could use the service, and the loopback's monitor would never know."""
+    host.commands["iptables"] = host.commands["ip6tables"] = Busy(1000)
+    rc, reason = act(Keystone, host, "start")
+    assert rc == ERR_GENERIC
+    assert "could not be taken away" in reason
+
+
+def test_a_filter_that_may_not_be_touched_is_no_failure(host: FakeHost) -> None:
+    """In a container without the right, no rule was ever made."""
+    denied = Result(4, "", "iptables: Permission denied (you must be root).")
+    host.commands["iptables"] = host.commands["ip6tables"] = denied
+    assert act(Keystone, host, "start") == (SUCCESS, "")
+    assert act(Keystone, host, "stop") == (SUCCESS, "")
+
+
+def test_a_start_that_used_up_its_time_still_takes_the_rule_away(host: FakeHost, filter_: Filter) -> None:
+    given: list[float] = []
+    run = host.run
+
+    def timed(argv: Sequence[str], *, timeout: float, **more: Any) -> Result:
+        if "-D" in argv and filter_.rules:
+            given.append(timeout)
+        return run(argv, timeout=timeout, **more)
+
+    host.run = timed  # type: ignore[method-assign]
+    host.behave = lambda process: None
+    assert act(Keystone, host, "start")[0] == ERR_GENERIC
+    assert min(given) >= 2
+    assert filter_.rules == []
+
+
+def test_a_stop_that_cannot_wait_for_clients_ends_the_service_all_the_same(host: FakeHost, filter_: Filter) -> None:
+    act(Keystone, host, "start")
+    (process,) = host.processes.values()
+
+    def no_port_is_free() -> Any:
+        raise OSError(errno.EADDRNOTAVAIL, "Cannot assign requested address")
+
+    host.sockets["127.0.0.1", 5000] = no_port_is_free
+    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert process.gone
+    assert filter_.rules == []
+
+
+def test_a_probe_that_finds_it_degraded_lets_clients_in(host: FakeHost, filter_: Filter) -> None:
+    """Pacemaker then takes it for running: no start or stop comes that would take the rule of a killed start away."""
+    database = "[database]\nconnection = mysql+pymysql://u:p@127.0.0.1/d\n"
+    host.files.put("/etc/keystone/keystone.conf", database, 0o640)
+    seen: list[tuple[str, ...]] = []
+
+    def boot(process: FakeProcess) -> None:
+        seen.extend(filter_.rules)
+        host.serve(("127.0.0.1", 5000), HTTP_OK)
+
+    host.behave = boot
+    act(Keystone, host, "start")
+    filter_.rules.extend(seen)
+    host.serve(("127.0.0.1", 5000), b"HTTP/1.1 503 Unavailable\r\n\r\n")
+    assert seen
+    assert act(Keystone, host, "monitor", probe=True)[0] == DEGRADED
+    assert filter_.rules == []
+
+
+def blocked_addresses(host: FakeHost) -> list[tuple[str, str]]:
+    return [(argv[0], argv[argv.index("-d") + 1] if "-d" in argv else "any") for argv in host.ran if "-I" in argv]
+
+
+@pytest.mark.parametrize(
+    ("bind", "balancer", "expected"),
+    [
+        ("10.0.0.1", "10.0.0.100", [("iptables", "10.0.0.1")]),
+        ("0.0.0.0", "fd00::100", [("iptables", "any")]),
+        ("0.0.0.0", "10.0.0.100", []),
+        ("10.0.0.0/8", "10.0.0.100", []),
+    ],
+)
+def test_load_balancer_on_the_same_port_is_not_blocked(
+    host: FakeHost, bind: str, balancer: str, expected: list[tuple[str, str]]
+) -> None:
+    host.listening[5000] = [Listener(balancer, 0, 1)]
+    act(Keystone, host, "start", {"bind": bind})
+    assert blocked_addresses(host) == expected
+
+
+def test_dashboard_blocks_the_addresses_that_apache_listens_on(host: FakeHost) -> None:
+    for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
+        host.files.put(path, mode=0o755)
+    host.listening[80] = [Listener("10.0.0.100", 0, 1)]
+
+    def listen(process: FakeProcess) -> None:
+        host.serve(("127.0.0.1", 80), HTTP_OK)
+        for inode, address in enumerate(("10.0.0.1", "fd00::1"), 2):
+            host.listening[80].append(Listener(address, 0, inode))
+            host.files.put(f"/proc/{process.pid}/fd/{inode}")
+            host.files.links[f"/proc/{process.pid}/fd/{inode}"] = f"socket:[{inode}]"
+
+    host.behave = lambda process: host.clock.at(0.3, lambda: listen(process))
+    assert act(Dashboard, host, "start") == (SUCCESS, "")
+    assert blocked_addresses(host) == [("iptables", "10.0.0.1"), ("ip6tables", "fd00::1")]
+
+
+@pytest.mark.parametrize("action", ["start", "stop"])
+def test_rules_are_removed_after_parameters_changed(host: FakeHost, filter_: Filter, action: str) -> None:
+    ours, other = (
+        ("ip6tables", "INPUT", "--dport", "1", "--comment", f"quorate:{name}", "-j", "REJECT") for name in ("r1", "r10")
+    )
+    filter_.rules += [ours, other, ours]
+    assert act(Keystone, host, action, {"gate": "false"}) == (SUCCESS, "")
+    assert filter_.rules == [other]
