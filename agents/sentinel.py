@@ -6,9 +6,9 @@ from quorate.agents.common.clustered import parse_peers
 from quorate.lib.ocf.daemon import Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.log import NAMES
-from quorate.lib.probes.tcp import Exchange, ProbeError
+from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
-from quorate.lib.sentinel.records import SOCKET, named
+from quorate.lib.sentinel.records import SOCKET, is_valid_name
 from quorate.lib.system.deadline import Deadline
 
 
@@ -17,7 +17,7 @@ def parse_watch(text: str) -> dict[str, str]:
     watch: dict[str, str] = {}
     for word in text.split():
         resource, _, path = word.partition("=")
-        if not named(resource) or not path.startswith("/"):
+        if not is_valid_name(resource) or not path.startswith("/"):
             raise OcfError(ERR_CONFIGURED, f"parameter watch must hold RESOURCE=/PID/FILE pairs, not '{word}'")
         if resource in watch:
             raise OcfError(ERR_CONFIGURED, f"parameter watch names {resource} twice")
@@ -89,7 +89,7 @@ class Sentinel(Daemon):
             longdesc="The program of the daemon.",
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             "5s",
             shortdesc="Monitor's patience",
@@ -143,9 +143,9 @@ class Sentinel(Daemon):
         log = p.text("log") or next((environ[name] for name in NAMES if environ.get(name)), "")
         return Command(argv, env={NAMES[0]: log} if log else {})
 
-    def probe_service(self, deadline: Deadline) -> None:
-        with Exchange(self.host, SOCKET, deadline) as exchange:
+    def check_health(self, deadline: Deadline) -> None:
+        with Connection(self.host, SOCKET, deadline) as exchange:
             exchange.send(b"ping\n")
             answer = exchange.receive(64)
         if answer != b"pong\n":
-            raise ProbeError(f"{SOCKET} answers, but not as the sentinel does")
+            raise HealthCheckError(f"{SOCKET} answers, but not as the sentinel does")

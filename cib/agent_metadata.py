@@ -19,7 +19,7 @@ from quorate.cib.topology.names import valid_agent_name
 from quorate.lib.ocf.metadata import render
 
 OCF_ROOT = Path("/usr/lib/ocf")
-OURS = "quorate"
+QUORATE_PROVIDER = "quorate"
 TIMEOUT = 10
 """Seconds for ``meta-data``: it must only print."""
 
@@ -58,7 +58,7 @@ class Metadata:
         """Whether the agent names that action."""
         return any(each.name == action for each in self.actions)
 
-    def advised(self, action: str, role: str = "") -> int | None:
+    def advised_timeout(self, action: str, role: str = "") -> int | None:
         """The timeout for *action* in milliseconds: for that role if there is one, else the least of all."""
         found = [each for each in self.actions if each.name == action and each.timeout is not None]
         exact = [each for each in found if role and each.role.lower() in _SAME_ROLE.get(role.lower(), (role.lower(),))]
@@ -83,17 +83,17 @@ class Catalogue(Protocol):
         """An agent's metadata, or None for one that is not known here."""
 
 
-class Declared:
+class BuiltinCatalogue:
     """Our own agents only. It runs nothing."""
 
     def __init__(self) -> None:
         self._found: dict[str, Metadata] = {}
 
     def provides(self, provider: str) -> bool:
-        return provider == OURS
+        return provider == QUORATE_PROVIDER
 
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
-        if (standard, provider) != ("ocf", OURS) or type not in BY_NAME:
+        if (standard, provider) != ("ocf", QUORATE_PROVIDER) or type not in BY_NAME:
             return None
         if type not in self._found:
             document = render(BY_NAME[type], quorate.__version__)
@@ -101,7 +101,7 @@ class Declared:
         return self._found[type]
 
 
-class Installed(Declared):
+class InstalledCatalogue(BuiltinCatalogue):
     """Ours, and the OCF agents under *root*, each asked once. What cannot answer is not known."""
 
     def __init__(self, root: Path = OCF_ROOT) -> None:
@@ -110,12 +110,12 @@ class Installed(Declared):
         self._asked: dict[tuple[str, str], Metadata | None] = {}
 
     def provides(self, provider: str) -> bool:
-        if provider == OURS:
+        if provider == QUORATE_PROVIDER:
             return True
         return valid_agent_name(provider) and (self._root / "resource.d" / provider).is_dir()
 
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
-        if standard != "ocf" or provider == OURS:
+        if standard != "ocf" or provider == QUORATE_PROVIDER:
             return super().find(standard, provider, type)
         key = provider, type
         if key not in self._asked:

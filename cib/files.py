@@ -10,7 +10,7 @@ from pathlib import Path
 from quorate.lib.errors import Problem
 
 
-def write_whole(path: str | Path, text: str) -> None:
+def write_atomically(path: str | Path, text: str) -> None:
     """Write *text* to *path* through a temporary file beside it, which then takes its name.
 
     An existing file keeps its mode, and its content when anything fails. A pipe or a device (``/dev/stdout``)

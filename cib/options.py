@@ -21,20 +21,20 @@ BOOLEAN = ("true", "false", "yes", "no", "on", "off", "y", "n", "1", "0")
 class Kind:
     """What an option's value must look like: a sentence for people and a pattern, or a time."""
 
-    wanted: str
+    description: str
     pattern: str
 
     def check(self, entry: Entry) -> str:
         """The value of *entry* as text, or a Problem that names its place."""
-        text = entry.scalar(self.wanted)
+        text = entry.scalar(self.description)
         if re.fullmatch(self.pattern, text) is None:
-            raise entry.wrong(self.wanted)
+            raise entry.wrong(self.description)
         return text
 
     def schema(self) -> dict[str, object]:
         """What an editor is told of the value, as JSON Schema."""
         types = ["string", "integer"] if re.fullmatch(self.pattern, "5") else ["string"]
-        return {"type": types, "pattern": f"^({self.pattern})$", "description": self.wanted}
+        return {"type": types, "pattern": f"^({self.pattern})$", "description": self.description}
 
 
 Kinds = Mapping[str, Kind]
@@ -47,26 +47,26 @@ def one_of(*choices: str) -> Kind:
 
 class _Time(Kind):
     def check(self, entry: Entry) -> str:
-        value = duration.milliseconds(entry.scalar(self.wanted))
+        value = duration.milliseconds(entry.scalar(self.description))
         if value is None:
-            raise entry.wrong(self.wanted)
+            raise entry.wrong(self.description)
         return duration.canonical(value)
 
     def schema(self) -> dict[str, object]:
         pattern = r"^\s*\d{1,9}\s*([smhSMH]|sec|ms|msec|min)?\s*$"
-        return {"type": ["string", "integer"], "minimum": 0, "pattern": pattern, "description": self.wanted}
+        return {"type": ["string", "integer"], "minimum": 0, "pattern": pattern, "description": self.description}
 
 
 class _Boolean(Kind):
     def check(self, entry: Entry) -> str:
-        text = entry.scalar(self.wanted).lower()
+        text = entry.scalar(self.description).lower()
         if text not in BOOLEAN:
-            raise entry.wrong(self.wanted)
+            raise entry.wrong(self.description)
         # One spelling, so that 'yes' and 'true' give the same bytes.
         return "true" if text in ("true", "yes", "on", "y", "1") else "false"
 
     def schema(self) -> dict[str, object]:
-        return {"enum": [True, False, 0, 1, *BOOLEAN], "description": self.wanted}
+        return {"enum": [True, False, 0, 1, *BOOLEAN], "description": self.description}
 
 
 TIME = _Time("a time such as 20s, 500ms or 2min", "")
@@ -123,7 +123,7 @@ CLUSTER: Mapping[str, Kind] = {
     "transition-delay": TIME,
 }
 
-NOT_YOURS: Mapping[str, str] = {
+RESERVED_PROPERTIES: Mapping[str, str] = {
     "stonith-enabled": "is decided by the key fencing: list devices there, or write 'fencing: none'",
     "cluster-name": "is written from cluster.name",
     "cluster-infrastructure": "is written by pacemaker itself",

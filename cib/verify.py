@@ -11,7 +11,7 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
-from quorate.cib.scheduler.synthetic_status import pretend_running
+from quorate.cib.scheduler.synthetic_status import set_running_status
 from quorate.lib.errors import Failed, Unavailable
 
 SCHEMAS = Path("/usr/share/pacemaker")
@@ -36,7 +36,7 @@ def verify(xml: str, name: str = "the CIB") -> None:
         raise Unavailable(f"crm_verify is not installed; install it with: apt-get install {PACKAGE}")
     _schema(root, name)
     # The state would add warnings about a node that is down or an action that once failed.
-    pretend_running(root)
+    set_running_status(root)
     _crm_verify(program, etree.tostring(root, encoding="unicode"), name)
 
 

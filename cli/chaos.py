@@ -46,10 +46,10 @@ def list_() -> None:
     chaos_report.listing(
         Console(),
         {
-            "Scenarios": [(each.name, each.about) for each in scenarios.SCENARIOS],
+            "Scenarios": [(each.name, each.description) for each in scenarios.SCENARIOS],
             "Groups": [(name, f"{about} ({len(group)})") for name, (about, group) in scenarios.GROUPS.items()],
-            "Faults": [(each.name, each.about) for each in faults.FAULTS],
-            "Workloads": [(each.name, each.about) for each in loads],
+            "Faults": [(each.name, each.description) for each in faults.FAULTS],
+            "Workloads": [(each.name, each.description) for each in loads],
         },
     )
 
@@ -152,7 +152,7 @@ def _lab(name: str, source: Path, subnet: str | None, release: int, progress: Co
     apt.suite_of(release)
     text = layout.topology_text(source, subnet)
     lab = open_lab(name, engine.connect(), source, subnet)
-    with state.alone(name):
+    with state.exclusive_lock(name):
         bringup.up(lab, release, text, progress)
     return lab
 

@@ -91,7 +91,9 @@ def wrong(entry: Entry) -> list[str]:
     if entry.expected:
         return []
     said = [
-        f"{verdict.checker} is {verdict.value}: {verdict.words}" for verdict in entry.verdicts if verdict.value != VALID
+        f"{verdict.checker} is {verdict.value}: {verdict.message}"
+        for verdict in entry.verdicts
+        if verdict.value != VALID
     ]
     if entry.trouble and not any(entry.trouble in line for line in said):
         said.insert(0, entry.trouble)

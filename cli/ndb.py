@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cib.files import write_whole
+from quorate.cib.files import write_atomically
 from quorate.lib.admin.ndb_schema import durable
 from quorate.lib.errors import Failed, Problem
 
@@ -107,7 +107,7 @@ def convert_command(file: str, charset: str, output: str | None, form: str | Non
     if output is None or output == "-":
         click.echo(text, nl=False)
     else:
-        write_whole(output, text)
+        write_atomically(output, text)
 
 
 @ndb.command("durable")

@@ -7,7 +7,7 @@ import shlex
 
 import click
 
-from quorate.lab.cluster.broker_adapter import door
+from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.docker import engine
 from quorate.lib.admin.rabbitmq import forget as forgetting
@@ -117,7 +117,7 @@ def _door(lab_name: str | None, via: str | None, node: str | None, without: str 
         return local(_words(via)), "" if not node else node if "@" in node else f"rabbit@{node}"
     if via is not None:
         raise Problem("--via and --lab exclude each other: a lab's brokers are asked in their containers")
-    return door(open_lab(lab_name, engine.connect()), node or "", without=without), ""
+    return command_runner(open_lab(lab_name, engine.connect()), node or "", without=without), ""
 
 
 def _words(via: str | None) -> list[str]:

@@ -75,10 +75,10 @@ def table(found: list[Status]) -> Table:
         grid.add_column(heading, justify="right" if right else "left")
     for one in found:
         for watch in one.watched:
-            look = "-" if watch.last_look is None else f"{watch.last_look:.1f} s ago"
+            look = "-" if watch.last_check is None else f"{watch.last_check:.1f} s ago"
             agent = watch.agent or "(by pid file)"
             cells = (one.node, watch.instance, agent, watch.pid, watch.state, watch.misses, look, watch.reports)
-            grid.add_row(*map(str, cells), escape(watch.seen))
+            grid.add_row(*map(str, cells), escape(watch.detail))
         grid.add_section()
     return grid
 
@@ -92,5 +92,5 @@ def lines(found: list[Status], now: float) -> list[str]:
         said.append(f"{one.node}: pid {one.pid}, for {hours:.1f} h{late}, {one.reported} failures reported")
         for told in one.reports:
             when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.at))
-            said.append(f"  {when} {told.instance}: {told.why}: {told.told}")
+            said.append(f"  {when} {told.instance}: {told.reason}: {told.outcome}")
     return said

@@ -45,7 +45,7 @@ EVENT = "event"
 """Something the cluster did, taken from its logs."""
 AUDIT = "audit"
 """What an audit of the cluster after the run found: ``name``, ``value`` (a verdict) and ``seen``."""
-TROUBLE = "trouble"
+HARNESS_ERROR = "trouble"
 """Something that cut the run short, or makes its result worth less."""
 
 

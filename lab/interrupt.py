@@ -35,25 +35,25 @@ class Interrupts:
     """What such a signal does: raise :class:`Interrupted` once, where it is welcome; then only be remembered."""
 
     def __init__(self) -> None:
-        self.seen = ""
+        self.received = ""
         self._held = 0
         self._raised = False
 
     def handle(self, number: int, frame: FrameType | None) -> None:
         if number == signal.SIGHUP:
             _hang_up()
-        self.seen = self.seen or signal.Signals(number).name
+        self.received = self.received or signal.Signals(number).name
         if not self._held:
             self.check()
 
     def check(self) -> None:
         """Raise what came while it was held back, once."""
-        if self.seen and not self._raised:
+        if self.received and not self._raised:
             self._raised = True
-            raise Interrupted(self.seen)
+            raise Interrupted(self.received)
 
     @contextmanager
-    def held(self) -> Iterator[None]:
+    def deferred(self) -> Iterator[None]:
         """Inside, nothing is interrupted. What came is raised by the next :meth:`check`."""
         self._held += 1
         try:

@@ -32,7 +32,7 @@ class Service:
         """The id that every topology of the lab gives the service's clone."""
         return f"{self.name}-clone"
 
-    def silent(self, address: str, timeout: float = 2.0) -> str:
+    def connection_problem(self, address: str, timeout: float = 2.0) -> str:
         """Empty when the service at *address* answers a client's first words, else what it does instead."""
         try:
             with socket.create_connection((address, self.port), timeout) as link:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 
-def numbers(text: str) -> tuple[int, ...]:
+def version_tuple(text: str) -> tuple[int, ...]:
     """``3.13.7-rc.1`` as (3, 13, 7): up to the first part that is no number."""
     found: list[int] = []
     for part in text.partition("-")[0].partition("+")[0].split("."):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -14,17 +14,17 @@ if TYPE_CHECKING:
 INTERRUPTED = 300.0
 
 
-class Absent:
+class AbsentPeers:
     """The absent peers of the agent's *instance*, which waits for each *patience* seconds (0: for ever)."""
 
     __slots__ = ("_host", "_path", "_patience")
 
     def __init__(self, host: Host, instance: str, patience: float) -> None:
         self._host = host
-        self._path = f"{RUN}/{instance}.absent"
+        self._path = f"{RUN_DIR}/{instance}.absent"
         self._patience = patience
 
-    def lost(self, silent: Iterable[str]) -> frozenset[str]:
+    def timed_out(self, silent: Iterable[str]) -> frozenset[str]:
         """Those of the *silent* nodes that have been out of Pacemaker's cluster for as long as they are waited for."""
         names = set(silent)
         return self.waited_for(names - self._host.attributes.members() if names else names)
@@ -54,6 +54,6 @@ class Absent:
         except (OSError, ValueError):
             return {}, 0.0
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """The service runs: whoever is away now is waited for anew after the next outage."""
         self._host.files.remove(self._path)

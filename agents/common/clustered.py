@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN, Daemon
+from quorate.lib.ocf.daemon import RUN_DIR, Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
 
@@ -22,10 +22,10 @@ PEERS = Parameter(
 
 # Seconds that a start waits for a peer that has died or is on its way out: Pacemaker deals with that one only when no
 # start is under way any more, and then starts them together.
-HURRY = 3.0
+DEAD_PEER_TIMEOUT = 3.0
 
 
-def patience(longdesc: str, default: str = "10m") -> Parameter:
+def absent_node_timeout_parameter(longdesc: str, default: str = "10m") -> Parameter:
     """How long a service that lost all its nodes waits for one that stays away; *longdesc* says what happens then."""
     return Parameter(
         "patience",
@@ -40,7 +40,7 @@ def patience(longdesc: str, default: str = "10m") -> Parameter:
     )
 
 
-def grace(shortdesc: str, longdesc: str) -> Parameter:
+def disconnection_timeout_parameter(shortdesc: str, longdesc: str) -> Parameter:
     """How long a service that runs outside its cluster gets to be taken in again before it counts as failed."""
     return Parameter(
         "grace", "time", "30s", shortdesc=shortdesc, minimum=0, maximum=3600, longdesc=longdesc, reloadable=True
@@ -93,11 +93,11 @@ class Clustered(Daemon):
     def publish(self, word: str) -> None:
         self.host.attributes.set(self.attribute(), word)
 
-    def published(self) -> dict[str, str]:
+    def published_states(self) -> dict[str, str]:
         """The last word of each node that has published one."""
         return self.host.attributes.all(self.attribute())
 
-    def withdraw(self) -> None:
+    def clear_node_state(self) -> None:
         """Say nothing any more. Never raises: without a cluster to tell, what was published is gone with it."""
         try:
             self.host.attributes.clear(self.attribute())
@@ -106,11 +106,11 @@ class Clustered(Daemon):
 
     def before_stop(self) -> None:
         # Before the service goes, so that nobody joins what is about to end.
-        self.withdraw()
+        self.clear_node_state()
 
     # --- what is left to be said
 
-    def untold(self) -> None:
+    def mark_publish_pending(self) -> None:
         try:
             self.host.files.write(self.untold_path(), b"")
         except OSError as error:
@@ -119,7 +119,7 @@ class Clustered(Daemon):
 
     def untold_path(self) -> str:
         """Exists while the peers may not know that the service runs; the next monitor that finds it well tells them."""
-        return f"{RUN}/{self.context.instance}.untold"
+        return f"{RUN_DIR}/{self.context.instance}.untold"
 
     def found_stopped(self) -> None:
         """Publish what the peers need to know even if Pacemaker, whose probe this is, never starts the service here."""
@@ -133,34 +133,34 @@ class Clustered(Daemon):
                 self.log.info(f"monitor: {error.reason}")
         owes = rc == SUCCESS and not self.context.probe and files.exists(self.untold_path())
         # One that comes back inside its cluster says so itself, and has more to do.
-        if owes and not files.exists(self.outside_path()):
+        if owes and not files.exists(self.disconnected_path()):
             files.remove(self.untold_path())
-            self.tell_running()
+            self.announce_running()
         return rc
 
-    def well(self) -> bool:
+    def is_healthy(self) -> bool:
         # What the peers are to be told is the monitor's.
-        left = self.untold_path(), self.outside_path()
-        return super().well() and not any(map(self.host.files.exists, left))
+        left = self.untold_path(), self.disconnected_path()
+        return super().is_healthy() and not any(map(self.host.files.exists, left))
 
     # --- outside the cluster
 
-    def outside_path(self) -> str:
+    def disconnected_path(self) -> str:
         """Exists while the service runs outside its cluster, and holds since when (s since the epoch)."""
-        return f"{RUN}/{self.context.instance}.outside"
+        return f"{RUN_DIR}/{self.context.instance}.outside"
 
-    def outside_for(self) -> float:
+    def track_disconnection(self) -> float:
         """Seconds since the service was first seen outside its cluster."""
         now = self.host.clock.time()
         try:
-            return now - float(self.host.files.read(self.outside_path()))
+            return now - float(self.host.files.read(self.disconnected_path()))
         except (OSError, ValueError):
-            self.host.files.write(self.outside_path(), b"%.3f\n" % now)
+            self.host.files.write(self.disconnected_path(), b"%.3f\n" % now)
             return 0.0
 
-    def back_inside(self, word: str) -> None:
+    def mark_connected(self, word: str) -> None:
         """The service is in its cluster: the patience with it starts anew, and the peers are told *word* again."""
-        if not self.host.files.exists(self.outside_path()):
+        if not self.host.files.exists(self.disconnected_path()):
             return
         if self.context.action == "monitor":
             try:
@@ -169,4 +169,4 @@ class Clustered(Daemon):
                 # The mark stays, so that the next monitor tells them.
                 self.log.warning(f"monitor: {away.reason}")
                 return
-        self.host.files.remove(self.outside_path())
+        self.host.files.remove(self.disconnected_path())

@@ -7,7 +7,7 @@ from quorate.lib.ocf.declare import Parameter
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.ocf.daemon import Daemon
-    from quorate.lib.system.port_block import Gate
+    from quorate.lib.system.port_block import PortBlock
 
 GATE = Parameter(
     "gate",
@@ -21,8 +21,8 @@ GATE = Parameter(
 )
 
 
-def gate_of(agent: Daemon, port: int, bind: str = "") -> Gate:
+def gate_of(agent: Daemon, port: int, bind: str = "") -> PortBlock:
     """The gate of an agent that has the parameter."""
-    from quorate.lib.system.port_block import Gate
+    from quorate.lib.system.port_block import PortBlock
 
-    return Gate(agent.host, agent.log, agent.context.instance, port, bind)
+    return PortBlock(agent.host, agent.log, agent.context.instance, port, bind)

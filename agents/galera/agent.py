@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.absent_peers import Absent
-from quorate.agents.common.clustered import PEERS, Clustered, grace, patience
+from quorate.agents.common.absent_peers import AbsentPeers
+from quorate.agents.common.clustered import (
+    PEERS,
+    Clustered,
+    absent_node_timeout_parameter,
+    disconnection_timeout_parameter,
+)
 from quorate.agents.galera import suspect_timeout
 from quorate.agents.galera.datadir import Data
 from quorate.agents.galera.election import GONE, NO_UUID, OUT, RUN, Position, stranded
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import ProbeError, accepts, refuses
+from quorate.lib.probes.tcp import HealthCheckError, accepts, refuses
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import Process
@@ -96,7 +101,7 @@ class Galera(Clustered):
             "line is public.",
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             "5s",
             shortdesc="Monitor's patience",
@@ -105,13 +110,13 @@ class Galera(Clustered):
             longdesc="How long the monitor waits for the answer before it calls the server hung.",
             reloadable=True,
         ),
-        grace(
+        disconnection_timeout_parameter(
             "Patience with a non-primary component",
             "A node outside the primary component is reported as degraded for this long, so that the members "
             "can find each other again, and as failed after it.",
         ),
         suspect_timeout.SILENCE,
-        patience(
+        absent_node_timeout_parameter(
             "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
             "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
             "start without it after this time, which can lose acknowledged writes.",
@@ -204,8 +209,8 @@ class Galera(Clustered):
         p = self.params
         return Data(self.host.files, p.text("datadir"), p.text("user"))
 
-    def absent(self) -> Absent:
-        return Absent(self.host, self.context.instance, self.params.seconds("patience"))
+    def absent(self) -> AbsentPeers:
+        return AbsentPeers(self.host, self.context.instance, self.params.seconds("patience"))
 
     def recovery(self) -> RecoveryState:
         from quorate.agents.common.recovery import RecoveryState
@@ -224,7 +229,7 @@ class Galera(Clustered):
         """What the nodes say; 'run' of those whose group port does not answer is 'gone'."""
         peers = self.peers()
         said: dict[str, Position] = {}
-        for node, text in self.published().items():
+        for node, text in self.published_states().items():
             position = Position.decode(text)
             if position is None or node not in peers:
                 continue
@@ -235,12 +240,12 @@ class Galera(Clustered):
             said[node] = position
         return said
 
-    def found_running(self) -> None:
+    def on_running(self) -> None:
         try:
-            uuid = self.status(self.probe_deadline()).get("wsrep_cluster_state_uuid", NO_UUID)
-        except ProbeError as error:
-            raise OcfError(ERR_GENERIC, error.seen) from None
-        self.absent().forget()
+            uuid = self.status(self.check_deadline()).get("wsrep_cluster_state_uuid", NO_UUID)
+        except HealthCheckError as error:
+            raise OcfError(ERR_GENERIC, error.detail) from None
+        self.absent().reset()
         self.data().found_running(uuid)
         self.recovery().publish()
         self.publish_position(Position(RUN, uuid))
@@ -250,7 +255,7 @@ class Galera(Clustered):
         """How long this server waits for a silent member. One that cannot be told serves all the same."""
         if not self.may_change("set evs.suspect_timeout"):
             return
-        if refused := self.tell(suspect_timeout.statements(self.params), self.probe_deadline()):
+        if refused := self.tell(suspect_timeout.statements(self.params), self.check_deadline()):
             self.log.warning(f"{self.context.action}: the server keeps its own patience with silent members: {refused}")
 
     def tell(self, ways: tuple[str, ...], deadline: Deadline) -> str:
@@ -260,7 +265,7 @@ class Galera(Clustered):
             try:
                 self.query(statement, deadline)
                 return ""
-            except ProbeError as error:
+            except HealthCheckError as error:
                 refused = refused or str(error)
         return refused
 
@@ -287,19 +292,19 @@ class Galera(Clustered):
 
     # --- the monitor
 
-    def glance(self, deadline: Deadline) -> str:
+    def sentinel_check(self, deadline: Deadline) -> str:
         """Only whether the server answers: what a state outside the component means is the monitor's to decide."""
-        self._well = False
+        self._healthy = False
         try:
             self.ask(deadline)
         except NotServing:
             return ""
-        except ProbeError as error:
-            return "" if self.diagnose(error).rc == DEGRADED else error.seen
-        self._well = True
+        except HealthCheckError as error:
+            return "" if self.diagnose(error).rc == DEGRADED else error.detail
+        self._healthy = True
         return ""
 
-    def inspect(self) -> None:
+    def deep_check(self) -> None:
         from quorate.agents.galera.monitor import inspect
 
         inspect(self)
@@ -331,36 +336,38 @@ class Galera(Clustered):
     def has_left(self) -> bool:
         """Whether the server runs on its own, for good: a member does when it has not got all that it has missed."""
         try:
-            self.ask(self.probe_deadline())
+            self.ask(self.check_deadline())
         except Gone:
             return True
-        except ProbeError:
+        except HealthCheckError:
             pass
         return False
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         try:
             uuid = self.ask(deadline).get("wsrep_cluster_state_uuid", NO_UUID)
         except NotReady as error:
-            self.back_inside(Position(RUN, error.uuid).encode())
+            self.mark_connected(Position(RUN, error.uuid).encode())
             raise
-        self.back_inside(Position(RUN, uuid).encode())
+        self.mark_connected(Position(RUN, uuid).encode())
 
-    def diagnose(self, error: ProbeError) -> OcfError:
+    def diagnose(self, error: HealthCheckError) -> OcfError:
         if self.context.action == "start":
             return super().diagnose(error)
         if isinstance(error, NotPrimary):
             return self._left_outside(error)
-        if isinstance(error, NotReady) or (isinstance(error, mysql.SqlError) and error.code in mysql.FULL):
-            return OcfError(DEGRADED, error.seen)
-        transfer = [p for p in self.members(self.record()) if p.comm.startswith("wsrep_sst")]
+        if isinstance(error, NotReady) or (
+            isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
+        ):
+            return OcfError(DEGRADED, error.detail)
+        transfer = [p for p in self.service_processes(self.pid_record()) if p.comm.startswith("wsrep_sst")]
         if error.refused and transfer:
             return OcfError(DEGRADED, "a state transfer is in progress")
         return super().diagnose(error)
 
     def _left_outside(self, error: NotPrimary) -> OcfError:
         """Say so to the peers, and wait for the members to find each other; not while a peer waits for our data."""
-        for_seconds = self.outside_for()
+        for_seconds = self.track_disconnection()
         try:
             self.publish_position(Position(OUT, error.uuid))
             said = self.said()
@@ -368,16 +375,16 @@ class Galera(Clustered):
             self.log.warning(f"{self.context.action}: {away.reason}")
             said = {}
         if stranded(self.node(), said):
-            return OcfError(ERR_GENERIC, f"{error.seen}, and a peer waits for what this node's data directory holds")
+            return OcfError(ERR_GENERIC, f"{error.detail}, and a peer waits for what this node's data directory holds")
         if isinstance(error, Gone):
             if self.data().crowded:
                 # A server that is started on a full disk leaves files behind beside which none starts any more.
-                return OcfError(DEGRADED, f"{error.seen}, and its disk is full")
-            return OcfError(ERR_GENERIC, f"{error.seen}: it has left its cluster, and does not come back by itself")
+                return OcfError(DEGRADED, f"{error.detail}, and its disk is full")
+            return OcfError(ERR_GENERIC, f"{error.detail}: it has left its cluster, and does not come back by itself")
         if self._bereft(said):
-            return OcfError(ERR_GENERIC, f"{error.seen}, and the servers of all its peers are dead")
+            return OcfError(ERR_GENERIC, f"{error.detail}, and the servers of all its peers are dead")
         if for_seconds < self.params.seconds("grace"):
-            return OcfError(DEGRADED, f"{error.seen} for {for_seconds:.0f} s")
+            return OcfError(DEGRADED, f"{error.detail} for {for_seconds:.0f} s")
         return super().diagnose(error)
 
     def _bereft(self, said: dict[str, Position]) -> bool:
@@ -391,7 +398,7 @@ class Galera(Clustered):
         )
 
 
-class NotServing(ProbeError):
+class NotServing(HealthCheckError):
     """The server answers, but serves nobody; *uuid* is that of the cluster whose data it has."""
 
     def __init__(self, seen: str, uuid: str) -> None:

@@ -9,7 +9,7 @@ reaches them as an attribute of the cluster, and goes back by another one as the
 from __future__ import annotations
 
 from quorate.agents.galera import suspect_timeout
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -31,7 +31,7 @@ class Departure:
     def __init__(self, agent: Galera) -> None:
         self._agent = agent
         self._host = agent.host
-        self._path = f"{RUN}/{agent.context.instance}.died"
+        self._path = f"{RUN_DIR}/{agent.context.instance}.died"
         self._died = f"{agent.attribute()}-died"
         self._outlived = f"{agent.attribute()}-outlived"
 
@@ -39,7 +39,7 @@ class Departure:
         """After the end of a server: remember it, and tell its peers, if it left without a word. Never raises."""
         try:
             if member := self._agent.data().member():
-                self._host.files.make_dir(RUN, 0o700)
+                self._host.files.make_dir(RUN_DIR, 0o700)
                 self._host.files.write(self._path, f"{self._host.clock.monotonic():.3f} {member}\n".encode())
                 self._host.attributes.set(self._died, member)
         except OSError as error:

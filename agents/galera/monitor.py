@@ -5,8 +5,8 @@ A restart mends none of it, and some of it an operator has chosen. So each is de
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 
 TYPE_CHECKING = False
@@ -29,9 +29,9 @@ DONOR = "Donor/Desynced"
 def inspect(agent: Galera) -> None:
     """Raises OcfError(DEGRADED) with what was found."""
     try:
-        rows = agent.query(QUESTION, agent.probe_deadline())
-    except ProbeError as error:
-        raise OcfError(DEGRADED, f"the server does not tell its state: {error.seen}") from None
+        rows = agent.query(QUESTION, agent.check_deadline())
+    except HealthCheckError as error:
+        raise OcfError(DEGRADED, f"the server does not tell its state: {error.detail}") from None
     said = {row[0]: row[1] for row in rows}
     problems = chosen(said)
     if not problems and said.get("wsrep_local_state_comment") == DONOR:
@@ -54,7 +54,7 @@ def chosen(said: Mapping[str, str]) -> list[str]:
 
 def _held_up(agent: Galera, said: Mapping[str, str]) -> list[str]:
     """Whether all writers have waited for this server since the last look. Another one tells so itself."""
-    files, path, now = agent.host.files, f"{RUN}/{agent.context.instance}.flow", agent.host.clock.time()
+    files, path, now = agent.host.files, f"{RUN_DIR}/{agent.context.instance}.flow", agent.host.clock.time()
     try:
         paused, sent = int(said["wsrep_flow_control_paused_ns"]), int(said["wsrep_flow_control_sent"])
         before = files.read(path).split() if files.exists(path) else []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from signal import SIGKILL
 
-from quorate.agents.common.clustered import HURRY
+from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
 from quorate.agents.galera.datadir import parse_position
@@ -38,7 +38,7 @@ from quorate.lib.probes.tcp import accepts
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import TIMED_OUT
-from quorate.lib.system.process import TAG, look_recorded
+from quorate.lib.system.process import TAG, read_recorded_process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ class Start:
         except (OcfError, OSError):
             if self._under_way or self._component:
                 # Its peers shall not wait for a server that Pacemaker starts again only when their starts have ended.
-                self._agent.withdraw()
+                self._agent.clear_node_state()
             raise
 
     def _elect(self) -> None:
@@ -121,7 +121,7 @@ class Start:
             now = clock.monotonic()
             if decision.action == "join" or not forsaken(self._me, peers, said):
                 hopeful = now
-            patience = HURRY if obstructed(self._me, said) else PATIENCE
+            patience = DEAD_PEER_TIMEOUT if obstructed(self._me, said) else PATIENCE
             if now - hopeful > patience and decision.action != "refuse" and (obstacle or decision.action == "wait"):
                 raise self._timeout(decision, f"nothing to join or bootstrap for {patience:.0f} s", obstacle)
             if repr(decision) != before:
@@ -181,7 +181,7 @@ class Start:
 
     def _await_room(self) -> None:
         """A server that is to serve on a full disk may break what is there. Raises OcfError if the disk stays full."""
-        patience = Deadline(self._host.clock, HURRY)
+        patience = Deadline(self._host.clock, DEAD_PEER_TIMEOUT)
         while self._data.crowded:
             if patience.passed():
                 raise OcfError(ERR_GENERIC, f"the disk of {self._agent.params.text('datadir')} is full")
@@ -196,7 +196,7 @@ class Start:
 
     def _decide(self, peers: tuple[str, ...], states: dict[str, Position]) -> Decision:
         survey = self._survey(states)
-        timed_out = self._absent.lost(name for name in peers if name not in states)
+        timed_out = self._absent.timed_out(name for name in peers if name not in states)
         lost = self._recovery.approved_absent(survey.position)
         # A timeout never creates a new cluster, nor a fork that too few nodes would record.
         if survey.position >= 0 and 2 * len(timed_out) <= len(peers):
@@ -277,8 +277,8 @@ class Start:
         self._data.bless(mine.uuid, mine.seqno)
         options = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_at(mine))
         self._agent.spawn(self._agent.server_command(*options))
-        self._agent.await_answer(self._deadline)
-        self._agent.found_running()
+        self._agent.wait_until_ready(self._deadline)
+        self._agent.on_running()
 
     # --- join
 
@@ -311,25 +311,25 @@ class Start:
                 self._say(Position(SYNC, mine.uuid))
             seen = self._attempt()
             if not seen:
-                agent.found_running()
+                agent.on_running()
                 return True
             now = clock.monotonic()
             if not inside or not agent.has_left():
                 member_at = now
             elif now - member_at > LEFT:
                 self._log.warning(f"start: the server joined its peers and left them again ({seen}); starting it anew")
-                agent.give_up()
+                agent.abort_start()
                 return False
             said = agent.said()
             if any(p.phase in (RUN, BOOT) for name, p in said.items() if name != self._me):
                 alone_since = now
-            if now - alone_since > (HURRY if obstructed(self._me, said) else LONELY):
+            if now - alone_since > (DEAD_PEER_TIMEOUT if obstructed(self._me, said) else LONELY):
                 self._log.warning(f"start: no peer is left to join ({seen}); asking the peers again")
-                self._agent.give_up()
+                self._agent.abort_start()
                 return False
             if self._deadline.passed():
                 raise OcfError(
-                    ERR_GENERIC, f"waited {self._deadline.length:.0f} s to join, but {seen}{agent.last_words()}"
+                    ERR_GENERIC, f"waited {self._deadline.length:.0f} s to join, but {seen}{agent.log_tail()}"
                 )
             clock.sleep(ELECTION_POLL)
 
@@ -341,11 +341,11 @@ class Start:
     def _attempt(self) -> str:
         """Like the agent's, but a server that ended while its peers vanished is asked to try again, not failed."""
         try:
-            return self._agent.attempt()
+            return self._agent.startup_problem()
         except OcfError:
-            record = self._agent.record()
+            record = self._agent.pid_record()
             peers_up = any(p.phase == RUN for name, p in self._agent.said().items() if name != self._me)
-            if peers_up or (record and look_recorded(self._host, record)):
+            if peers_up or (record and read_recorded_process(self._host, record)):
                 raise
             return "the server ended and no peer runs"
 
@@ -430,10 +430,11 @@ class Start:
         if result.rc in CUT_SHORT:
             raise OcfError(
                 ERR_GENERIC,
-                f"the server's recovery after a crash came to no end ({result.words()}): it may need a longer timeout "
+                f"the server's recovery after a crash came to no end ({result.last_line()}): it may need a
+                longer timeout "
                 "of the start, or more memory",
             )
-        raise Unreadable(ERR_GENERIC, f"the server cannot tell the position of its data ({uuid}): {result.words()}")
+        raise Unreadable(ERR_GENERIC, f"the server cannot tell the position of its data ({uuid}): {result.last_line()}")
 
 
 class Unreadable(OcfError):

@@ -6,7 +6,7 @@ from quorate.agents.common.clustered import Clustered
 from quorate.agents.ndb import config, mgm_client
 from quorate.agents.ndb.mgm_client import State
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -124,8 +124,8 @@ class NdbNode(Clustered):
             patience = Deadline(self.host.clock, deadline.at_most(PATIENCE))
             try:
                 states = mgm_client.status(self.host, address, kind, patience, self.certificate())
-            except ProbeError as error:
-                seen = seen or error.seen
+            except HealthCheckError as error:
+                seen = seen or error.detail
                 continue
             answered = True
             yield states
@@ -133,5 +133,5 @@ class NdbNode(Clustered):
             raise Unmanaged(f"no management node answers ({seen})")
 
 
-class Unmanaged(ProbeError):
+class Unmanaged(HealthCheckError):
     """No management node answers: nothing is known of the others."""

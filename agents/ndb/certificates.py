@@ -39,6 +39,6 @@ def _ends(agent: NdbData, path: str, days: int) -> bool:
         argv, timeout=agent.deadline.at_most(5.0), user=agent.params.text("user"), stdin=certificate
     )
     if result.rc and "will expire" not in result.out:
-        agent.log.info(f"monitor: {path} cannot be checked: {result.words()}")
+        agent.log.info(f"monitor: {path} cannot be checked: {result.last_line()}")
         return False
     return result.rc != 0

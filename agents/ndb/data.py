@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS, Clustered, patience
+from quorate.agents.common.clustered import PEERS, Clustered, absent_node_timeout_parameter
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import CERTIFICATES, MANAGEMENT_PORT, PREFIX, USER, NdbNode, Unmanaged
 from quorate.agents.ndb.mgm_client import AWAY, STARTED, State
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.common.absent_peers import Absent
+    from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.common.recovery import RecoveryState
 
 # Just after its own start a management node has not heard of anybody: 0.35 s were seen.
@@ -71,7 +71,7 @@ class NdbData(NdbNode):
             maximum=config.MOST_REPLICAS,
             longdesc="How many data nodes hold each row, as for the agent ndb-mgmd.",
         ),
-        patience(
+        absent_node_timeout_parameter(
             "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
             "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
             "start without it after this time, which can lose acknowledged writes.",
@@ -98,7 +98,7 @@ class NdbData(NdbNode):
             reloadable=True,
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             "5s",
             shortdesc="Monitor's patience",
@@ -172,13 +172,13 @@ class NdbData(NdbNode):
             Start(self).run()
         except Exception:
             # Its peers shall not wait for a node that Pacemaker starts again only when their own starts have ended.
-            self.withdraw()
+            self.clear_node_state()
             raise
 
-    def absent(self) -> Absent:
-        from quorate.agents.common.absent_peers import Absent
+    def absent(self) -> AbsentPeers:
+        from quorate.agents.common.absent_peers import AbsentPeers
 
-        return Absent(self.host, self.context.instance, self.params.seconds("patience"))
+        return AbsentPeers(self.host, self.context.instance, self.params.seconds("patience"))
 
     def recovery(self) -> RecoveryState:
         from quorate.agents.common.recovery import RecoveryState
@@ -190,7 +190,7 @@ class NdbData(NdbNode):
 
     # --- what is published
 
-    def found_running(self) -> None:
+    def on_running(self) -> None:
         from quorate.agents.ndb.start import found_running
 
         found_running(self)
@@ -217,7 +217,7 @@ class NdbData(NdbNode):
                 break
         return state
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         while True:
             state = self.state(deadline)
             if state.status == STARTED:
@@ -233,20 +233,20 @@ class NdbData(NdbNode):
             if left <= SECOND_LOOK:
                 raise unseen
 
-    def diagnose(self, error: ProbeError) -> OcfError:
+    def diagnose(self, error: HealthCheckError) -> OcfError:
         # The cluster serves without management nodes, and a start takes its time: a restart would only begin it anew.
         if self.context.action != "start" and isinstance(error, (Starting, Unmanaged)):
-            return OcfError(DEGRADED, error.seen)
+            return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)
 
-    def inspect(self) -> None:
+    def deep_check(self) -> None:
         from quorate.agents.ndb import certificates, rolling_restart
 
         rolling_restart.inspect(self)
         certificates.inspect(self)
 
 
-class Unseen(ProbeError):
+class Unseen(HealthCheckError):
     """No management node has contact with the data node; *state* is what they say."""
 
     def __init__(self, seen: str, state: State) -> None:

@@ -12,7 +12,8 @@ Each node publishes ONE value, so that what it says changes as a whole:
   TAKE tells one start of the node from the next;
 * ``run:MARK``: part of a cluster that serves; MARK is that of the configuration it was given.
 
-A node whose directory cannot be read, or whose data has diverged (:mod:`quorate.agents.common.timeline`), counts as absent.
+A node whose directory cannot be read, or whose data has diverged (:mod:`quorate.agents.common.timeline`),
+counts as absent.
 
 A checkpoint in which a node did not take part, while others did, proves that it was down by then; and as it can only
 come back by joining them, they have everything that it has. Who was there to the end may have gone on alone, and may

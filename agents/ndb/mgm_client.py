@@ -6,13 +6,13 @@ One exchange takes a fifth of a millisecond, where the management client takes 1
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Exchange, ProbeError, Untrusted
+from quorate.lib.probes.tcp import Connection, HealthCheckError, TlsVerificationError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from quorate.lib.probes.tls import Secured
+    from quorate.lib.probes.tls import TlsConnection
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
@@ -47,30 +47,32 @@ def ask(
     to a server that requires one, since TLS costs far more than the exchange.
     """
     question = tuple(question)
-    with Exchange(host, address, deadline) as exchange:
+    with Connection(host, address, deadline) as exchange:
         lines = _ask(exchange, question)
         if lines[:1] == [UNKNOWN_CLIENT]:
             lines = _ask(_secure(exchange, certificate), question)
     return lines
 
 
-def _ask(channel: Exchange | Secured, question: Iterable[str]) -> list[str]:
+def _ask(channel: Connection | TlsConnection, question: Iterable[str]) -> list[str]:
     channel.send(("\n".join(question) + "\n\n").encode())
     data = b""
     while not data.endswith(b"\n\n"):
         data += channel.receive(65536)
         if len(data) > LONGEST:
-            raise ProbeError(f"{channel.what} answers without an end")
+            raise HealthCheckError(f"{channel.label} answers without an end")
     return data.decode("utf-8", "replace").splitlines()
 
 
-def _secure(exchange: Exchange, certificate: str) -> Secured:
+def _secure(exchange: Connection, certificate: str) -> TlsConnection:
     """The rest of *exchange* over TLS. Raises Untrusted."""
     if not certificate:
-        raise Untrusted(f"{exchange.what} answers only who has a certificate, and there is none on this node")
+        raise TlsVerificationError(
+            f"{exchange.label} answers only who has a certificate, and there is none on this node"
+        )
     import ssl
 
-    from quorate.lib.probes.tls import Secured, load_identity
+    from quorate.lib.probes.tls import TlsConnection, load_identity
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # Certificates are of a kind of node, not of an address. The one that signed them is in the same file.
@@ -78,10 +80,12 @@ def _secure(exchange: Exchange, certificate: str) -> Secured:
     try:
         load_identity(context, f"{certificate}-cert", f"{certificate}-private-key")
     except OSError as error:
-        raise Untrusted(f"the certificate {certificate}-cert cannot be used: {error.strerror or error}") from None
+        raise TlsVerificationError(
+            f"the certificate {certificate}-cert cannot be used: {error.strerror or error}"
+        ) from None
     if "result: Ok" not in _ask(exchange, ("start tls",)):
-        raise Untrusted(f"{exchange.what} requires TLS, and refuses it")
-    return Secured(exchange, context)
+        raise TlsVerificationError(f"{exchange.label} requires TLS, and refuses it")
+    return TlsConnection(exchange, context)
 
 
 def status(
@@ -90,7 +94,7 @@ def status(
     """The nodes of one *kind* (``NDB``, ``MGM``, ``API``), as the management server at *address* sees them."""
     lines = ask(host, address, ("get status", f"types: {kind}"), deadline, certificate)
     if not lines or lines[0] != "node status":
-        raise ProbeError(f"{address[0]}:{address[1]} answers, but not as a management node does")
+        raise HealthCheckError(f"{address[0]}:{address[1]} answers, but not as a management node does")
     found: dict[int, State] = {}
     for line in lines:
         key, _, value = line.partition(": ")

@@ -8,7 +8,7 @@ from quorate.agents.ndb.base import CERTIFICATES, PREFIX, USER, NdbNode
 from quorate.agents.ndb.config import Settings
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
-from quorate.lib.probes.tcp import ProbeError, Untrusted
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -162,7 +162,7 @@ class NdbMgmd(NdbNode):
             longdesc="The file that the management node writes the cluster's log to, quoted when a start fails.",
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             "5s",
             shortdesc="Monitor's patience",
@@ -240,11 +240,11 @@ class NdbMgmd(NdbNode):
     def listens_on(self) -> tuple[str, int]:
         return (self.address(), self.params.number("port"))
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         mgm_client.status(self.host, self.listens_on(), "MGM", deadline, self.certificate())
 
-    def diagnose(self, error: ProbeError) -> OcfError:
+    def diagnose(self, error: HealthCheckError) -> OcfError:
         # A restart would give neither side a better certificate.
-        if isinstance(error, Untrusted) and self.context.action != "start":
-            return OcfError(DEGRADED, error.seen)
+        if isinstance(error, TlsVerificationError) and self.context.action != "start":
+            return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from quorate.agents.ndb import config
 from quorate.agents.ndb.mgm_client import STARTED
-from quorate.lib.ocf.daemon import RUN
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def _given_path(agent: NdbData) -> str:
-    return f"{RUN}/{agent.context.instance}.config"
+    return f"{RUN_DIR}/{agent.context.instance}.config"
 
 
 def _configuration(agent: NdbData, deadline: Deadline) -> str:
@@ -31,20 +31,20 @@ def _configuration(agent: NdbData, deadline: Deadline) -> str:
     import hashlib
 
     question = ("show config", f"NodeId: {agent.first}")
-    seen: ProbeError | None = None
+    seen: HealthCheckError | None = None
     for address in agent.management():
         try:
             lines = agent.ask(address, question, deadline)
             # A data node also reads the API slots only when it starts.
             hosts = agent.ask(address, ("show config", "Name: HostName"), deadline)
-        except ProbeError as error:
+        except HealthCheckError as error:
             seen = error
             continue
         if any("=" in line for line in lines):
             own = [text for name in ("binary", "options") if (text := agent.params.given.get(name))]
             return hashlib.sha256("\n".join([*lines, *hosts, *own]).encode()).hexdigest()[:16]
-        seen = ProbeError(f"{address[0]}:{address[1]} does not say what the node is given")
-    raise seen or ProbeError("there is no management node")
+        seen = HealthCheckError(f"{address[0]}:{address[1]} does not say what the node is given")
+    raise seen or HealthCheckError("there is no management node")
 
 
 def given(agent: NdbData) -> str:
@@ -58,8 +58,8 @@ def given(agent: NdbData) -> str:
 def note(agent: NdbData) -> None:
     """Remember what the node that has just started was given."""
     try:
-        agent.host.files.write(_given_path(agent), _configuration(agent, agent.probe_deadline()).encode())
-    except (ProbeError, OSError) as error:
+        agent.host.files.write(_given_path(agent), _configuration(agent, agent.check_deadline()).encode())
+    except (HealthCheckError, OSError) as error:
         agent.log.warning(f"start: the node's configuration cannot be noted: {error}")
         agent.host.files.remove(_given_path(agent))
 
@@ -68,7 +68,7 @@ def inspect(agent: NdbData) -> None:
     """Raise OcfError(ERR_GENERIC) if it is this node's turn to start again with a changed configuration."""
     try:
         turn = _is_its_turn(agent)
-    except (ProbeError, OcfError) as error:
+    except (HealthCheckError, OcfError) as error:
         # No reason to restart a node that serves.
         agent.log.info(f"monitor: the configuration cannot be compared: {error}")
         return
@@ -77,20 +77,20 @@ def inspect(agent: NdbData) -> None:
 
 
 def _is_its_turn(agent: NdbData) -> bool:
-    deadline = agent.probe_deadline()
+    deadline = agent.check_deadline()
     now = _configuration(agent, deadline)
     states = agent.states("NDB", deadline)
     had = given(agent)
     if not had:
         agent.host.files.write(_given_path(agent), now.encode())
-        agent.found_running()
+        agent.on_running()
     if had in ("", now):
         return False
     peers = list(agent.peers())
     if any(states[number].status != STARTED for number in config.names(agent.first, peers) if number in states):
         agent.log.info("monitor: the configuration has changed; this node starts again when all data nodes serve")
         return False
-    said = agent.published()
+    said = agent.published_states()
     first = next((node for node in peers if said.get(node, "").partition(":")[2] != now), agent.node())
     if first != agent.node():
         agent.log.info(f"monitor: the configuration has changed; {first} starts again first")

@@ -6,10 +6,10 @@ from quorate.agents.common.clustered import PEERS
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import CERTIFICATES, MANAGEMENT_PORT, PREFIX, USER, NdbNode
 from quorate.agents.ndb.mgm_client import STARTED
-from quorate.lib.ocf.daemon import RUN, Command
+from quorate.lib.ocf.daemon import RUN_DIR, Command
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -97,7 +97,7 @@ class NdbSql(NdbNode):
             reloadable=True,
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             "5s",
             shortdesc="Monitor's patience",
@@ -172,54 +172,54 @@ class NdbSql(NdbNode):
         bind = self.params.text("bind").partition(",")[0]
         return ("127.0.0.1" if bind == "*" else bind or self.address(), self.params.number("port"))
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         p = self.params
         rows = mysql.query(self.host, p.text("socket"), p.text("monitor_user"), STATUS, deadline)
         if not rows:
-            raise ProbeError("the server runs without the storage engine ndbcluster")
+            raise HealthCheckError("the server runs without the storage engine ndbcluster")
         if rows[0][-1] == "0":
             raise Alone("the server reaches no data node")
         if self.context.action == "monitor" and self.host.files.exists(self._alone_path()):
             self.host.files.remove(self._alone_path())
 
-    def glance(self, deadline: Deadline) -> str:
+    def sentinel_check(self, deadline: Deadline) -> str:
         """Only whether the server answers: what it means that it reaches no data node is the monitor's to decide."""
-        self._well = False
+        self._healthy = False
         try:
-            self.probe_service(deadline)
+            self.check_health(deadline)
         except Alone:
             return ""
-        except ProbeError as error:
-            return "" if self.diagnose(error).rc == DEGRADED else error.seen
-        self._well = True
+        except HealthCheckError as error:
+            return "" if self.diagnose(error).rc == DEGRADED else error.detail
+        self._healthy = True
         return ""
 
-    def diagnose(self, error: ProbeError) -> OcfError:
+    def diagnose(self, error: HealthCheckError) -> OcfError:
         if isinstance(error, Alone):
             return self._without_data(error)
-        if isinstance(error, mysql.SqlError) and error.code in (*mysql.FULL, *REFUSED):
-            return OcfError(DEGRADED, error.seen)
+        if isinstance(error, mysql.SqlError) and error.code in (*mysql.TOO_MANY_CONNECTIONS, *REFUSED):
+            return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)
 
-    def _without_data(self, error: ProbeError) -> OcfError:
+    def _without_data(self, error: HealthCheckError) -> OcfError:
         """Whether a restart can help: it cannot while the cluster is down, and need not as long as the server tries."""
         try:
-            states = self.states("NDB", self.probe_deadline())
-        except ProbeError as away:
-            return OcfError(DEGRADED, f"{error.seen}, and {away.seen}")
+            states = self.states("NDB", self.check_deadline())
+        except HealthCheckError as away:
+            return OcfError(DEGRADED, f"{error.detail}, and {away.detail}")
         if not any(state.status == STARTED for state in states.values()):
             self.host.files.remove(self._alone_path())
-            return OcfError(DEGRADED, f"{error.seen}: none has started")
+            return OcfError(DEGRADED, f"{error.detail}: none has started")
         now = self.host.clock.monotonic()
         for_seconds = now - self._alone_since(now)
         if for_seconds < self.params.seconds("grace"):
             return OcfError(
-                ERR_GENERIC if self.context.action == "start" else DEGRADED, f"{error.seen} for {for_seconds:.0f} s"
+                ERR_GENERIC if self.context.action == "start" else DEGRADED, f"{error.detail} for {for_seconds:.0f} s"
             )
-        return OcfError(ERR_GENERIC, f"{error.seen} for {for_seconds:.0f} s, while the cluster serves")
+        return OcfError(ERR_GENERIC, f"{error.detail} for {for_seconds:.0f} s, while the cluster serves")
 
     def _alone_path(self) -> str:
-        return f"{RUN}/{self.context.instance}.alone"
+        return f"{RUN_DIR}/{self.context.instance}.alone"
 
     def _alone_since(self, now: float) -> float:
         """When (on the monotonic clock) the server was first seen without data nodes that serve."""
@@ -233,5 +233,5 @@ class NdbSql(NdbNode):
         return since
 
 
-class Alone(ProbeError):
+class Alone(HealthCheckError):
     """The server answers, and reaches no data node."""

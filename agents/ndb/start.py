@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import HURRY
+from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
 from quorate.agents.ndb import config, rolling_restart, sysfile
@@ -55,7 +55,7 @@ class Start:
             if decision.action != "wait" or not (decision.unproven or forsaken(self._me, self._peers, said)):
                 hopeful = now
             # Without a management node to ask, those that serve look like dead ones.
-            hope = HURRY if self._states and obstructed(self._me, said) else HOPE
+            hope = DEAD_PEER_TIMEOUT if self._states and obstructed(self._me, said) else HOPE
             if now - hopeful > hope:
                 raise self._timeout(decision, f"nothing to join or start for {hope:.0f} s")
             if repr(decision) != before:
@@ -118,7 +118,7 @@ class Start:
         they are there. Once ours is seen, so is everything written before it.
         """
         said: dict[str, Word] = {}
-        for node, text in self._agent.published().items():
+        for node, text in self._agent.published_states().items():
             word = Word.decode(text)
             if word is not None and node in self._peers and (node != self._me or word.take == self._word.take):
                 said[node] = word
@@ -202,12 +202,12 @@ class Start:
         agent.spawn(agent.node_command(decision.without))
         hopeful = clock.monotonic()
         while True:
-            seen = agent.attempt()
+            seen = agent.startup_problem()
             if not seen:
                 self._adopt_cluster_timeline()
                 rolling_restart.note(agent)
                 # Even if the others cannot be told, there is no reason to end a node that serves.
-                agent.tell_running()
+                agent.announce_running()
                 return True
             now = clock.monotonic()
             try:
@@ -220,11 +220,11 @@ class Start:
                 hopeful = now
             if now - hopeful > HOPE:
                 self._log.warning(f"start: {seen}, and {changed.why}; asking the others again")
-                agent.give_up()
+                agent.abort_start()
                 self._speak()
                 return False
             if self._deadline.passed():
-                raise OcfError(ERR_GENERIC, f"waited {self._deadline.length:.0f} s, but {seen}{agent.last_words()}")
+                raise OcfError(ERR_GENERIC, f"waited {self._deadline.length:.0f} s, but {seen}{agent.log_tail()}")
             clock.sleep(POLL)
 
     def _gathers(self) -> bool:
@@ -246,6 +246,6 @@ def in_vain(begun: Decision, now: Decision) -> bool:
 
 def found_running(agent: NdbData) -> None:
     """The data node serves: the others are told, and the patience with who is away starts anew."""
-    agent.absent().forget()
+    agent.absent().reset()
     agent.recovery().publish()
     agent.publish(f"{RUN}:{rolling_restart.given(agent)}")

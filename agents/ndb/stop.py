@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from quorate.agents.ndb.base import Unmanaged
 from quorate.agents.ndb.mgm_client import STARTED
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system import process as processes
 from quorate.lib.system.deadline import Deadline
 
@@ -32,10 +32,10 @@ def leave(agent: NdbData) -> None:
 
 
 def _leave(agent: NdbData, patience: Deadline) -> None:
-    record = agent.record()
+    record = agent.pid_record()
     before = ""
     while record and not patience.passed():
-        process = processes.look_recorded(agent.host, record)
+        process = processes.read_recorded_process(agent.host, record)
         if process is None or process.stopped:
             return
         own = agent.own_id()
@@ -61,10 +61,10 @@ def _ask(agent: NdbData, question: tuple[str, ...], patience: Deadline) -> str:
     for address in agent.management():
         try:
             lines = agent.ask(address, question, patience)
-        except ProbeError as error:
+        except HealthCheckError as error:
             if error.refused:
                 continue
-            return error.seen
+            return error.detail
         result = next((line for line in lines if line.startswith("result: ")), "result: no answer")
         return result.removeprefix("result: ").replace("Ok", "")
     raise Unmanaged("no management node answers")

@@ -5,12 +5,12 @@ from __future__ import annotations
 from quorate.agents.common.port_block import GATE, gate_of
 from quorate.lib.ocf.daemon import BASE_PATH, Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
-from quorate.lib.probes.tcp import ProbeError, http_status
+from quorate.lib.probes.tcp import HealthCheckError, http_status
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.system.port_block import Gate
+    from quorate.lib.system.port_block import PortBlock
 
 # Debian's control script reads the environment from a shell file; exec keeps the pid that we wrote down.
 SOURCE_AND_RUN = '. "$1" && exec "$2" -f "$3" -DFOREGROUND'
@@ -68,7 +68,7 @@ class Dashboard(Daemon):
             reloadable=True,
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             "10s",
             shortdesc="Monitor's patience",
@@ -96,9 +96,9 @@ class Dashboard(Daemon):
     )
 
     # The login page waits for keystone, and keystone for its database.
-    backend_excused = True
+    errors_may_come_from_backend = True
     # The login page is 9 ms of work.
-    exchange_every = 5
+    full_check_every = 5
 
     def validate(self) -> None:
         super().validate()
@@ -141,14 +141,14 @@ class Dashboard(Daemon):
     def address(self) -> tuple[str, int]:
         return (self.params.text("bind"), self.params.number("port"))
 
-    def gate(self) -> Gate:
+    def port_block(self) -> PortBlock:
         return gate_of(self, self.address()[1])
 
     def listens_on(self) -> tuple[str, int]:
         return self.address()
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         path = self.params.text("probe_path")
         status = http_status(self.host, self.address(), path, deadline)
         if status >= 400:
-            raise ProbeError(f"{path} is answered with HTTP status {status}")
+            raise HealthCheckError(f"{path} is answered with HTTP status {status}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from quorate.lib.rc import OcfError
-from quorate.lib.system.secret_file import refuse_open
+from quorate.lib.system.secret_file import require_private
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
     hangs, and a file's mode does not.
     """
     try:
-        refuse_open(host, config, "config")
+        require_private(host, config, "config")
         text = host.files.read(config).decode("utf-8", "replace")
     except OcfError as error:
         return error.reason if deep else ""

@@ -5,13 +5,13 @@ from __future__ import annotations
 from quorate.agents.common.port_block import GATE, gate_of
 from quorate.lib.ocf.daemon import Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
-from quorate.lib.probes.tcp import ProbeError, http_status
+from quorate.lib.probes.tcp import HealthCheckError, http_status
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.system.port_block import Gate
+    from quorate.lib.system.port_block import PortBlock
 
 BACKEND_TIMEOUT = 3.0
 
@@ -65,7 +65,7 @@ def parameters(
             reloadable=True,
         ),
         Parameter(
-            "probe_timeout",
+            "check_timeout",
             "time",
             # Longer than the writers' pause when a database node dies (6 s): all workers may be waiting for it.
             "15s",
@@ -106,8 +106,8 @@ class UwsgiApi(Daemon):
     # Sections of the configuration that name a database the service cannot work without.
     database_sections: tuple[str, ...] = ("database",)
     # Workers that wait for a dead database answer nobody.
-    backend_excused = True
-    exchange_every = 5
+    errors_may_come_from_backend = True
+    full_check_every = 5
 
     def validate(self) -> None:
         super().validate()
@@ -115,9 +115,9 @@ class UwsgiApi(Daemon):
         self.refuse_open_config()
 
     def refuse_open_config(self) -> None:
-        from quorate.lib.system.secret_file import refuse_open
+        from quorate.lib.system.secret_file import require_private
 
-        refuse_open(self.host, self.params.text("config"), "config")
+        require_private(self.host, self.params.text("config"), "config")
 
     def command(self) -> Command:
         p = self.params
@@ -136,7 +136,7 @@ class UwsgiApi(Daemon):
         bind = self.params.text("bind")
         return ("127.0.0.1" if bind == "0.0.0.0" else bind, self.params.number("port"))
 
-    def gate(self) -> Gate:
+    def port_block(self) -> PortBlock:
         return gate_of(self, self.address()[1], self.params.text("bind"))
 
     def listens_on(self) -> tuple[str, int]:
@@ -154,21 +154,21 @@ class UwsgiApi(Daemon):
         secrets = [secret for line in lines if not line.lstrip().startswith("#") for _, secret in find_secrets(line)]
         return secrets + [unquote(secret) for secret in secrets]
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         status = http_status(self.host, self.address(), self.params.text("probe_path"), deadline)
         if status >= 500:
-            raise ProbeError(f"port {self.params.number('port')} answers with HTTP status {status}")
+            raise HealthCheckError(f"port {self.params.number('port')} answers with HTTP status {status}")
 
-    def diagnose(self, error: ProbeError) -> OcfError:
+    def diagnose(self, error: HealthCheckError) -> OcfError:
         # Workers that wait for a dead database take no further request. That is the database's failure: a restart
         # would only add the service's own boot to the outage.
         if not error.refused:
             problem = self.backend_problem(deep=False)
             if problem:
-                return OcfError(DEGRADED, f"{error.seen}, and {problem}")
+                return OcfError(DEGRADED, f"{error.detail}, and {problem}")
         return super().diagnose(error)
 
-    def inspect(self) -> None:
+    def deep_check(self) -> None:
         problem = self.backend_problem(deep=True)
         if problem:
             raise OcfError(DEGRADED, f"the service answers, but {problem}")

@@ -262,4 +262,4 @@ def belong(agent: RabbitMQ) -> None:
     agent.membership().record_join()
     grown = agent.control().run("rabbitmq-queues", "grow", agent.broker(agent.node()), "all")
     if grown.rc != 0:
-        agent.log.warning(f"start: not every quorum queue has a member here again: {grown.words()}")
+        agent.log.warning(f"start: not every quorum queue has a member here again: {grown.last_line()}")

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.rabbitmq.parameters import PARAMETERS
-from quorate.lib.ocf.daemon import RUN, Command
+from quorate.lib.ocf.daemon import RUN_DIR, Command
 from quorate.lib.ocf.declare import Action
-from quorate.lib.probes.tcp import Exchange, ProbeError, accepts, amqp_start, knock
+from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts, amqp_start, tcp_check
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, SUCCESS, OcfError, Rc
 from quorate.lib.system import process as processes
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.common.absent_peers import Absent
+    from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.rabbitmq.ctl import Control
     from quorate.agents.rabbitmq.datadir import DataDirectory
     from quorate.agents.rabbitmq.environment import NodeEnv
     from quorate.agents.rabbitmq.membership import Membership
-    from quorate.lib.system.process import Process, Record
+    from quorate.lib.system.process import PidRecord, Process
 
 PEER_TIMEOUT = 1.0
 ENV_TIMEOUT = 10.0
@@ -63,7 +63,7 @@ class RabbitMQ(Clustered):
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
     helpers = ("epmd",)
     # The broker warns in its log of every greeting that comes to nothing; of a bare connection it says nothing.
-    exchange_every = 10
+    full_check_every = 10
 
     _node_env: NodeEnv | None = None
     _membership: Membership | None = None
@@ -114,7 +114,7 @@ class RabbitMQ(Clustered):
         return resolve(self.host, self.params, self.node(), self.deadline.at_most(ENV_TIMEOUT))
 
     def _node_env_path(self) -> str:
-        return f"{RUN}/{self.context.instance}.node-env"
+        return f"{RUN_DIR}/{self.context.instance}.node-env"
 
     def data_path(self) -> str:
         return self.node_env().directory
@@ -187,42 +187,42 @@ class RabbitMQ(Clustered):
     def listens_on(self) -> tuple[str, int]:
         return ("127.0.0.1", self.params.number("port"))
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         amqp_start(self.host, ("127.0.0.1", self.params.number("port")), deadline)
 
-    def diagnose(self, error: ProbeError) -> OcfError:
+    def diagnose(self, error: HealthCheckError) -> OcfError:
         # One that begins is not up before it answers, and a quick look of the sentinel says nothing of silence yet.
-        patient = self.deadline.length >= self.params.seconds("probe_timeout")
-        if error.silent and patient and self.context.action != "start":
+        patient = self.deadline.length >= self.params.seconds("check_timeout")
+        if error.timed_out and patient and self.context.action != "start":
             from quorate.agents.rabbitmq.overload import work_at_greeting
 
             busy = work_at_greeting(self)
             if busy:
                 if self.context.probe:
                     # Its peers are told that it runs when it answers.
-                    self.outside_for()
-                return OcfError(DEGRADED, f"{error.seen}, but {busy}")
+                    self.track_disconnection()
+                return OcfError(DEGRADED, f"{error.detail}, but {busy}")
         return super().diagnose(error)
 
-    def glance(self, deadline: Deadline) -> str:
-        seen = super().glance(deadline)
+    def sentinel_check(self, deadline: Deadline) -> str:
+        seen = super().sentinel_check(deadline)
         if deadline.passed():
             # Silence is no refusal, and to ask on would make this look a late one.
             return seen
         return "" if seen and self.paused() else seen
 
-    def well(self) -> bool:
+    def is_healthy(self) -> bool:
         # After a pause its monitor forgets when it had ended.
         marks = (self.state_path("ended"), self.failed_path())
-        return super().well() and not any(self.host.files.exists(mark) for mark in marks)
+        return super().is_healthy() and not any(self.host.files.exists(mark) for mark in marks)
 
     def state_of(self, address: str) -> str:
         """What a broker that came up does at *address*: RUN, PAUSED, or nothing if it is dead or out of reach."""
-        from quorate.agents.rabbitmq.election import PAUSED, RUN
+        from quorate.agents.rabbitmq.election import PAUSED
 
-        answer = knock(self.host, (address, self.params.number("port")), PEER_TIMEOUT)
+        answer = tcp_check(self.host, (address, self.params.number("port")), PEER_TIMEOUT)
         if answer is not False:
-            return RUN if answer else ""
+            return RUN_DIR if answer else ""
         # Where the Erlang machine below the broker lives and lets no client in, it waits because it does not see the
         # majority of its cluster, and goes on by itself when it does.
         return PAUSED if accepts(self.host, (address, self.params.number("distribution_port")), PEER_TIMEOUT) else ""
@@ -247,10 +247,10 @@ class RabbitMQ(Clustered):
             # not configured yet may lack the policy, or have it at priority 0.
             unchecked = self.data_directory().has_data() and not self.host.files.exists(self.state_path("policy"))
             self._try_to_apply(queues=Start(self).run().action == "form" or unchecked)
-            self.found_running()
+            self.on_running()
         except Exception:
             # Its peers shall not wait for a broker that Pacemaker starts again only when their own starts have ended.
-            self.withdraw()
+            self.clear_node_state()
             raise
 
     def _try_to_apply(self, *, queues: bool = True) -> None:
@@ -268,12 +268,12 @@ class RabbitMQ(Clustered):
     def logged(self, lines: int) -> list[str]:
         """The last lines that the broker has logged since it was started."""
         log = self.command().log
-        return self.host.files.tail(log, lines, self._logs_before.get(log, 0))
+        return self.host.files.tail(log, lines, self._log_offsets.get(log, 0))
 
-    def absent(self) -> Absent:
-        from quorate.agents.common.absent_peers import Absent
+    def absent(self) -> AbsentPeers:
+        from quorate.agents.common.absent_peers import AbsentPeers
 
-        return Absent(self.host, self.context.instance, self.params.seconds("patience"))
+        return AbsentPeers(self.host, self.context.instance, self.params.seconds("patience"))
 
     def note_end(self) -> None:
         """Remember when the data were written last, now that the broker does not serve: later starts write there too.
@@ -309,7 +309,7 @@ class RabbitMQ(Clustered):
 
     def end_broker(self) -> None:
         """End what was started, as a stop does."""
-        self._end(self.record())
+        self._terminate(self.pid_record())
 
     def reload(self) -> None:
         """Definitions, policy and default queue type follow their parameters while the broker runs."""
@@ -338,14 +338,13 @@ class RabbitMQ(Clustered):
 
     # --- what is published
 
-    def found_running(self) -> None:
-        from quorate.agents.rabbitmq.election import RUN
+    def on_running(self) -> None:
 
         self._forget_end()
-        self.host.files.remove(self.outside_path())
-        self.absent().forget()
+        self.host.files.remove(self.disconnected_path())
+        self.absent().reset()
         self._try_to_synchronise_membership()
-        self.publish(RUN)
+        self.publish(RUN_DIR)
 
     # --- the stop
 
@@ -359,14 +358,14 @@ class RabbitMQ(Clustered):
 
         wait(self)
 
-    def _end(self, record: Record | None, deadline: Deadline | None = None) -> None:
+    def _terminate(self, record: PidRecord | None, deadline: Deadline | None = None) -> None:
         # One that was held by a signal would go on for a moment with the tables that it had: another that boots just
         # then takes them for the cluster's, and what was confirmed meanwhile is lost.
-        held = processes.look_recorded(self.host, record) if record else None
+        held = processes.read_recorded_process(self.host, record) if record else None
         if held and held.stopped:
             self.log.warning(f"{self.context.action}: {processes.describe([held])} is held stopped, and killed")
             self.host.kill(held.pid, processes.SIGKILL)
-        super()._end(record, deadline)
+        super()._terminate(record, deadline)
 
     def servers_on_data(self) -> list[Process]:
         from quorate.lib.system import ownership
@@ -394,12 +393,12 @@ class RabbitMQ(Clustered):
         """Return whether another Erlang node is, or may be, registered with epmd."""
         deadline = Deadline(self.host.clock, self.deadline.at_most(PEER_TIMEOUT))
         try:
-            with Exchange(self.host, ("127.0.0.1", EPMD_PORT), deadline) as exchange:
+            with Connection(self.host, ("127.0.0.1", EPMD_PORT), deadline) as exchange:
                 exchange.send(EPMD_NAMES_REQUEST)
                 # Four bytes of port number, then one line per node.
                 exchange.exactly(5)
-        except ProbeError as error:
-            return error.silent
+        except HealthCheckError as error:
+            return error.timed_out
         return True
 
     def after_stop(self, *, was_running: bool) -> None:
@@ -444,12 +443,11 @@ class RabbitMQ(Clustered):
         if rc == SUCCESS:
             self._take_back()
             self._forget_end()
-            if self.host.files.exists(self.outside_path()):
-                from quorate.agents.rabbitmq.election import RUN
+            if self.host.files.exists(self.disconnected_path()):
                 from quorate.agents.rabbitmq.monitor import after_pause
 
-                waited = self.outside_for()
-                self.back_inside(RUN)
+                waited = self.track_disconnection()
+                self.mark_connected(RUN_DIR)
                 # RabbitMQ pauses whoever does not see most of the others: that side yields.
                 self.log.info(f"monitor: the broker, which had lost most of the others, goes on after {waited:.0f} s")
                 after_pause(self)
@@ -475,12 +473,12 @@ class RabbitMQ(Clustered):
         # A broker that boots looks the same.
         waiting = 1 + sum(self.state_of(address) == PAUSED for name, address in peers.items() if name != self.node())
         patience = self.params.seconds("grace") * (2 if 2 * waiting > len(peers) else 1)
-        outside = self.outside_for()
+        outside = self.track_disconnection()
         if outside >= patience:
             return None
         return OcfError(DEGRADED, f"the broker has paused, and lets no client in, for {outside:.0f} s")
 
-    def inspect(self) -> None:
+    def deep_check(self) -> None:
         # Not the members that are away: their own node reports that, and this one serves as before.
         from quorate.agents.rabbitmq.monitor import inspect
 
@@ -489,15 +487,15 @@ class RabbitMQ(Clustered):
 
     def unserved_path(self) -> str:
         """Exists after a monitor that got no answer, or no message back, and holds its level and which it was."""
-        return f"{RUN}/{self.context.instance}.unserved"
+        return f"{RUN_DIR}/{self.context.instance}.unserved"
 
     def yields_path(self) -> str:
         """Exists once a monitor has found that the majority goes on without this node's broker."""
-        return f"{RUN}/{self.context.instance}.yields"
+        return f"{RUN_DIR}/{self.context.instance}.yields"
 
     def failed_path(self) -> str:
         """Exists while the others are told that this node's broker has failed."""
-        return f"{RUN}/{self.context.instance}.failed"
+        return f"{RUN_DIR}/{self.context.instance}.failed"
 
     def _forget_findings(self) -> None:
         for path in (self.unserved_path(), self.yields_path(), self.failed_path()):

@@ -8,9 +8,9 @@ from __future__ import annotations
 import sys
 
 from quorate.agents.openstack.db_check import DIST_PACKAGES
-from quorate.lib.probes.tcp import Exchange, ProbeError
+from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import ERR_ARGS, OcfError
-from quorate.lib.system.secret_file import refuse_open
+from quorate.lib.system.secret_file import require_private
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ def read_login(host: Host, path: str) -> Login:
 
     Raises OcfError: ERR_PERM when others can read it, ERR_ARGS when it cannot be read or lacks one; never its content.
     """
-    refuse_open(host, path, "credentials_file")
+    require_private(host, path, "credentials_file")
     try:
         text = host.files.read_secret(path).decode("utf-8", "replace")
     except OSError as error:
@@ -118,8 +118,10 @@ def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None
     except (exceptions.AMQPError, OSError) as error:
         # pika may have made an error of its own of what the signal raised.
         if rung:
-            raise ProbeError(f"a message was not taken and given back within {timeout:.0f} s", silent=True) from None
-        raise ProbeError(f"a message could not be sent: {type(error).__name__}") from None
+            raise HealthCheckError(
+                f"a message was not taken and given back within {timeout:.0f} s", silent=True
+            ) from None
+        raise HealthCheckError(f"a message could not be sent: {type(error).__name__}") from None
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, before)
@@ -130,8 +132,8 @@ def _closed(error: Any, login: Login) -> Exception:
     if error.reply_code in (403, 530):
         return Refused(f"{login.username} may not use the probe's queue: {error.reply_text}")
     if error.reply_code == RESOURCE_LOCKED:
-        return ProbeError("the broker has not come to see yet that the last look's connection has ended")
-    return ProbeError(f"a message could not be sent: {error.reply_text}")
+        return HealthCheckError("the broker has not come to see yet that the last look's connection has ended")
+    return HealthCheckError(f"a message could not be sent: {error.reply_text}")
 
 
 def round_trip(channel: Any, queue: str, body: bytes) -> None:
@@ -141,7 +143,7 @@ def round_trip(channel: Any, queue: str, body: bytes) -> None:
     channel.basic_publish("", queue, body, mandatory=True)
     method, _, got = channel.basic_get(queue, auto_ack=True)
     if method is None or got != body:
-        raise ProbeError("a message was confirmed, and is not in the queue that it was sent to")
+        raise HealthCheckError("a message was confirmed, and is not in the queue that it was sent to")
 
 
 def tls_greeting(host: Host, port: int, deadline: Deadline) -> None:
@@ -152,13 +154,13 @@ def tls_greeting(host: Host, port: int, deadline: Deadline) -> None:
     import ssl
 
     from quorate.lib.probes.tcp import AMQP_HEADER
-    from quorate.lib.probes.tls import Secured
+    from quorate.lib.probes.tls import TlsConnection
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    with Exchange(host, ("127.0.0.1", port), deadline) as exchange:
-        channel = Secured(exchange, context)
+    with Connection(host, ("127.0.0.1", port), deadline) as exchange:
+        channel = TlsConnection(exchange, context)
         channel.send(AMQP_HEADER)
         if channel.receive(1) != b"\x01":
-            raise ProbeError(f"{exchange.what} answers over TLS, but not with AMQP's Connection.Start")
+            raise HealthCheckError(f"{exchange.label} answers over TLS, but not with AMQP's Connection.Start")

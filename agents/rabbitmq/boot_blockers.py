@@ -8,7 +8,7 @@ Pacemaker, which has to end such a broker, begins nothing before a start is over
 from __future__ import annotations
 
 from quorate.agents.rabbitmq.election import FAILED, PAUSED, RUN
-from quorate.lib.probes.tcp import ProbeError, amqp_start
+from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -84,7 +84,7 @@ class Room:
         for name in [name for name, word in said.items() if word == RUN and name != self._agent.node()]:
             try:
                 amqp_start(self._agent.host, (peers[name], port), Deadline(self._clock, GREETING))
-            except ProbeError as error:
-                if error.silent:
+            except HealthCheckError as error:
+                if error.timed_out:
                     return name
         return ""

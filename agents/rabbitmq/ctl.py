@@ -29,7 +29,7 @@ class ControlError(OcfError):
     """A tool said no; *status* is its exit status."""
 
     def __init__(self, what: str, result: Result) -> None:
-        super().__init__(ERR_GENERIC, f"{what}: {result.words()}")
+        super().__init__(ERR_GENERIC, f"{what}: {result.last_line()}")
         self.status = result.rc
 
 

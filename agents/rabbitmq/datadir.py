@@ -85,7 +85,7 @@ class DataDirectory:
         for argv in (["mv", "-f", "-T", "--", path, target], ["sync", "--", path.rpartition("/")[0] or "/"]):
             result = self._host.run(argv, timeout=MOVE_TIMEOUT, user=self._user, env={"PATH": "/usr/bin:/bin"})
             if result.rc:
-                raise OcfError(ERR_GENERIC, f"Cannot move {path} aside as {self._user}: {result.words()}")
+                raise OcfError(ERR_GENERIC, f"Cannot move {path} aside as {self._user}: {result.last_line()}")
         return target
 
     def _is_database(self, path: str) -> bool:

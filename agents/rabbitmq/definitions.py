@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from quorate.agents.rabbitmq.ctl import Control, ControlError
 from quorate.lib.rc import ERR_ARGS, OcfError
-from quorate.lib.system.secret_file import refuse_open
+from quorate.lib.system.secret_file import require_private
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def read(host: Host, path: str) -> tuple[bytes, dict[str, object]]:
     """The file and what it says. Raises OcfError: ERR_PERM when others can read it, ERR_ARGS when it cannot be used."""
     import json
 
-    refuse_open(host, path, "definitions")
+    require_private(host, path, "definitions")
     try:
         content = host.files.read_secret(path)
     except OSError as error:

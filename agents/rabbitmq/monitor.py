@@ -17,9 +17,9 @@ from quorate.agents.rabbitmq import quorum_members as members
 from quorate.agents.rabbitmq.ctl import LATE, UNASKED, USAGE, Control, ControlError
 from quorate.agents.rabbitmq.overload import work
 from quorate.agents.rabbitmq.policies import NAME, WITHOUT_MIRRORS, release
-from quorate.agents.rabbitmq.queue_repair import free
+from quorate.agents.rabbitmq.queue_repair import unblock_queues
 from quorate.agents.rabbitmq.status_cache import Known
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -98,10 +98,10 @@ def after_pause(agent: RabbitMQ) -> None:
     try:
         status = control.facts("cluster_status")
         if release(status, agent.broker(agent.node())) < WITHOUT_MIRRORS:
-            free(agent.log, control)
+            unblock_queues(agent.log, control)
             if Deep(agent, control, status).refill():
                 # Every queue of the policy is synchronised anew for it, and may wait once more.
-                free(agent.log, control)
+                unblock_queues(agent.log, control)
     except OcfError as error:
         agent.log.info(f"monitor: the mirrors are left to a deep check: {error.reason}")
 
@@ -117,7 +117,7 @@ def _message(agent: RabbitMQ) -> list[str]:
     queue = f"quorate-probe-{agent.node()}-{agent.context.depth}"
     try:
         login = probe.read_login(agent.host, path)
-        seconds = agent.deadline.at_most(2 * agent.params.seconds("probe_timeout"))
+        seconds = agent.deadline.at_most(2 * agent.params.seconds("check_timeout"))
         probe.publish_and_get(agent.params.number("port"), login, queue, seconds)
     except OcfError as error:
         return [error.reason]
@@ -127,8 +127,8 @@ def _message(agent: RabbitMQ) -> list[str]:
         # It answers, whatever it answers.
         _served(agent, "message")
         return [str(error)]
-    except ProbeError as error:
-        return [_unserved(agent, "message", error.seen)]
+    except HealthCheckError as error:
+        return [_unserved(agent, "message", error.detail)]
     _served(agent, "message")
     return []
 
@@ -164,9 +164,9 @@ def _tls(agent: RabbitMQ) -> list[str]:
     from quorate.agents.rabbitmq.amqp_check import tls_greeting
 
     try:
-        tls_greeting(agent.host, agent.params.number("tls_port"), agent.probe_deadline())
-    except ProbeError as error:
-        return [error.seen]
+        tls_greeting(agent.host, agent.params.number("tls_port"), agent.check_deadline())
+    except HealthCheckError as error:
+        return [error.detail]
     return []
 
 
@@ -310,7 +310,7 @@ class Deep:
             late = error.status in (LATE, UNASKED) or "unresponsive" in error.reason
             if not late or self._release >= WITHOUT_MIRRORS or not self._agent.may_change("unblock queues"):
                 raise
-            if not free(self._agent.log, self._control):
+            if not unblock_queues(self._agent.log, self._control):
                 raise
         return self._control.rows(*question)
 
@@ -319,7 +319,7 @@ class Deep:
         from quorate.agents.rabbitmq.election import RUN
 
         agent, running = self._agent, self._status.get("running_nodes")
-        began = {agent.broker(node) for node, word in agent.published().items() if word == RUN}
+        began = {agent.broker(node) for node, word in agent.published_states().items() if word == RUN}
         return [name for name in running if name in began] if isinstance(running, list) else []
 
     def _mirrors(self) -> int:

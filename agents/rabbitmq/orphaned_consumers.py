@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 
 from quorate.agents.rabbitmq.ctl import ControlError
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -89,7 +89,7 @@ def look(agent: RabbitMQ, control: Control) -> None:
 
 
 def _path(agent: RabbitMQ) -> str:
-    return f"{RUN}/{agent.context.instance}.unsettled"
+    return f"{RUN_DIR}/{agent.context.instance}.unsettled"
 
 
 def deaf(control: Control) -> list[str]:

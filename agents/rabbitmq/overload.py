@@ -7,8 +7,8 @@ wait for a processor: with too much to do on the machine, the second is the long
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN
-from quorate.lib.system.process import look_recorded
+from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.system.process import read_recorded_process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,8 +28,8 @@ def work(agent: RabbitMQ, since: float) -> str:
     """What a broker that is late since *since* (s since the epoch) has to do; empty when a restart may help it."""
     if not 0 <= agent.host.clock.time() - since < LONGEST:
         return ""
-    record = agent.record()
-    process = look_recorded(agent.host, record) if record else None
+    record = agent.pid_record()
+    process = read_recorded_process(agent.host, record) if record else None
     if process is None or process.stopped:
         return ""
     before, began = _wanted(agent.host, process.pid), agent.host.clock.monotonic()
@@ -43,7 +43,7 @@ def work(agent: RabbitMQ, since: float) -> str:
 
 def work_at_greeting(agent: RabbitMQ) -> str:
     """The same for one that greets nobody, which shallow monitors and the sentinel see every few seconds."""
-    path, now = f"{RUN}/{agent.context.instance}.late", agent.host.clock.time()
+    path, now = f"{RUN_DIR}/{agent.context.instance}.late", agent.host.clock.time()
     try:
         since, last = map(float, agent.host.files.read(path).split())
     except (OSError, ValueError):

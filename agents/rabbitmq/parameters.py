@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS, grace, patience
+from quorate.agents.common.clustered import PEERS, absent_node_timeout_parameter, disconnection_timeout_parameter
 from quorate.lib.ocf.declare import Parameter
 
 UNSET = "unset"
@@ -121,14 +121,14 @@ PARAMETERS = (
         "loses nothing; 'autoheal' serves on both sides and then restarts the one with fewer clients, whose messages "
         "since the partition are gone; 'ignore' leaves the brokers divided. A change needs a restart of the brokers.",
     ),
-    patience(
+    absent_node_timeout_parameter(
         "After a total outage the brokers wait for every member that may have been the last to run. One whose "
         "node is not in Pacemaker's cluster is waited for as long as this. Then the others forget it and go on, in a "
         "partition with quorum, beginning with the one whose data were written last, and the log says so. A queue that "
         "was on the absent node alone is gone for the cluster; the node's data are kept, and it joins anew when it "
         "comes back. 0 waits for ever."
     ),
-    grace(
+    disconnection_timeout_parameter(
         "Patience with a broker that pauses",
         "A broker that pauses itself, because it does not see most of the others (partition_handling), goes on by "
         "itself when they are back. It is reported as degraded for this long, and for twice as long while most of them "
@@ -191,7 +191,7 @@ PARAMETERS = (
         reloadable=True,
     ),
     Parameter(
-        "probe_timeout",
+        "check_timeout",
         "time",
         "5s",
         shortdesc="Monitor's patience",

@@ -36,7 +36,7 @@ lists:sum([Count || Count <- Counts, is_integer(Count)]).
 """
 
 
-def free(log: Log, control: Control) -> int:
+def unblock_queues(log: Log, control: Control) -> int:
     """Let the queues of all brokers that run go on; how many waits that ended. Raises ControlError."""
     said = control.text("eval", " ".join(_FREE.split())).strip()
     count = int(said) if said.isdigit() else 0

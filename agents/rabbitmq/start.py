@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import HURRY
+from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.rabbitmq import definitions as access
 from quorate.agents.rabbitmq.absent_nodes import (
     Claim,
@@ -185,7 +185,7 @@ class Start:
     def _said(self) -> dict[str, str]:
         """What the nodes say; of those who say that they run, what they do. Those that are dead say nothing."""
         peers = self._peers
-        said = {node: word for node, word in self._agent.published().items() if node in peers}
+        said = {node: word for node, word in self._agent.published_states().items() if node in peers}
         self._heard = frozenset(said)
         # After the states: a peer publishes its name and any removal first.
         self._read_membership()
@@ -206,7 +206,7 @@ class Start:
         if PAUSED in words and (DATA in words or FORM in words):
             self._patience = RESUMING
         else:
-            self._patience = HURRY if PAUSED in words or "" in found.values() else PATIENCE
+            self._patience = DEAD_PEER_TIMEOUT if PAUSED in words or "" in found.values() else PATIENCE
         return said
 
     def _word_for(self, said: dict[str, str]) -> str:
@@ -219,7 +219,7 @@ class Start:
         if PAUSED in words:
             # It comes back, and nobody is given up before.
             return self._claim().encode()
-        lost = self._absent.lost(name for name in self._peers if name not in said and name != self._me)
+        lost = self._absent.timed_out(name for name in self._peers if name not in said and name != self._me)
         return self._claim(lost).encode()
 
     def _decide(self, said: dict[str, str]) -> Decision:
@@ -332,7 +332,7 @@ class Start:
                 raise
             answers = False
         if not answers:
-            agent.give_up()
+            agent.abort_start()
             return False
         if not joins or self._in_cluster_with(decision.peers):
             files.remove(self._joining_path())
@@ -397,7 +397,7 @@ class Start:
         while (
             decision.action in ("rejoin", "lead", "succeed", "wake")
             and not self._deadline.passed()
-            and self._agent.attempt()
+            and self._agent.startup_problem()
         ):
             lines = self._agent.logged(LOG_LINES)
             if has_tables(lines):
@@ -436,7 +436,7 @@ class Start:
                     f"the broker waits for its peers, and nobody has started {', '.join(missing)} for {patience:.0f} s",
                 )
             clock.sleep(FORMING_POLL)
-        self._agent.await_answer(self._deadline)
+        self._agent.wait_until_ready(self._deadline)
         return True
 
     def _somebody_runs(self, peers: tuple[str, ...]) -> bool:

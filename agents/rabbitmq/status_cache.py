@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import sys
 
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.system.port_block import ESTABLISHED
 
 TYPE_CHECKING = False
@@ -35,7 +35,7 @@ class Known:
 
     def __init__(self, agent: RabbitMQ) -> None:
         self._agent = agent
-        self._path = f"{RUN}/{agent.context.instance}.known"
+        self._path = f"{RUN_DIR}/{agent.context.instance}.known"
         self._links = _links(agent)
         self._asked = 0.0
         self.status: dict[str, object] = {}

@@ -10,9 +10,9 @@ from __future__ import annotations
 from quorate.agents.rabbitmq.absent_nodes import plain
 from quorate.agents.rabbitmq.ctl import USAGE
 from quorate.agents.rabbitmq.election import DATA, RUN
-from quorate.lib.probes.tcp import ProbeError, accepts
+from quorate.lib.probes.tcp import HealthCheckError, accepts
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import look_recorded
+from quorate.lib.system.process import read_recorded_process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -90,20 +90,20 @@ def _wait(agent: RabbitMQ) -> None:
 
 def _serves(agent: RabbitMQ) -> bool:
     """Whether the broker lives and answers: one that does not is not stopped for pleasure."""
-    record = agent.record()
-    process = look_recorded(agent.host, record) if record else None
+    record = agent.pid_record()
+    process = read_recorded_process(agent.host, record) if record else None
     if process is None or process.stopped:
         return False
     try:
-        agent.probe_service(Deadline(agent.host.clock, agent.deadline.at_most(SIGN_OF_LIFE)))
-    except ProbeError:
+        agent.check_health(Deadline(agent.host.clock, agent.deadline.at_most(SIGN_OF_LIFE)))
+    except HealthCheckError:
         return False
     return True
 
 
 def _needed(agent: RabbitMQ, control: Control) -> str:
     """Which queue needs this broker, if the brokers that run can change that."""
-    me, words = agent.node(), plain(agent.published())
+    me, words = agent.node(), plain(agent.published_states())
     others = {node: address for node, address in agent.peers().items() if node != me}
 
     def there(word: str, port: str) -> int:

@@ -36,7 +36,7 @@ class Meaning:
     source: etree._Element | None = field(default=None, compare=False, repr=False)
 
 
-def meaning(cib: str | bytes | etree._Element) -> Meaning:
+def normalize(cib: str | bytes | etree._Element) -> Meaning:
     """The meaning of *cib*: a whole one, or the ``<configuration>`` alone. Raises Problem when it is neither."""
     section = configuration(cib)
     return _Reader(section).read()

@@ -8,9 +8,9 @@ from enum import Enum
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import Catalogue, Declared
+from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue
 from quorate.cib.lint.repair import Repair
-from quorate.cib.query.cluster import Facts
+from quorate.cib.query.cluster import CibView
 
 
 class Severity(Enum):
@@ -30,13 +30,13 @@ class Severity(Enum):
 class Subject:
     """What is judged: the facts of a CIB, and whoever knows agents."""
 
-    facts: Facts
+    facts: CibView
     agents: Catalogue
 
     @classmethod
-    def of(cls, facts: Facts, agents: Catalogue | None = None) -> Subject:
+    def of(cls, facts: CibView, agents: Catalogue | None = None) -> Subject:
         """With our own agents known unless *agents* says otherwise."""
-        return cls(facts, agents or Declared())
+        return cls(facts, agents or BuiltinCatalogue())
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ from quorate.cib.document import Document
 from quorate.cib.lint.repair import Repair
 from quorate.cib.lint.rule import Rule, Severity, Subject
 from quorate.cib.lint.rules import BY_ID, RULES
-from quorate.cib.query.cluster import facts_of
+from quorate.cib.query.cluster import read_cib
 from quorate.cib.secret import Redactor
 from quorate.cib.topology.yaml_source import suggest
 from quorate.lib.errors import Problem
@@ -47,7 +47,7 @@ def choose(only: Collection[str] = (), ignore: Collection[str] = (), least: Seve
 
 def lint(document: Document, rules: Iterable[Rule] = RULES, agents: Catalogue | None = None) -> list[Finding]:
     """What *rules* find in *document*, by line; *agents* knows agents beside our own."""
-    subject = Subject.of(facts_of(document.root), agents)
+    subject = Subject.of(read_cib(document.root), agents)
     redactor = Redactor([document.root])
     found = []
     for rule in rules:

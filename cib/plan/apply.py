@@ -11,14 +11,14 @@ from pathlib import Path
 
 from lxml import etree
 
-from quorate.cib.canonical.normalize import Meaning, configuration, meaning
+from quorate.cib.canonical.normalize import Meaning, configuration, normalize
 from quorate.cib.plan import backups
 from quorate.cib.plan.cluster import Cluster, query
 from quorate.cib.plan.diff import differences
 from quorate.cib.plan.errors import RolledBack
 from quorate.cib.plan.history_workarounds import forget
 from quorate.cib.plan.merge import digest, version, with_marks
-from quorate.cib.plan.pending_operations import waited_for_in_vain
+from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.plan import Plan
 from quorate.cib.plan.predict import Instance, clock, running, state_of
 from quorate.cib.plan.push import load, refuse_changed
@@ -35,7 +35,7 @@ LOOKS = 5
 
 
 @dataclass(frozen=True)
-class Patience:
+class SettleTimeout:
     """How long (seconds) the cluster gets to come to rest. The clock is the caller's, for tests."""
 
     deadline: float = 300.0
@@ -69,7 +69,7 @@ def _as_planned(plan: Plan) -> _Goal:
         role = "" if instance.resource in plan.prediction.guessed else f" as {instance.role}"
         return f"{instance.resource} on {instance.node}{role}"
 
-    return _Goal(meaning(plan.configuration), Counter(map(seen, plan.prediction.after)), seen)
+    return _Goal(normalize(plan.configuration), Counter(map(seen, plan.prediction.after)), seen)
 
 
 def _as_before(old: etree._Element) -> _Goal:
@@ -77,7 +77,7 @@ def _as_before(old: etree._Element) -> _Goal:
         # What has moved away need not come back, and promotion is the agents' choice: it must run, that is all.
         return f"an instance of {instance.resource}"
 
-    return _Goal(meaning(old), Counter(map(seen, running(state_of(old)))), seen)
+    return _Goal(normalize(old), Counter(map(seen, running(state_of(old)))), seen)
 
 
 def apply(
@@ -86,7 +86,7 @@ def apply(
     *,
     how: str = "crm",
     rollback: bool = False,
-    patience: Patience | None = None,
+    patience: SettleTimeout | None = None,
     where: Path | None = None,
 ) -> Outcome:
     """Carry out exactly *plan* on *cluster*; *how* is ``crm`` or ``cibadmin``. *where* the former CIB is kept.
@@ -95,7 +95,7 @@ def apply(
     and, with *rollback*, RolledBack when what came of it was not what was planned. Nothing is taken back once somebody
     else has changed the configuration: that would take back their change, too.
     """
-    patience = patience or Patience()
+    patience = patience or SettleTimeout()
     text = query(cluster)
     held = parse(text)
     refuse_changed(plan.base, version(held), cluster.name)
@@ -110,7 +110,7 @@ def apply(
     remarks = _overtaken(plan, version(parse(now)).epoch) if how == "crm" and now else ()
     if left and rollback:
         why = "; ".join(left)
-        if now and loaded and meaning(now) != meaning(loaded):
+        if now and loaded and normalize(now) != normalize(loaded):
             raise Failed(
                 f"{why}; not taken back, for somebody else changed the configuration since: the former CIB is {kept}"
             )
@@ -125,13 +125,15 @@ def apply(
     return Outcome(left, kept, seconds, remarks)
 
 
-def roll_back(former: str, cluster: Cluster, *, patience: Patience | None = None, where: Path | None = None) -> Outcome:
+def roll_back(
+    former: str, cluster: Cluster, *, patience: SettleTimeout | None = None, where: Path | None = None
+) -> Outcome:
     """Load the configuration of the CIB *former* again, forget the failures that came since, and wait.
 
     It goes by cibadmin: whatever crmsh made of the change must not hinder its end. With *where*, what is there now is
     kept there first. Raises Problem when *former* is another cluster's.
     """
-    patience = patience or Patience()
+    patience = patience or SettleTimeout()
     text = query(cluster)
     held, old = parse(text), parse(former)
     was, now = version(old), version(held)
@@ -157,7 +159,7 @@ def roll_back(former: str, cluster: Cluster, *, patience: Patience | None = None
 
 def _verify(cib: str, goal: _Goal) -> tuple[str, ...]:
     """How the cluster with *cib* differs from *goal*, one sentence each."""
-    changes = differences(goal.meaning, meaning(cib))
+    changes = differences(goal.meaning, normalize(cib))
     state = state_of(cib)
     there = Counter(map(goal.seen, running(state)))
     broken = {f"{each.resource} on {each.node}" for each in state.active if each.failed}
@@ -169,7 +171,7 @@ def _verify(cib: str, goal: _Goal) -> tuple[str, ...]:
     )
 
 
-def _wait(cluster: Cluster, goal: _Goal, patience: Patience) -> tuple[float, tuple[str, ...]]:
+def _wait(cluster: Cluster, goal: _Goal, patience: SettleTimeout) -> tuple[float, tuple[str, ...]]:
     """Until all is as it should be, or the cluster is at rest and it is not, or time is up: (seconds, what differs)."""
     begun = patience.now()
     until = begun + patience.deadline
@@ -188,7 +190,7 @@ def _wait(cluster: Cluster, goal: _Goal, patience: Patience) -> tuple[float, tup
         patience.sleep(1.0)
 
 
-def _asked(cluster: Cluster, patience: Patience, until: float) -> str:
+def _asked(cluster: Cluster, patience: SettleTimeout, until: float) -> str:
     """The CIB; empty when the cluster has not given it by the time *until*. While a node takes over, nobody does."""
     while True:
         try:
@@ -199,7 +201,7 @@ def _asked(cluster: Cluster, patience: Patience, until: float) -> str:
             patience.sleep(1.0)
 
 
-def _rest(cluster: Cluster, patience: Patience, until: float) -> str:
+def _rest(cluster: Cluster, patience: SettleTimeout, until: float) -> str:
     """Wait until the cluster has nothing left to do; a sentence when it still has at the time *until*."""
     words = "no time was left to ask"
     while (left := until - patience.now()) > 0:
@@ -209,7 +211,7 @@ def _rest(cluster: Cluster, patience: Patience, until: float) -> str:
             return ""
         words = ran.words
         with suppress(Problem):
-            if waited_for_in_vain(query(cluster), clock()):
+            if only_stale_operations_pending(query(cluster), clock()):
                 return ""
         # Without an answer, a node may just be taking over as DC.
         patience.sleep(min(1.0, max(0.1, left)))

@@ -12,7 +12,7 @@ from quorate.lib.errors import Failed, Unavailable
 
 
 @dataclass(frozen=True)
-class Ran:
+class CommandResult:
     """How a command ended."""
 
     rc: int
@@ -32,7 +32,7 @@ class Cluster(Protocol):
     def name(self) -> str:
         """What to call it in sentences."""
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         """Run *argv* on a node of the cluster, as root, within *timeout* seconds (seconds; else :class:`Failed`)."""
 
 
@@ -41,7 +41,7 @@ class LocalCluster:
 
     name = "live"
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         """Run *argv* here. Raises :class:`Unavailable` when it is not installed."""
         program = shutil.which(argv[0])
         if program is None:
@@ -58,7 +58,7 @@ class LocalCluster:
             )
         except subprocess.TimeoutExpired:
             raise Failed(f"`{' '.join(argv)[:120]}` was not done within {timeout:g} s") from None
-        return Ran(done.returncode, done.stdout, done.stderr)
+        return CommandResult(done.returncode, done.stdout, done.stderr)
 
 
 def query(cluster: Cluster) -> str:

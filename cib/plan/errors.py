@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.lib.errors import Problem
 
 
-class ChangedSince(Problem):
+class StalePlan(Problem):
     """The cluster's configuration is not the one that the plan was made for. Exit code 4."""
 
     exit_code = 4

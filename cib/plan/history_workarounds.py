@@ -30,20 +30,20 @@ FORGET = ("cibadmin", "--force", "--delete-all", "--xpath", RECORDS)
 """The command that takes them away. Pacemaker calls every deletion of more than one element dangerous."""
 
 
-def lasting(cib: etree._Element) -> bool:
+def probe_records_recur(cib: etree._Element) -> bool:
     """Whether the cluster of *cib* would write such a record again."""
     release = cib.get("crm_feature_set", "").split(".")
     return tuple(int(part) for part in release if part.isdecimal()) >= _WRITTEN_AGAIN
 
 
-def probed(cib: etree._Element) -> frozenset[str]:
+def resources_with_probe_records(cib: etree._Element) -> frozenset[str]:
     """The primitives that *cib* has such a record of."""
     return frozenset(base_id(record.getparent().get("id", "")) for record in cib.xpath(RECORDS))
 
 
 def without(cib: etree._Element) -> etree._Element:
     """A copy of *cib* that has none but those that last."""
-    return copy.deepcopy(cib) if lasting(cib) else _cleared(copy.deepcopy(cib), RECORDS)
+    return copy.deepcopy(cib) if probe_records_recur(cib) else _cleared(copy.deepcopy(cib), RECORDS)
 
 
 def overcome(cib: etree._Element) -> etree._Element:
@@ -63,7 +63,7 @@ def _cleared(cib: etree._Element, records: str) -> etree._Element:
 
 def forget(cluster: Cluster, cib: etree._Element) -> None:
     """Take them away from *cluster*, whose CIB is *cib*; it does nothing about it. Raises :class:`Failed`."""
-    if lasting(cib) or not probed(cib):
+    if probe_records_recur(cib) or not resources_with_probe_records(cib):
         return
     ran = cluster.run(FORGET)
     if ran.rc != 0:

@@ -21,7 +21,7 @@ OVER = 90.0
 """Seconds after which a recurring monitor has ended, if another one of its resource was degraded."""
 
 
-def waited_for_in_vain(cib: str, now: str) -> bool:
+def only_stale_operations_pending(cib: str, now: str) -> bool:
     """Whether such operations are all that keeps a cluster with *cib* from being at rest at the time *now* (ISO 8601).
 
     Raises what :func:`~quorate.cib.scheduler.runner.simulate` raises.

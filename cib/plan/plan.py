@@ -12,10 +12,10 @@ from typing import Any
 
 from lxml import etree
 
-from quorate.cib.canonical.normalize import configuration, meaning
-from quorate.cib.files import write_whole
+from quorate.cib.canonical.normalize import configuration, normalize
+from quorate.cib.files import write_atomically
 from quorate.cib.plan.diff import Change, differences, leftovers
-from quorate.cib.plan.history_workarounds import lasting, probed, without
+from quorate.cib.plan.history_workarounds import probe_records_recur, resources_with_probe_records, without
 from quorate.cib.plan.merge import Version, merged, version
 from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
 from quorate.cib.plan.reloading import Reloadable, annotated, declared
@@ -57,7 +57,7 @@ def make_plan(held: etree._Element, new: etree._Element, reloadable: Reloadable 
     *reloadable* tells which parameters an agent can reload. Raises what the scheduler raises.
     """
     target = merged(held, new)
-    before, after = meaning(held), meaning(target)
+    before, after = normalize(held), normalize(target)
     changes = leftovers(annotated(differences(before, after), before, after, reloadable), "old")
     # As `apply` does it.
     prediction = Redactor([held, target]).redact(predict(without(held), without(target), now))
@@ -67,7 +67,9 @@ def make_plan(held: etree._Element, new: etree._Element, reloadable: Reloadable 
         schema=target.get("validate-with", ""),
         changes=changes,
         prediction=prediction,
-        risks=risks(changes, prediction, before, after, probed(held), lasting=lasting(held)),
+        risks=risks(
+            changes, prediction, before, after, resources_with_probe_records(held), lasting=probe_records_recur(held)
+        ),
     )
 
 
@@ -86,7 +88,7 @@ def save(plan: Plan, file: str) -> None:
             path.chmod(0o600)
         except OSError as error:
             raise Problem(f"{file}: its mode cannot be made 0600: {error.strerror or error}") from None
-    write_whole(path, text)
+    write_atomically(path, text)
 
 
 def load(file: str) -> Plan:
@@ -112,7 +114,7 @@ def load(file: str) -> Plan:
 def _plan(told: Mapping[str, Any]) -> Plan:
     predicted = told["prediction"]
     base = told["base"]
-    meaning(told["configuration"])
+    normalize(told["configuration"])
     return Plan(
         base=Version(**{**base, "nodes": tuple(base["nodes"])}),
         configuration=told["configuration"],

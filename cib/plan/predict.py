@@ -11,7 +11,7 @@ from lxml import etree
 from quorate.cib.plan.history_workarounds import overcome
 from quorate.cib.scheduler.result import Planned, Simulation
 from quorate.cib.scheduler.runner import TRANSITIONS, parse, simulate
-from quorate.cib.scheduler.synthetic_status import pretend_promotable
+from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 from quorate.lib.errors import Failed
 
 QUIET = ("leave",)
@@ -130,13 +130,14 @@ def clock() -> str:
 
 def _settle(start: etree._Element, unfit: set[tuple[str, str]], now: str) -> tuple[Simulation, ...]:
     """Transitions until nothing is left to do. Instances that start are taken to be fit for promotion, but not *unfit*
-    ones, which run already and have not said so: unlike in :func:`quorate.cib.scheduler.runner.settle`, there is a real state
+    ones, which run already and have not said so: unlike in :func:`quorate.cib.scheduler.runner.settle`, there
+    is a real state
     to respect."""
     done = [simulate(start, now=now)]
     while len(done) < TRANSITIONS:
         last = done[-1]
         root = overcome(parse(last.after))
-        fresh = pretend_promotable(root, {(each.resource, each.node) for each in last.active} - unfit)
+        fresh = add_promotion_scores(root, {(each.resource, each.node) for each in last.active} - unfit)
         if not (fresh or last.steps):
             return tuple(done)
         done.append(simulate(root, now=now))

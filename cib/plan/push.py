@@ -19,9 +19,9 @@ from pathlib import Path
 
 from lxml import etree
 
-from quorate.cib.canonical.normalize import configuration, meaning
+from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.plan.cluster import Cluster, query
-from quorate.cib.plan.errors import ChangedSince
+from quorate.cib.plan.errors import StalePlan
 from quorate.cib.plan.merge import Version, version
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import PACKAGE, parse
@@ -40,9 +40,9 @@ def refuse_changed(base: Version, now: Version, name: str) -> None:
         raise Problem(f"{name}: is the cluster {now.cluster!r}, and the plan was made for {base.cluster!r}")
     if (base.admin_epoch, base.epoch) != (now.admin_epoch, now.epoch):
         old, new = f"{base.admin_epoch}.{base.epoch}", f"{now.admin_epoch}.{now.epoch}"
-        raise ChangedSince(f"{name}: the configuration changed since the plan was made (epoch {old}, now {new})")
+        raise StalePlan(f"{name}: the configuration changed since the plan was made (epoch {old}, now {new})")
     if base.digest != now.digest:
-        raise ChangedSince(f"{name}: the configuration is not the one that the plan was made for, though its epoch is")
+        raise StalePlan(f"{name}: the configuration is not the one that the plan was made for, though its epoch is")
 
 
 class _Refused(Exception):
@@ -73,9 +73,9 @@ def load(
     except _Refused as refusal:
         # A command that got no answer in time may have done its work.
         now = _asked_again(cluster, str(refusal), sleep)
-        if meaning(now) == meaning(target):
+        if normalize(now) == normalize(target):
             return
-        if meaning(now) == meaning(held):
+        if normalize(now) == normalize(held):
             raise Failed(f"{cluster.name}: nothing was changed: {refusal}") from None
         raise Failed(f"{cluster.name}: the configuration is neither the former nor the new one: {refusal}") from None
 
@@ -92,7 +92,7 @@ def _asked_again(cluster: Cluster, refusal: str, sleep: Callable[[float], None])
 def _cibadmin(cluster: Cluster, held: etree._Element, target: etree._Element) -> None:
     ran = cluster.run(["cibadmin", "--patch", "--sync-call", "--xml-pipe"], stdin=patch(held, target))
     if ran.rc == _OLD or "older than existing" in ran.words or "update diff failed" in ran.words:
-        raise ChangedSince(f"{cluster.name}: the configuration changed at the last moment; nothing was loaded")
+        raise StalePlan(f"{cluster.name}: the configuration changed at the last moment; nothing was loaded")
     if ran.rc != 0:
         raise _Refused(f"cibadmin refuses the configuration: {ran.words}")
 

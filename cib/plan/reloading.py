@@ -33,7 +33,7 @@ def declared(agent: str) -> frozenset[str] | None:
     return frozenset(parameter.name for parameter in known.parameters if parameter.reloadable)
 
 
-def of_cluster(cluster: Cluster) -> Reloadable:
+def read_reloadable_parameters(cluster: Cluster) -> Reloadable:
     """For every agent that is installed on the node of *cluster* that answers; ours are known without asking."""
     asked: dict[str, frozenset[str] | None] = {}
 

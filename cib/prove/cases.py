@@ -18,7 +18,7 @@ ERROR = 1
 
 
 @dataclass(frozen=True)
-class Loss:
+class NodeLoss:
     """*nodes* are lost at once without a word: a power cut, a hang, a cable."""
 
     nodes: tuple[str, ...]
@@ -66,7 +66,7 @@ class Split:
         return f"split {' '.join(self.side)} | {' '.join(self.other)}{ends}"
 
 
-Event = Loss | Failure | FailedStart | Split
+Event = NodeLoss | Failure | FailedStart | Split
 
 
 @dataclass(frozen=True)
@@ -81,7 +81,7 @@ class Case:
         if len(self.events) > 1:
             return "sequence"
         match self.events[0]:
-            case Loss(nodes):
+            case NodeLoss(nodes):
                 return "loss" if len(nodes) == 1 else f"loss of {len(nodes)}"
             case Failure():
                 return "failure"
@@ -94,10 +94,10 @@ class Case:
         return ", then ".join(str(event) for event in self.events)
 
 
-def losses(nodes: tuple[str, ...], count: int) -> Iterator[Loss]:
+def losses(nodes: tuple[str, ...], count: int) -> Iterator[NodeLoss]:
     """Every loss of *count* nodes that leaves one."""
     if count < len(nodes):
-        yield from (Loss(chosen) for chosen in itertools.combinations(nodes, count))
+        yield from (NodeLoss(chosen) for chosen in itertools.combinations(nodes, count))
 
 
 def failures(inventory: Inventory, state: Simulation) -> Iterator[Failure | FailedStart]:

@@ -17,16 +17,16 @@ _RUNNING = ("Started", "Promoted", "Unpromoted", "Master", "Slave")
 
 
 @dataclass(frozen=True)
-class Breach:
+class Violation:
     """One promise that is broken: what about (*subject*: a service, an instance, a node), and *words* that say how.
 
     *node* is where, if it is at one place. *phase* is the index of the phase in which it happens; -1 before any.
     """
 
-    promise: str
+    invariant: str
     subject: str
     node: str
-    words: str
+    message: str
     phase: int
 
 
@@ -70,17 +70,17 @@ class Judge:
             if not service.fencing
         }
 
-    def at_rest(self) -> Iterator[Breach]:
+    def at_rest(self) -> Iterator[Violation]:
         """What is broken before anything has happened."""
         for name, held in self.counts.items():
             k = self._k(name)
             named = name in self._promises.services or self._promises.active > 1
             if held < k and (held or named):
-                yield Breach(ACTIVE, name, "", f"{name} has {held} active with every node online; {k} promised", -1)
+                yield Violation(ACTIVE, name, "", f"{name} has {held} active with every node online; {k} promised", -1)
 
-    def judge(self, phases: tuple[Phase, ...]) -> list[Breach]:
+    def judge(self, phases: tuple[Phase, ...]) -> list[Violation]:
         """Every breach in *phases*, which follow each other; the two of a split stand side by side."""
-        found: list[Breach] = []
+        found: list[Violation] = []
         for index, phase in enumerate(phases):
             if phase.quorate:
                 found += self._active(index, phase)
@@ -89,12 +89,12 @@ class Judge:
                 found += self._back(index, phase)
             found += self._fencing(index, phase, phases)
             found += self._unique(index, phase)
-        return [breach for breach in found if self._promises.asks(breach.promise)]
+        return [breach for breach in found if self._promises.asks(breach.invariant)]
 
     def _k(self, name: str) -> int:
         return self._promises.k(name, self._inventory.services[name].resources)
 
-    def _active(self, index: int, phase: Phase) -> Iterator[Breach]:
+    def _active(self, index: int, phase: Phase) -> Iterator[Violation]:
         before = self.count_all(healthy(phase.before))
         survivors = self.count_all(item for item in healthy(phase.before) if not self._hit(item, phase))
         ends = [self.count_all(healthy(transition)) for transition in phase.transitions]
@@ -107,9 +107,9 @@ class Judge:
                 continue
             left = min(survivors[name], *(end[name] for end in ends)) if several else ends[-1][name]
             if left < k:
-                yield Breach(ACTIVE, name, "", f"{name} has {left} active; {k} promised", index)
+                yield Violation(ACTIVE, name, "", f"{name} has {left} active; {k} promised", index)
 
-    def _undisturbed(self, index: int, phase: Phase) -> Iterator[Breach]:
+    def _undisturbed(self, index: int, phase: Phase) -> Iterator[Violation]:
         well = {(item.resource, item.node) for item in healthy(phase.before) if not self._hit(item, phase)}
         seen = set()
         for transition in phase.transitions:
@@ -123,9 +123,9 @@ class Judge:
                 if action.kind in ("move", "migrate") and self._follows(resource.owner, action.node, phase):
                     continue
                 seen.add(place)
-                yield Breach(UNDISTURBED, action.resource, action.node, f"healthy, and yet: {action}", index)
+                yield Violation(UNDISTURBED, action.resource, action.node, f"healthy, and yet: {action}", index)
 
-    def _fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[Breach]:
+    def _fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[Violation]:
         deserved = phase.lost
         if phase.own:
             # Of a split, the sides without quorum may be cut off, by the other or by themselves.
@@ -133,22 +133,22 @@ class Judge:
                 node for node in phase.fenced if node not in phase.lost
             )
         for node in sorted(phase.fenced - deserved):
-            yield Breach(FENCING, node, node, f"{node} is fenced, though it was not lost", index)
+            yield Violation(FENCING, node, node, f"{node} is fenced, though it was not lost", index)
         if phase.quorate and phase.lost:
             for node in sorted(phase.lost - phase.fenced):
                 reason = self._inventory.fencing or "the scheduler does not plan it"
-                yield Breach(FENCING, node, node, f"{node} is lost and not fenced: {reason}", index)
+                yield Violation(FENCING, node, node, f"{node} is lost and not fenced: {reason}", index)
         if phase.quorate and phase.lost and self._inventory.fencing == "no fencing device is configured":
             for node in sorted(phase.lost & phase.fenced):
-                yield Breach(FENCING, node, node, f"{node} cannot be fenced: no fencing device is configured", index)
+                yield Violation(FENCING, node, node, f"{node} cannot be fenced: no fencing device is configured", index)
 
-    def _unique(self, index: int, phase: Phase) -> Iterator[Breach]:
+    def _unique(self, index: int, phase: Phase) -> Iterator[Violation]:
         seen = set()
         for transition in phase.transitions:
             for subject, words in self._twice(transition):
                 if subject not in seen:
                     seen.add(subject)
-                    yield Breach(UNIQUE, subject, "", words, index)
+                    yield Violation(UNIQUE, subject, "", words, index)
         loose = phase.lost - phase.fenced
         held = {item.resource: item.node for item in phase.before.active if item.node in loose}
         for transition in phase.transitions:
@@ -158,7 +158,7 @@ class Judge:
                     seen.add(step.resource)
                     where = held[step.resource]
                     words = f"{step.resource} starts on {step.node} though nothing makes sure that it ended on {where}"
-                    yield Breach(UNIQUE, step.resource, step.node, words, index)
+                    yield Violation(UNIQUE, step.resource, step.node, words, index)
 
     def _twice(self, state: Simulation) -> Iterator[tuple[str, str]]:
         for name, service in self._inventory.services.items():
@@ -175,7 +175,7 @@ class Judge:
                 if service.promoted_max and promoted > service.promoted_max:
                     yield name, f"{promoted} instances of {name} are promoted; {service.promoted_max} allowed"
 
-    def _back(self, index: int, phase: Phase) -> Iterator[Breach]:
+    def _back(self, index: int, phase: Phase) -> Iterator[Violation]:
         now = healthy(phase.final)
         counts = self.count_all(now)
         for name, service in self._inventory.services.items():
@@ -190,7 +190,7 @@ class Judge:
                 where = f"; missing on {', '.join(missing)}" if spread and missing else ""
                 node = missing[0] if spread and missing else ""
                 words = f"{name} has {counts[name]} active when the fault is gone, not {self.counts[name]}{where}"
-                yield Breach(BACK, name, node, words, index)
+                yield Violation(BACK, name, node, words, index)
 
     def _hit(self, item: Active, phase: Phase) -> bool:
         return item.node in phase.lost or (item.instance, item.node) in phase.failed

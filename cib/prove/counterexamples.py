@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Callable, Iterable
 
 from quorate.cib.prove.cases import Case
-from quorate.cib.prove.check import Breach
+from quorate.cib.prove.check import Violation
 from quorate.cib.prove.explain import Explainer
 from quorate.cib.prove.proof import Counterexample, Result
 
@@ -18,13 +18,13 @@ Kind = tuple[str, str]
 
 
 def counterexamples(
-    results: Iterable[Result], at_rest: Iterable[Breach], run: Callable[[Case], Result], explainer: Explainer
+    results: Iterable[Result], at_rest: Iterable[Violation], run: Callable[[Case], Result], explainer: Explainer
 ) -> tuple[Counterexample, ...]:
     """One for each promise and service that some of *results* breaks, after those that are broken *at_rest*."""
-    first: dict[Kind, tuple[Breach, Result]] = {}
+    first: dict[Kind, tuple[Violation, Result]] = {}
     times: dict[Kind, int] = {}
     for result in sorted(results, key=lambda item: len(item.case.events)):
-        kinds = {_kind(breach, explainer): breach for breach in reversed(result.breaches)}
+        kinds = {_kind(breach, explainer): breach for breach in reversed(result.violations)}
         for kind, breach in kinds.items():
             first.setdefault(kind, (breach, result))
             times[kind] = times.get(kind, 0) + result.weight
@@ -37,19 +37,19 @@ def counterexamples(
     return tuple(found)
 
 
-def _kind(breach: Breach, explainer: Explainer) -> Kind:
-    return breach.promise, "" if breach.promise == "fencing" else explainer.owner(breach.subject)
+def _kind(breach: Violation, explainer: Explainer) -> Kind:
+    return breach.invariant, "" if breach.invariant == "fencing" else explainer.owner(breach.subject)
 
 
 def _shortest(
-    kind: Kind, breach: Breach, result: Result, run: Callable[[Case], Result], explainer: Explainer
-) -> tuple[Breach, Result]:
+    kind: Kind, breach: Violation, result: Result, run: Callable[[Case], Result], explainer: Explainer
+) -> tuple[Violation, Result]:
     """The same breach by fewer of the events of *result*, in the same order, if there is a way."""
     events = result.case.events
     for length in range(1, len(events)):
         for chosen in itertools.combinations(events, length):
             shorter = run(Case(chosen))
-            for other in shorter.breaches:
+            for other in shorter.violations:
                 if _kind(other, explainer) == kind:
                     return other, shorter
     return breach, result

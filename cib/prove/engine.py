@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.prove import cases, symmetry
-from quorate.cib.prove.cases import Case, Event, Loss
+from quorate.cib.prove.cases import Case, Event, NodeLoss
 from quorate.cib.prove.check import Judge, healthy
 from quorate.cib.prove.counterexamples import counterexamples
 from quorate.cib.prove.explain import Explainer
 from quorate.cib.prove.invariants import Promises
 from quorate.cib.prove.inventory import Inventory, read_inventory
-from quorate.cib.prove.proof import BROKEN, HELD, NOT_JUDGED, REMAINS, Course, Places, Proof, Result
+from quorate.cib.prove.proof import BROKEN, HELD, NOT_JUDGED, REMAINS, Course, Placement, Proof, Result
 from quorate.cib.prove.simulator import Phase, Scheduler, State, World
 from quorate.cib.scheduler.result import Active, Planned, Simulation
 from quorate.cib.scheduler.runner import TRANSITIONS, running
@@ -71,7 +71,7 @@ def prove(
     return Redactor([root]).redact(_Prover(root, promises, options, name, progress).prove())
 
 
-def expected(root: etree._Element, events: Sequence[Event], promises: Promises = DEFAULTS) -> Result:
+def predict_event(root: etree._Element, events: Sequence[Event], promises: Promises = DEFAULTS) -> Result:
     """What a cluster with the configuration of *root* does when *events* happen: :attr:`Result.active` and the rest.
 
     To compare with a real one: resource → nodes, after the last event and when all is healed.
@@ -215,7 +215,7 @@ class _Prover:
 
     def _possible(self, state: State) -> list[list[Event]]:
         up = [node for node in self._inventory.nodes if node in state.last.online and node not in state.lost]
-        lost: list[Event] = [Loss((node,)) for node in up] if len(up) > 1 else []
+        lost: list[Event] = [NodeLoss((node,)) for node in up] if len(up) > 1 else []
         failed: list[Event] = [event for event in cases.failures(self._inventory, state.last) if event.node in up]
         return [events for events in (lost, failed) if events]
 
@@ -237,7 +237,7 @@ class _Prover:
             case=case,
             weight=weight,
             verdict=BROKEN if breaches else HELD if any(phase.quorate for phase in last) else REMAINS,
-            breaches=breaches,
+            violations=breaches,
             course=tuple(
                 Course(phase.what, phase.quorate, _actions(phase), tuple(sorted(phase.fenced))) for phase in phases
             ),
@@ -268,7 +268,7 @@ class _Prover:
         return tuple(said)
 
 
-def places(active: Iterable[Active]) -> Places:
+def places(active: Iterable[Active]) -> Placement:
     """Where each resource is active."""
     found: dict[str, set[str]] = {}
     for item in active:

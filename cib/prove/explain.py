@@ -7,14 +7,14 @@ from dataclasses import replace
 
 from lxml import etree
 
-from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, Loss, Split
-from quorate.cib.prove.check import Breach
+from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.check import Violation
 from quorate.cib.prove.invariants import ACTIVE, BACK, FENCING, UNDISTURBED, UNIQUE, Promises
 from quorate.cib.prove.inventory import Inventory
 from quorate.cib.prove.links import chain, links, locations
 from quorate.cib.prove.proof import Counterexample
 from quorate.cib.prove.simulator import Phase, Scheduler, State, World
-from quorate.cib.query.values import INFINITY, shown
+from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.scheduler.result import base_id
 from quorate.cib.scheduler.runner import simulate
 from quorate.lib.errors import Failed
@@ -45,25 +45,25 @@ class Explainer:
 
     # -- in words ----------------------------------------------------------------------------------------
 
-    def _sentences(self, breach: Breach, case: Case, example: Counterexample) -> Iterator[str]:
-        if breach.promise == FENCING:
+    def _sentences(self, breach: Violation, case: Case, example: Counterexample) -> Iterator[str]:
+        if breach.invariant == FENCING:
             yield from self._fencing(breach, case, example)
             return
         owner = self.owner(breach.subject)
-        if breach.promise == UNIQUE:
+        if breach.invariant == UNIQUE:
             if self._inventory.fencing:
                 yield f"{self._inventory.fencing}, so a node that is lost counts as down without proof"
             if self._inventory.policy == "ignore":
                 yield "no-quorum-policy is ignore: a partition without quorum goes on as if it were alone"
         for link in chain(self._links, self._causes(case, owner), owner):
             yield link.words
-        if breach.promise in (ACTIVE, BACK):
+        if breach.invariant in (ACTIVE, BACK):
             yield from locations(self._inventory, owner)
             yield from self._limits(owner)
-        if breach.promise == UNDISTURBED:
+        if breach.invariant == UNDISTURBED:
             yield from self._drawn(breach, owner, example)
 
-    def _fencing(self, breach: Breach, case: Case, example: Counterexample) -> Iterator[str]:
+    def _fencing(self, breach: Violation, case: Case, example: Counterexample) -> Iterator[str]:
         if self._inventory.fencing:
             yield f"{self._inventory.fencing}: a lost node may go on with whatever it was doing"
             return
@@ -93,7 +93,7 @@ class Explainer:
         if fatal not in ("false", "no", "0", "off"):
             yield "start-failure-is-fatal is true: one failed start bans an instance from its node"
 
-    def _drawn(self, breach: Breach, owner: str, example: Counterexample) -> Iterator[str]:
+    def _drawn(self, breach: Violation, owner: str, example: Counterexample) -> Iterator[str]:
         for action in example.actions:
             if action.resource == breach.subject and action.node == breach.node and action.reason:
                 yield f"the scheduler's reason: {action.reason}"
@@ -111,7 +111,7 @@ class Explainer:
         match event:
             case Failure() | FailedStart():
                 return {self.owner(base_id(event.instance))}
-            case Loss(nodes):
+            case NodeLoss(nodes):
                 lost = nodes
             case Split():
                 lost = event.other
@@ -129,8 +129,8 @@ class Explainer:
 
     # -- in figures --------------------------------------------------------------------------------------
 
-    def _scores(self, breach: Breach, case: Case) -> Iterator[str]:
-        if breach.promise == FENCING:
+    def _scores(self, breach: Violation, case: Case) -> Iterator[str]:
+        if breach.invariant == FENCING:
             return
         state = self._start
         phases: list[Phase] = []
@@ -149,4 +149,4 @@ class Explainer:
                 key = (base_id(score.resource), score.node)
                 best[key] = max(best.get(key, -INFINITY), score.score)
         for (resource, node), value in sorted(best.items()):
-            yield f"{resource} on {node}: {shown(value)}"
+            yield f"{resource} on {node}: {format_score(value)}"

@@ -80,7 +80,7 @@ def _row(proof: Proof, result: Result) -> Iterator[str]:
         shade = "all" if left >= usual else "some" if left else "none"
         yield f'<td class="{shade}">{left}</td>'
     for name in NAMES:
-        words = "; ".join(breach.words for breach in result.breaches if breach.promise == name)
+        words = "; ".join(breach.message for breach in result.violations if breach.invariant == name)
         yield f'<td class="broken" title="{escape(words)}">&times;</td>' if words else "<td></td>"
     yield f"<td>{escape(' '.join(result.fenced))}</td>"
     yield f'<td class="{_MARK[result.verdict]}">{result.verdict}</td></tr>'
@@ -91,7 +91,7 @@ def _counterexamples(proof: Proof) -> Iterator[str]:
         yield "<h2>Broken promises</h2>"
     for example in proof.broken:
         yield "<article>"
-        broken = f"<b>{escape(example.breach.promise)}</b>: {escape(example.breach.words)}"
+        broken = f"<b>{escape(example.breach.invariant)}</b>: {escape(example.breach.message)}"
         yield f"<p>{broken}<br>{escape(origin(example))}</p>"
         yield from _list("", example.because)
         if example.scores:

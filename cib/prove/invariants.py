@@ -55,7 +55,7 @@ class Promises:
         return nodes == 2 if self.even_split is None else self.even_split == "one"
 
 
-def of_topology(given: model.Promises) -> Promises:
+def of_topology(given: model.Invariants) -> Promises:
     """What a topology promises."""
     return Promises(
         active=given.default,

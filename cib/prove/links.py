@@ -10,7 +10,7 @@ from lxml import etree
 
 from quorate.cib.prove.inventory import Inventory
 from quorate.cib.query.constraints import Edge, colocations, direct, orders
-from quorate.cib.query.values import INFINITY, shown
+from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.scheduler.synthetic_status import is_true, meta
 
 
@@ -93,7 +93,7 @@ def _colocated(inventory: Inventory, edge: Edge) -> Iterator[Link]:
     effect, cause = _owner(inventory, edge.first), _owner(inventory, edge.then)
     strength = "stays" if edge.score < 0 else "must run" if edge.score >= INFINITY else "prefers to run"
     preposition = "away from" if edge.score < 0 else "with"
-    words = f"colocation {identifier}: {effect} {strength} {preposition} {cause} ({shown(edge.score)})"
+    words = f"colocation {identifier}: {effect} {strength} {preposition} {cause} ({format_score(edge.score)})"
     yield Link(identifier, cause, effect, words + _interleave(inventory, cause, effect))
     yield Link(identifier, effect, cause, words)
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from quorate.cib.prove.cases import Case
-from quorate.cib.prove.check import Breach
+from quorate.cib.prove.check import Violation
 from quorate.cib.prove.invariants import Promises
 from quorate.cib.scheduler.result import Planned
 
@@ -15,7 +15,7 @@ BROKEN = "broken"
 REMAINS = "remains"
 NOT_JUDGED = "not judged"
 
-Places = Mapping[str, tuple[str, ...]]
+Placement = Mapping[str, tuple[str, ...]]
 """Resource (a primitive's id) → the nodes where it is active, sorted."""
 
 
@@ -42,17 +42,17 @@ class Result:
     weight: int
     verdict: str
     because: str = ""
-    breaches: tuple[Breach, ...] = ()
+    violations: tuple[Violation, ...] = ()
     course: tuple[Course, ...] = ()
-    active: Places = field(default_factory=dict)
-    promoted: Places = field(default_factory=dict)
+    active: Placement = field(default_factory=dict)
+    promoted: Placement = field(default_factory=dict)
     counts: Mapping[str, int] = field(default_factory=dict)
     fenced: tuple[str, ...] = ()
-    back: Places = field(default_factory=dict)
+    back: Placement = field(default_factory=dict)
 
     def broke(self, promise: str) -> bool:
         """Whether *promise* is broken in this case."""
-        return any(breach.promise == promise for breach in self.breaches)
+        return any(breach.invariant == promise for breach in self.violations)
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class Counterexample:
     fault goes, not when it comes.
     """
 
-    breach: Breach
+    breach: Violation
     case: Case | None
     cases: int
     healing: bool = False
@@ -82,7 +82,7 @@ class Proof:
     nodes: tuple[str, ...]
     classes: tuple[tuple[str, ...], ...]
     services: Mapping[str, int]
-    rest: Places
+    rest: Placement
     results: tuple[Result, ...]
     broken: tuple[Counterexample, ...]
     assumptions: tuple[str, ...]

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.cib.prove.cases import Event, FailedStart, Failure, Loss, Split
-from quorate.cib.prove.check import Breach
+from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.check import Violation
 from quorate.cib.prove.invariants import NAMES
 from quorate.cib.prove.proof import BROKEN, NOT_JUDGED, Counterexample, Proof, Result
 
@@ -48,7 +48,7 @@ def case(result: Result) -> dict[str, object]:
         "instances": dict(result.counts),
         "fenced": list(result.fenced),
         "back": {resource: list(nodes) for resource, nodes in result.back.items()},
-        "broken": [_breach(breach) for breach in result.breaches],
+        "broken": [_breach(breach) for breach in result.violations],
     }
 
 
@@ -69,7 +69,7 @@ def summary(proof: Proof) -> str:
 
 def _event(event: Event) -> dict[str, object]:
     match event:
-        case Loss(nodes):
+        case NodeLoss(nodes):
             return {"event": "loss", "nodes": list(nodes)}
         case Failure() | FailedStart():
             kind = "failure" if isinstance(event, Failure) else "failed start"
@@ -83,8 +83,8 @@ def _event(event: Event) -> dict[str, object]:
             }
 
 
-def _breach(breach: Breach) -> dict[str, object]:
-    return {"promise": breach.promise, "subject": breach.subject, "node": breach.node, "words": breach.words}
+def _breach(breach: Violation) -> dict[str, object]:
+    return {"promise": breach.invariant, "subject": breach.subject, "node": breach.node, "words": breach.message}
 
 
 def _counterexample(example: Counterexample) -> dict[str, object]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.prove.cases import Event, FailedStart, Failure, Loss, Split
+from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss, Split
 from quorate.cib.prove.invariants import Promises
 from quorate.cib.prove.inventory import Inventory
 from quorate.cib.scheduler.result import Simulation, base_id
@@ -132,7 +132,7 @@ class World:
     def happen(self, state: State, event: Event) -> tuple[tuple[Phase, ...], State]:
         """The phases of *event* (two for a split, of the side that goes on first), and the state it leads to."""
         match event:
-            case Loss(nodes):
+            case NodeLoss(nodes):
                 return self._lose(state, frozenset(nodes), str(event))
             case Split():
                 return self._split(state, event)

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 
 from lxml import etree
 
-from quorate.cib.prove.cases import Loss, Split
+from quorate.cib.prove.cases import NodeLoss, Split
 from quorate.cib.prove.invariants import Promises
 from quorate.cib.prove.inventory import Inventory
 from quorate.cib.scheduler.result import Simulation
@@ -73,10 +73,10 @@ def choices(found: Classes, count: int) -> Iterator[tuple[tuple[str, ...], int]]
         yield chosen, math.prod(math.comb(len(members), n) for members, n in zip(found, numbers, strict=True))
 
 
-def losses(found: Classes, count: int) -> Iterator[tuple[Loss, int]]:
+def losses(found: Classes, count: int) -> Iterator[tuple[NodeLoss, int]]:
     """The losses of *count* nodes that differ and leave a node, each with the number that it stands for."""
     if count < sum(len(members) for members in found):
-        yield from ((Loss(chosen), weight) for chosen, weight in choices(found, count))
+        yield from ((NodeLoss(chosen), weight) for chosen, weight in choices(found, count))
 
 
 def splits(found: Classes, nodes: Sequence[str], promises: Promises, seed: int) -> tuple[list[tuple[Split, int]], int]:

@@ -1,4 +1,4 @@
-"""Everything that rules and reports ask of a CIB, read once: :func:`facts_of`."""
+"""Everything that rules and reports ask of a CIB, read once: :func:`read_cib`."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Node:
 
 
 @dataclass(frozen=True)
-class Facts:
+class CibView:
     """What a CIB says. Lists keep the CIB's order, and duplicates of an id are all in them."""
 
     root: etree._Element
@@ -120,7 +120,7 @@ class Facts:
         return tuple(primitive for primitive in self.primitives if not primitive.fences)
 
     @cached_property
-    def fencing_on(self) -> bool:
+    def fencing_enabled(self) -> bool:
         """Whether Pacemaker fences at all; it does unless it is told not to."""
         return boolean(value(self.properties, "stonith-enabled", "stonith_enabled")) is not False
 
@@ -161,7 +161,7 @@ def replicas(bundle: Container) -> int:
     return max(1, min(10_000, given or promoted or 1))
 
 
-def facts_of(root: etree._Element) -> Facts:
+def read_cib(root: etree._Element) -> CibView:
     """The facts of the whole ``<cib>`` *root*, which must have a configuration. The CIB is not changed."""
     configuration = root.find("configuration")
     assert configuration is not None
@@ -172,7 +172,7 @@ def facts_of(root: etree._Element) -> Facts:
 
     rsc, op = sets("rsc_defaults/meta_attributes"), sets("op_defaults/meta_attributes")
     reader = ResourceReader(configuration, references, rsc, op)
-    return Facts(
+    return CibView(
         root=root,
         configuration=configuration,
         references=references,

@@ -102,7 +102,7 @@ def kind_of(order: etree._Element) -> str:
     return "Optional" if score(order.get("score")) == 0 else "Mandatory"
 
 
-def mentioned(constraint: etree._Element) -> Iterator[tuple[str, etree._Element]]:
+def referenced_resources(constraint: etree._Element) -> Iterator[tuple[str, etree._Element]]:
     """Every resource that a constraint names, and the element that does."""
     for name in ("rsc", "with-rsc", "first", "then"):
         identifier = constraint.get(name)

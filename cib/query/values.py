@@ -31,7 +31,7 @@ def as_score(text: str | None, otherwise: int = 0) -> int:
     return (score(text) or 0) if text else otherwise
 
 
-def shown(points: int) -> str:
+def format_score(points: int) -> str:
     """A score as a CIB writes it."""
     return {INFINITY: "INFINITY", -INFINITY: "-INFINITY"}.get(points, str(points))
 

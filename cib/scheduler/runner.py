@@ -22,15 +22,15 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.result import Simulation, parse_simulation
 from quorate.cib.scheduler.synthetic_status import (
     FEATURES,
+    add_promotion_scores,
     complete_failures,
     drop_cancelled,
     forget,
     forgive,
-    pretend_promotable,
-    pretend_running,
+    set_running_status,
 )
 from quorate.lib.errors import Failed, Problem, Unavailable
-from quorate.lib.version import numbers
+from quorate.lib.version import version_tuple
 
 PACKAGE = "pacemaker-cli-utils"
 TIMEOUT = 60.0
@@ -248,7 +248,7 @@ def settle(
     while len(done) < limit:
         last = done[-1]
         root = parse(last.after)
-        fresh = pretend_promotable(root, ((active.resource, active.node) for active in last.active))
+        fresh = add_promotion_scores(root, ((active.resource, active.node) for active in last.active))
         if last.at_rest and not fresh:
             break
         done.append(simulate(root if fresh else last.after, always, scores=scores, timeout=timeout))
@@ -258,7 +258,7 @@ def settle(
 def running(cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT) -> Simulation:
     """The configuration of *cib* at rest, every node online with quorum; its own status section plays no part."""
     root = parse(cib) if isinstance(cib, str) else copy.deepcopy(cib)
-    pretend_running(root)
+    set_running_status(root)
     return settle(root, scores=scores, timeout=timeout)[-1]
 
 
@@ -281,7 +281,7 @@ def _plain(cib: str) -> str:
     """
     cib = _SINCE.sub(lambda found: f'{found[1]}="{_HELD[found[1]]}"', cib)
     written = _WRITTEN_BY.match(cib)
-    if written is None or numbers(written[2]) <= numbers(FEATURES):
+    if written is None or version_tuple(written[2]) <= version_tuple(FEATURES):
         return cib
     return f"{written[1]}{FEATURES}{cib[written.end() :]}"
 

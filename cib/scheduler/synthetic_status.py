@@ -26,7 +26,7 @@ _COUNTED = re.compile(r"(?:fail-count|last-failure)-([^#]+)(?:#.*)?")
 """The attributes of a node that count the failures of a resource there."""
 
 
-def pretend_running(root: etree._Element) -> None:
+def set_running_status(root: etree._Element) -> None:
     """Replace the state of the cluster in *root* by one in which every node is an online member with quorum.
 
     Otherwise the scheduler would speak of a node that is down or an action that once failed, not of the
@@ -62,7 +62,7 @@ def pretend_running(root: etree._Element) -> None:
             etree.SubElement(options, "nvpair", {"id": name, "name": "have-watchdog", "value": "true"})
 
 
-def pretend_promotable(root: etree._Element, active: Iterable[tuple[str, str]]) -> bool:
+def add_promotion_scores(root: etree._Element, active: Iterable[tuple[str, str]]) -> bool:
     """Give every running instance of a promotable clone a promotion score in *root*, as its agent would.
 
     Returns whether anything changed. *active* are (primitive's id, node's name). Scores that are there stay, as

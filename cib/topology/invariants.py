@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 from quorate.cib import options
 from quorate.cib.topology import keys
-from quorate.cib.topology.model import Promises
+from quorate.cib.topology.model import Invariants
 from quorate.cib.topology.yaml_source import Entry, suggest
 
 DEFAULT = "default"
 
 
-def read_promises(entry: Entry, most: Mapping[str, int]) -> Promises:
+def read_promises(entry: Entry, most: Mapping[str, int]) -> Invariants:
     """The promises under *entry*. *most* has every service and resource, with the number of its instances."""
     items = keys.PROMISES.read(entry)
     active: dict[str, int] = {}
@@ -31,5 +31,5 @@ def read_promises(entry: Entry, most: Mapping[str, int]) -> Promises:
         for name in ("undisturbed", "fencing", "unique", "back", "even_split")
         if name in items
     }
-    default = active.pop(DEFAULT, Promises.default)
-    return Promises(default=default, active=tuple(sorted(active.items())), **flags)
+    default = active.pop(DEFAULT, Invariants.default)
+    return Invariants(default=default, active=tuple(sorted(active.items())), **flags)

@@ -111,7 +111,7 @@ class Resource:
 
 
 @dataclass(frozen=True)
-class Promises:
+class Invariants:
     """What the cluster shall keep after a fault; ``quorate cib prove`` holds it to them.
 
     *active* are the least numbers of active instances of single services and resources, *default* that of the
@@ -179,7 +179,7 @@ class Topology:
     defaults: tuple[tuple[str, Defaults], ...] = ()
     tags: tuple[Tag, ...] = ()
     alerts: tuple[Alert, ...] = ()
-    promises: Promises = Promises()
+    invariants: Invariants = Invariants()
     fenced: bool = True
     warnings: tuple[str, ...] = field(default=(), compare=False)
 
@@ -229,8 +229,8 @@ class Topology:
             resources=resources,
             tags=tuple(tag for tag in tags if tag.resources),
             extra=tuple(fragment for fragment in self.extra if not gone.intersection(fragment.refers_to)),
-            promises=replace(
-                self.promises,
-                active=tuple(pair for pair in self.promises.active if pair[0] in wanted or pair[0] not in present),
+            invariants=replace(
+                self.invariants,
+                active=tuple(pair for pair in self.invariants.active if pair[0] in wanted or pair[0] not in present),
             ),
         )

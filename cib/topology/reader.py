@@ -18,7 +18,7 @@ from quorate.cib.topology.fencing_levels import read_levels
 from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
 from quorate.cib.topology.frontend import read_frontend
 from quorate.cib.topology.invariants import read_promises
-from quorate.cib.topology.model import Node, Promises, Resource, Service, Topology
+from quorate.cib.topology.model import Invariants, Node, Resource, Service, Topology
 from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, matching
@@ -82,7 +82,7 @@ def _topology(root: Entry) -> Topology:
         defaults=read_defaults(items["defaults"]) if "defaults" in items else (),
         tags=read_tags(items["tags"], known) if "tags" in items else (),
         alerts=read_alerts(items["alerts"]) if "alerts" in items else (),
-        promises=_promises(items.get("promises"), nodes, services, resources),
+        invariants=_promises(items.get("promises"), nodes, services, resources),
         fenced=fencing.enabled,
         warnings=(*_warnings(items, members, fencing, cluster.get("options")), *doubts),
     )
@@ -117,18 +117,18 @@ def _options(entry: Entry | None, fencing: Fencing) -> Pairs:
 
 def _promises(
     entry: Entry | None, nodes: Nodes, services: tuple[Service, ...], resources: tuple[Resource, ...]
-) -> Promises:
+) -> Invariants:
     most = {service.name: len(matching(service.placement, nodes)) for service in services}
     most |= {each.name: 1 if each.clone is None else len(matching(each.placement, nodes)) for each in resources}
-    return read_promises(entry, most) if entry is not None else Promises()
+    return read_promises(entry, most) if entry is not None else Invariants()
 
 
 def _pairs(entry: Entry | None, kinds: options.Kinds, what: str) -> Pairs:
     given = entry.mapping() if entry else {}
     pairs = []
     for key, item in sorted(given.items()):
-        if kinds is options.CLUSTER and key in options.NOT_YOURS:
-            raise item.place.problem(options.NOT_YOURS[key])
+        if kinds is options.CLUSTER and key in options.RESERVED_PROPERTIES:
+            raise item.place.problem(options.RESERVED_PROPERTIES[key])
         if key not in kinds:
             raise item.place.problem(f"unknown {what} {key!r}{suggest(key, kinds)}")
         pairs.append((key, kinds[key].check(item)))

@@ -69,7 +69,7 @@ def generate_command(
       quorate cib generate topology.yaml --scope constraints | cibadmin --replace --scope constraints --xml-pipe
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
-    from quorate.cib.files import write_whole
+    from quorate.cib.files import write_atomically
     from quorate.cib.generate.build import build
     from quorate.cib.topology.reader import read_topology
 
@@ -83,7 +83,7 @@ def generate_command(
     if output is None or output == "-":
         click.echo(text, nl=False)
     else:
-        write_whole(output, text)
+        write_atomically(output, text)
 
 
 def _render(made: Cib, form: str, scope: str | None) -> str:

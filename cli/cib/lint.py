@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import click
 
-from quorate.cib.agent_metadata import Declared, Installed
+from quorate.cib.agent_metadata import BuiltinCatalogue, InstalledCatalogue
 from quorate.cib.document import LIVE, document_of_text, is_topology, read_source, source_name
-from quorate.cib.files import write_whole
+from quorate.cib.files import write_atomically
 from quorate.cib.lint import report
 from quorate.cib.lint.autofix import mend
 from quorate.cib.lint.rule import Severity
@@ -71,7 +71,7 @@ def lint_command(
     if output is not None and not fix:
         raise click.UsageError("-o goes with --fix.")
     rules = choose(_words(only), _words(ignore), Severity(severity))
-    catalogue = Installed() if agents else Declared()
+    catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
     if fix and source in (LIVE, "-") and output is None:
         raise Problem(f"{source_name(source)}: --fix mends a file; say with -o where the mended CIB shall go")
     text = read_source(source)
@@ -84,7 +84,7 @@ def lint_command(
         if target == "-":
             click.echo(mended, nl=False)
         elif done or output is not None:
-            write_whole(target, mended)
+            write_atomically(target, mended)
         click.echo(f"mended: {len(done)}", err=True)
         document = document_of_text(mended, target)
     findings = lint(document, rules, catalogue)

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import click
 
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.document import LIVE, Document, document_of, parse_document
 from quorate.cib.plan import backups
-from quorate.cib.plan.apply import Outcome, Patience, apply, roll_back
+from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.cluster import Cluster, LocalCluster, query
 from quorate.cib.plan.diff import Change, differences, leftovers
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.push import WAYS
-from quorate.cib.plan.reloading import Reloadable, declared, of_cluster
+from quorate.cib.plan.reloading import Reloadable, declared, read_reloadable_parameters
 from quorate.cib.topology.yaml_source import read_text
 from quorate.cli.cib.plan_text import change_lines, plan_lines
 from quorate.lab.cluster.lab import open_lab
@@ -113,7 +113,7 @@ def plan_command(new: str, against: str, file: str | None, lab: str | None, as_j
     if against == LIVE:
         cluster = _cluster(lab)
         held = parse_document(query(cluster), cluster.name)
-        reloadable = of_cluster(cluster)
+        reloadable = read_reloadable_parameters(cluster)
     elif lab is not None:
         raise Problem("--lab and --against exclude each other: the lab's cluster is what 'live' means with --lab")
     else:
@@ -154,7 +154,7 @@ def apply_command(
     Exit codes: 0 all is as planned; 1 loading failed or something differs; 2 bad input; 3 a tool or the cluster is
     missing; 4 the configuration changed since the plan was made; 5 rolled back.
     """
-    patience = Patience(deadline)
+    patience = SettleTimeout(deadline)
     done = apply(load(file), _cluster(lab), how=how, rollback=rollback_on_failure, patience=patience)
     _print_outcome(done, "applied: all is as planned" if done.copy else "nothing to do", as_json)
 
@@ -178,7 +178,7 @@ def rollback_command(copy: str, deadline: float, lab: str | None, as_json: bool)
     missing; 4 the configuration changed at the last moment.
     """
     document = parse_document(read_text(copy), copy)
-    done = roll_back(document.xml(), _cluster(lab), patience=Patience(deadline), where=backups.folder())
+    done = roll_back(document.xml(), _cluster(lab), patience=SettleTimeout(deadline), where=backups.folder())
     _print_outcome(done, "rolled back: all is as it was", as_json)
 
 
@@ -196,7 +196,7 @@ def _document(source: str, lab: str | None) -> Document:
 def _differences(old: str, new: str, lab: str | None) -> tuple[Change, ...]:
     if lab is not None and LIVE not in (old, new):
         raise Problem("--lab says which cluster 'live' is, and neither of both is 'live'")
-    return differences(*(meaning(_document(source, lab).root) for source in (old, new)))
+    return differences(*(normalize(_document(source, lab).root) for source in (old, new)))
 
 
 def _print_changes(changes: tuple[Change, ...], as_json: bool) -> None:

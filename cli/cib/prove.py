@@ -12,7 +12,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from quorate.cib.document import LIVE, Document, document_of
-from quorate.cib.files import write_whole
+from quorate.cib.files import write_atomically
 from quorate.cib.prove import html as page
 from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
@@ -99,7 +99,7 @@ def prove_command(
             progress=lambda done, of: progress.update(task, completed=done, total=of),
         )
     if html is not None:
-        write_whole(html, page.page(proof))
+        write_atomically(html, page.page(proof))
     if as_json:
         click.echo(json.dumps(report.document(proof), indent=2))
     else:
@@ -111,7 +111,7 @@ def _of_file(file: str, document: Document) -> Promises:
     """What a topology promises; the defaults for a bare CIB, and for a topology on standard input, read already."""
     if file in ("-", LIVE) or document.form != "xml" or read_text(file).lstrip("\ufeff \t\r\n").startswith("<"):
         return Promises()
-    return of_topology(read_topology(file).promises)
+    return of_topology(read_topology(file).invariants)
 
 
 def _promises(
@@ -155,7 +155,7 @@ def _print(proof: Proof, quiet: bool) -> None:
 
 
 def _print_example(console: Console, example: Counterexample) -> None:
-    console.print(f"broken: {example.breach.promise}: {example.breach.words}", style="bold red", markup=False)
+    console.print(f"broken: {example.breach.invariant}: {example.breach.message}", style="bold red", markup=False)
     console.print(f"  {page.origin(example)}", markup=False)
     for line in example.because:
         console.print(f"  because {line}", markup=False)

@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from quorate.cib.document import LIVE, Document, document_of, parse_document
-from quorate.cib.query.values import shown
+from quorate.cib.query.values import format_score
 from quorate.cib.why import Answer, Cause, why
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.docker import engine
@@ -67,7 +67,7 @@ def _lines(answer: Answer) -> Iterator[str]:
     if not answer.causes:
         yield "  No cause that is known here: no constraint, state or failure forbids it."
     if answer.scores:
-        points = ", ".join(f"{node} {shown(score)}" for node, score in sorted(answer.scores.items()))
+        points = ", ".join(f"{node} {format_score(score)}" for node, score in sorted(answer.scores.items()))
         yield f"  scores: {points}"
     for number, proposal in enumerate(answer.proposals):
         yield f"{'What would alter it' if number == 0 else 'Or'} (simulated):"
@@ -93,7 +93,7 @@ def _plain(answer: Answer) -> dict[str, Any]:
         "question": answer.question,
         "state": answer.state,
         "causes": [_plain_cause(cause) for cause in answer.causes],
-        "scores": {node: shown(score) for node, score in sorted(answer.scores.items())},
+        "scores": {node: format_score(score) for node, score in sorted(answer.scores.items())},
         "proposals": [
             {
                 "changes": [{"text": change.text, "crm": change.crm, "pcs": change.pcs} for change in proposal.changes],

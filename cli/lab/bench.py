@@ -83,7 +83,7 @@ def reaction_(
     settings = detection_time.Settings(rounds, stop, wanted, seed=seed)
     progress = ConsoleProgress(Console(stderr=as_json))
     with sentinels.measuring(opened, sentinel, progress):
-        watched = sentinels.runs_in(opened)
+        watched = sentinels.is_configured(opened)
         seen = detection_time.measure(opened, settings, progress)
     column = detection_time.Column(label or ("sentinel" if watched else "polling"), signal, tuple(seen))
     if save is not None:

@@ -85,7 +85,7 @@ def up(name: str, topology: Path | None, db: str, subnet: str | None, release: i
     source = topology or paths.default_topology(release, db)
     text = layout.topology_text(source, subnet)
     opened = open_lab(name, engine.connect(), source, subnet)
-    with state.alone(name):
+    with state.exclusive_lock(name):
         fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare)
     click.echo(f"lab {name!r} is up{'' if fresh else ' (it was already)'}: {', '.join(_where(opened))}")
 
@@ -101,7 +101,7 @@ def down(name: str, images: bool) -> None:
       quorate lab down
       quorate lab down --name second --images
     """
-    with state.alone(name):
+    with state.exclusive_lock(name):
         existed = bringup.down(name, engine.connect(), ConsoleProgress(Console()), with_images=images)
     click.echo(f"lab {name!r} is gone" if existed else f"there was no lab {name!r}")
 

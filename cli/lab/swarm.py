@@ -35,14 +35,16 @@ _DEFAULT = Settings()
     show_default=True,
     help="Seconds for a connection and each step of it.",
 )
-@click.option("--answer", type=float, default=_DEFAULT.answer, show_default=True, help="Seconds for an RPC.")
+@click.option("--answer", type=float, default=_DEFAULT.rpc_timeout, show_default=True, help="Seconds for an RPC.")
 @click.option("--interval", type=float, default=_DEFAULT.interval, show_default=True, help="Seconds between reports.")
 @click.option(
     "--heartbeat", type=click.IntRange(1), default=_DEFAULT.heartbeat, show_default=True, help="AMQP's, in s."
 )
 @click.option("--before", type=float, default=_DEFAULT.before, show_default=True, help="Seconds of calls before.")
 @click.option("--after", type=float, default=_DEFAULT.after, show_default=True, help="Seconds of calls afterwards.")
-@click.option("--settle", type=float, default=_DEFAULT.settle, show_default=True, help="Seconds to be whole again.")
+@click.option(
+    "--settle", type=float, default=_DEFAULT.recovery_timeout, show_default=True, help="Seconds to be whole again."
+)
 @click.option(
     "--at-once", type=click.IntRange(1), default=_DEFAULT.at_once, show_default=True, help="Opened at a time, at first."
 )
@@ -80,12 +82,12 @@ def swarm(
         queues=queues,
         kill=kill,
         patience=patience,
-        answer=answer,
+        rpc_timeout=answer,
         interval=interval,
         heartbeat=heartbeat,
         before=before,
         after=after,
-        settle=settle,
+        recovery_timeout=settle,
         at_once=at_once,
     )
     opened = open_lab(name, engine.connect())
@@ -100,9 +102,9 @@ def swarm(
         show("Brokers", reports.BROKERS, reports.brokers(report), None, quiet=False)
         if report.errors:
             show("Connections", ("lost or refused", "times"), reports.errors(report), None, quiet=False)
-        for phrase in report.missing:
+        for phrase in report.problems:
             click.echo(f"not as it should be: {phrase}")
     if into is not None:
         into.parent.mkdir(parents=True, exist_ok=True)
         into.write_text(reports.as_markdown(report), encoding="utf-8")
-    return 1 if report.missing else 0
+    return 1 if report.problems else 0

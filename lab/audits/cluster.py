@@ -71,7 +71,7 @@ def membership(evidence: Evidence) -> Opinion:
     views, _, wrong, unseen = _views(evidence)
     for node, view in views.items():
         bare = Health(view.dc, view.quorate, view.nodes, (), ())
-        wrong += [f"{node} sees: {phrase}" for phrase in bare.missing(evidence.nodes, {})]
+        wrong += [f"{node} sees: {phrase}" for phrase in bare.health_problems(evidence.nodes, {})]
     centers = sorted({view.dc for view in views.values() if view.dc})
     if len(centers) > 1:
         wrong.append(f"more than one DC: {', '.join(centers)}")
@@ -102,7 +102,7 @@ def misplaced(health: Health, wanted: Mapping[str, int], nodes: Sequence[str], o
 
     *wanted* has the clones, each with the number of its promoted instances.
     """
-    found = list(health.missing(nodes, wanted))
+    found = list(health.health_problems(nodes, wanted))
     active = [each for each in health.instances if each.node and each.role in ACTIVE_ROLES]
     for clone, most in wanted.items():
         promoted = [each.node for each in active if each.clone == clone and each.role == PROMOTED]

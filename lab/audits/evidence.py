@@ -13,7 +13,7 @@ import requests.exceptions
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.docker import containers
 from quorate.lab.docker.engine import NODE_LABEL, ROLE_LABEL
-from quorate.lab.docker.exec import Deadline
+from quorate.lab.docker.exec import ExecTimeout
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -168,7 +168,7 @@ def _ask(lab: Lab, machines: Mapping[str, Machine], question: Question, node: st
         return Answer(node, trouble=f"cannot be asked, it is {machine.power if machine else 'not there'}")
     try:
         result = lab.exec(node, question.argv, timeout=question.timeout, check=False, stdin=question.stdin or None)
-    except Deadline as late:
+    except ExecTimeout as late:
         # It could be asked, and had no answer: as good as failed.
         return Answer(node, NO_ANSWER, err=str(late)[:300])
     except Failed as failure:

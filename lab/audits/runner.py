@@ -32,7 +32,7 @@ class Finding:
 
     name: str
     value: str
-    seen: str
+    detail: str
 
 
 def audit(lab: Lab, cib_before: str = "", patience: float = PATIENCE) -> Iterator[Finding]:

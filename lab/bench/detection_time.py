@@ -24,7 +24,7 @@ from quorate.lab.cluster import sentinels
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.logs import actions
-from quorate.lab.logs.actions import Acts
+from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed, Problem
@@ -86,7 +86,7 @@ class Settings:
 
 
 @dataclass(frozen=True)
-class Reaction:
+class Detection:
     """One death, and seconds from it: until Pacemaker *begun* its first action, until the service was *healthy*.
 
     *starting* is when its start began: the rest is the service's own boot (None in what was kept before it was noted).
@@ -127,15 +127,15 @@ class Column:
 
     label: str
     signal: str
-    reactions: tuple[Reaction, ...]
+    reactions: tuple[Detection, ...]
 
 
 # -- figures ---------------------------------------------------------------------------------------------------------
 
 
-def summarize(reactions: Iterable[Reaction]) -> list[Summary]:
+def summarize(reactions: Iterable[Detection]) -> list[Summary]:
     """A line for each service, in the order of their first reactions."""
-    found: dict[str, list[Reaction]] = defaultdict(list)
+    found: dict[str, list[Detection]] = defaultdict(list)
     for one in reactions:
         found[one.service].append(one)
     starts = {name: [one.starting for one in seen if one.starting is not None] for name, seen in found.items()}
@@ -211,22 +211,22 @@ def load(path: Path) -> Column:
     """The measurement that :func:`save` wrote. Raises :class:`Problem`."""
     try:
         said = json.loads(path.read_text(encoding="utf-8"))
-        return Column(str(said["label"]), str(said["signal"]), tuple(Reaction(**one) for one in said["reactions"]))
+        return Column(str(said["label"]), str(said["signal"]), tuple(Detection(**one) for one in said["reactions"]))
     except OSError as error:
         raise Problem(f"{path}: cannot be read: {error.strerror or error}") from None
     except (ValueError, TypeError, KeyError) as error:
         raise Problem(f"{path}: not a saved measurement ({type(error).__name__}: {error})") from None
 
 
-def reckon(target: str, node: str, seen: Acts, origin: float, answered: float | None) -> Reaction:
+def reckon(target: str, node: str, seen: RecoveryTimes, origin: float, answered: float | None) -> Detection:
     """The figures of one death at *origin* (wall clock): of a service that answered again at *answered*, if asked."""
     assert seen.begun is not None, "only what began is reckoned"
     assert seen.up is not None, "only what ended well is reckoned"
     healthy = max(seen.up, answered or 0.0)
-    return Reaction(
+    return Detection(
         target,
         node,
-        None if seen.told is None or seen.told > seen.begun else _beyond(seen.told, origin),
+        None if seen.reported is None or seen.reported > seen.begun else _beyond(seen.reported, origin),
         _beyond(seen.begun, origin),
         _beyond(healthy, origin),
         None if seen.starting is None else _beyond(seen.starting, origin),
@@ -255,17 +255,18 @@ def chosen(lab: Lab, names: Sequence[str]) -> list[Target]:
     return [known[name] for name in dict.fromkeys(names)] or [each for each in known.values() if each.door]
 
 
-def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> list[Reaction]:
+def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> list[Detection]:
     """Every service's deaths, one at a time, the next when all is whole again.
 
-    Nobody else may be hurting the lab (:func:`quorate.lab.cluster.sentinels.measuring`). Raises :class:`Failed` when Pacemaker
+    Nobody else may be hurting the lab (:func:`quorate.lab.cluster.sentinels.measuring`). Raises
+    :class:`Failed` when Pacemaker
     does not act in time or the service does not recover; then nothing of it means anything.
     """
     progress = progress or Progress()
     targets = chosen(lab, settings.services)
-    watched = sentinels.runs_in(lab)
+    watched = sentinels.is_configured(lab)
     spread = min(settings.spread, WATCHED_SPREAD) if watched else settings.spread
-    chance = random.Random(settings.seed)
+    rng = random.Random(settings.seed)
     deaths: dict[tuple[str, str], list[float]] = defaultdict(list)
     found = []
     for number in range(settings.rounds):
@@ -274,14 +275,14 @@ def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> l
                 node = lab.nodes[(number + index) % len(lab.nodes)]
                 past = deaths[(target.name, node)]
                 progress.detail(f"{target.name} on {node}")
-                time.sleep(max(rest(past, time.monotonic()), chance.uniform(0, spread)))
+                time.sleep(max(rest(past, time.monotonic()), rng.uniform(0, spread)))
                 if watched:
                     sentinels.await_watching(lab, [node], [target.name], _ALIVE)
                 past.append(time.monotonic())
-                one = react(lab, target, node, stop=settings.stop)
+                one = measure_detection(lab, target, node, stop=settings.stop)
                 found.append(one)
                 progress.detail(f"{target.name} on {node}: {one.begun:.3f} s, healthy after {one.healthy:.2f} s")
-                whole.wait_whole(lab)
+                whole.wait_serving(lab)
             # Once a round: no instance dies twice in one, and what Pacemaker forgets it probes again on every node.
             settle(lab)
     return found
@@ -289,19 +290,21 @@ def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> l
 
 def settle(lab: Lab) -> None:
     """All is whole, and no failure is remembered that would count towards the next one's threshold."""
-    whole.wait_whole(lab)
+    whole.wait_serving(lab)
     lab.cleanup()
-    whole.wait_whole(lab)
+    whole.wait_serving(lab)
 
 
-def react(lab: Lab, target: Target, node: str, *, stop: bool = False) -> Reaction:
+def measure_detection(lab: Lab, target: Target, node: str, *, stop: bool = False) -> Detection:
     """One death of *target* on *node*, and what came of it. Raises :class:`Failed` as :func:`measure` does."""
-    noted = actions.note(lab, node)
+    noted = actions.log_position(lab, node)
     signal = "STOP" if stop else "KILL"
-    healing = [partial(helpers.persist, lab, node, partial(target.processes.let_go, lab, node))] if stop else []
+    healing = (
+        [partial(helpers.retry_while_powered, lab, node, partial(target.processes.resume, lab, node))] if stop else []
+    )
     with helpers.healed_by(*healing):
         # Hardly waiting for more of them: what is started anew is started soon.
-        strike = target.processes.strike(lab, node, signal, again=_AGAIN)
+        strike = target.processes.send_signal(lab, node, signal, again=_AGAIN)
         origin = strike.sent if stop else strike.over
         with _asking(lab, target, node) as answered:
             seen = _follow(lab, target, node, noted, strike.sent, answered, f"SIG{signal}")
@@ -316,13 +319,13 @@ def _follow(
     sent: float,
     answered: Mapping[str, float],
     signal: str,
-) -> Acts:
+) -> RecoveryTimes:
     """What Pacemaker did from *sent* on, once the service is started, answers, and the lab is healthy."""
     began = time.monotonic()
     while True:
         # First: a look costs what a recovery does that is only just beginning.
         time.sleep(_LOOK)
-        seen = actions.acts(actions.since(lab, node, noted, sent), target.name, node, sent)
+        seen = actions.recovery_times(actions.events_since(lab, node, noted, sent), target.name, node, sent)
         passed = time.monotonic() - began
         if seen.begun is None:
             if passed > NOTICED:
@@ -330,17 +333,19 @@ def _follow(
                     f"{target.name} on {node}: Pacemaker did nothing about {signal} within {NOTICED:.0f} s: "
                     "the measurement is void"
                 )
-        elif _up(seen, target, answered) and not lab.missing():
+        elif _up(seen, target, answered) and not lab.health_problems():
             # Once more: what was started may have been promoted since, or stopped again.
-            seen = actions.acts(actions.since(lab, node, noted, sent), target.name, node, sent)
+            seen = actions.recovery_times(actions.events_since(lab, node, noted, sent), target.name, node, sent)
             if _up(seen, target, answered):
                 return seen
         elif passed > RECOVERED:
-            missing = "; ".join(lab.missing()) or ("it does not answer" if "at" not in answered else "not started")
+            missing = "; ".join(lab.health_problems()) or (
+                "it does not answer" if "at" not in answered else "not started"
+            )
             raise Failed(f"{target.name} on {node}: not healthy {RECOVERED:.0f} s after {signal}: {missing}")
 
 
-def _up(seen: Acts, target: Target, answered: Mapping[str, float]) -> bool:
+def _up(seen: RecoveryTimes, target: Target, answered: Mapping[str, float]) -> bool:
     return seen.up is not None and (target.door is None or "at" in answered)
 
 
@@ -353,7 +358,7 @@ def _asking(lab: Lab, target: Target, node: str) -> Iterator[Mapping[str, float]
 
     def ask(door: Service) -> None:
         while not ended.wait(_ANSWER):
-            if not door.silent(address, _ANSWER * 10):
+            if not door.connection_problem(address, _ANSWER * 10):
                 answered["at"] = time.time()
                 return
 

@@ -20,7 +20,7 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.helpers import healed_by, power_on_if_off
 from quorate.lab.history import FAULT, INJECTED, OK, RECOVERED, HistoryLog, Op
 from quorate.lab.progress import Progress
-from quorate.lab.workloads.base import Pace, Place
+from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.probes import PROBES, RATE
 from quorate.lib.errors import Failed
 
@@ -186,12 +186,12 @@ def _describe(op: Op, injected: float) -> str:
 @contextmanager
 def clients(lab: Lab, log: HistoryLog, rate: float = RATE) -> Iterator[dict[str, Recorder]]:
     """A client per service, at *rate* requests per second against all nodes; they are stopped on leaving."""
-    places = [Place(node, lab.address(node)) for node in lab.nodes]
+    places = [Endpoint(node, lab.address(node)) for node in lab.nodes]
     clones = lab.clones()
     loads = [load for load in (probe() for probe in PROBES) if f"{load.service}-clone" in clones]
     for load in loads:
         load.prepare(lab)
-    recorders = {load.service: Recorder(log, load, places, Pace(rate)) for load in loads}
+    recorders = {load.service: Recorder(log, load, places, LoadProfile(rate)) for load in loads}
     try:
         for recorder in recorders.values():
             recorder.start()
@@ -210,14 +210,14 @@ def bearable_rate(lab: Lab) -> float:
         with HistoryLog(lab.folder / TRIAL, {"rate": pace}) as log, clients(lab, log, pace) as recorders:
             # The first requests log in and open connections: they cost more than those that follow.
             _warm_up(recorders)
-            return cpu_load.busy(TRIAL_TIME)
+            return cpu_load.cpu_utilization(TRIAL_TIME)
 
-    return cpu_load.bearable(PACES, busy_at)
+    return cpu_load.sustainable_rate(PACES, busy_at)
 
 
 def _warm_up(recorders: Mapping[str, Recorder], seconds: float = 60.0) -> None:
     until = time.monotonic() + seconds
-    while cold := {name: recorder for name, recorder in recorders.items() if recorder.good < WARM_UP}:
+    while cold := {name: recorder for name, recorder in recorders.items() if recorder.ok_count < WARM_UP}:
         if time.monotonic() > until:
             name, recorder = next(iter(cold.items()))
             why = recorder.last_error or "no request ended"
@@ -249,7 +249,7 @@ def _unhealthy(lab: Lab, fault: Fault, node: str, before: str, clones: Mapping[s
     if fault.identity(lab, node) in ("", before):
         return "the service on it was not started anew"
     try:
-        return "; ".join(lab.health().missing(lab.nodes, clones))
+        return "; ".join(lab.health().health_problems(lab.nodes, clones))
     except Failed as failure:
         return str(failure)
 
@@ -266,7 +266,7 @@ def run(lab: Lab, progress: Progress, node: str = "", faults: Sequence[Fault] = 
 
     Raises :class:`Failed` when the lab does not become healthy, or is being hurt by somebody else.
     """
-    with state.alone(lab.name):
+    with state.exclusive_lock(lab.name):
         return _run(lab, progress, node or lab.nodes[0], faults or faults_of(lab))
 
 

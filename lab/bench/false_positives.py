@@ -28,7 +28,7 @@ from quorate.lab.history import OK, HistoryLog
 from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
 from quorate.lab.progress import Progress
-from quorate.lab.workloads.base import Pace, Place
+from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.probes import PROBES
 from quorate.lib.errors import Failed
 
@@ -40,7 +40,7 @@ FEWEST = 3
 """Successes that each client must have, before a phase begins and when it has ended."""
 IDLE = 0.1
 """The most of the processors' time that may be left over in a phase that is there to saturate them."""
-AFTERMATH = 5.0
+OBSERVATION_PERIOD = 5.0
 """Seconds after something was done in which a false alarm may still come of it."""
 _WHOLE = 300.0
 _WATCHING = 180.0
@@ -211,9 +211,11 @@ def _busy(lab: Lab, settings: Settings, progress: Progress) -> str:
 def fencing_off(lab: Lab) -> Iterator[None]:
     """No node is fenced within; on leaving, fencing is as the CIB had it."""
     option = ["crm_attribute", "--type", "crm_config", "--name", "stonith-enabled"]
-    before = operations.tell(lab, [*option, "--query", "--quiet", "--default", "true"]).strip()
-    with helpers.healed_by(partial(helpers.again, partial(operations.tell, lab, [*option, "--update", before]))):
-        operations.tell(lab, [*option, "--update", "false"])
+    before = operations.run_on_any_node(lab, [*option, "--query", "--quiet", "--default", "true"]).strip()
+    with helpers.healed_by(
+        partial(helpers.retry, partial(operations.run_on_any_node, lab, [*option, "--update", before]))
+    ):
+        operations.run_on_any_node(lab, [*option, "--update", "false"])
         yield
 
 
@@ -225,20 +227,20 @@ def _pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
             with helpers.healed_by(partial(helpers.unfreeze, lab, node)):
                 helpers.freeze(lab, node)
                 frozen = time.monotonic()
-                if helpers.boot(lab, node)[0] != "paused":
+                if helpers.boot_state(lab, node)[0] != "paused":
                     raise Failed(f"node {node} was not frozen: the measurement is void")
                 time.sleep(max(0.0, seconds - (time.monotonic() - frozen)))
-            time.sleep(AFTERMATH)
-            health.wait_whole(lab, _WHOLE)
+            time.sleep(OBSERVATION_PERIOD)
+            health.wait_serving(lab, _WHOLE)
     return f"{settings.pauses} pauses of {settings.lengths()[0]:g} to {settings.longest:g} s"
 
 
 def _planned(lab: Lab, settings: Settings, progress: Progress) -> str:
-    chance = random.Random(settings.seed)
+    rng = random.Random(settings.seed)
     # Another provider's too: its agent announces no stop to anybody.
     clones = [clone for clone in lab.clones() if clone != sentinels.CLONE]
     done = 0
-    for together in draw(clones, lab.nodes, settings.planned, chance):
+    for together in draw(clones, lab.nodes, settings.planned, rng):
         stop_and_start(lab, together)
         done += len(together)
         progress.detail(f"{done} of {settings.planned}: {', '.join(f'{clone} on {node}' for clone, node in together)}")
@@ -249,43 +251,43 @@ Instances = Sequence[tuple[str, str]]
 """Clones, and the node of each."""
 
 
-def draw(clones: Sequence[str], nodes: Sequence[str], number: int, chance: random.Random) -> Iterator[Instances]:
+def draw(clones: Sequence[str], nodes: Sequence[str], number: int, rng: random.Random) -> Iterator[Instances]:
     """*number* instances by chance, every clone equally often; different clones on different nodes together.
 
     So each service is missing on one node at most, and each node misses one at most.
     """
     left: list[str] = []
     while number:
-        left = left or chance.sample(clones, len(clones))
+        left = left or rng.sample(clones, len(clones))
         size = min(number, len(nodes), len(left))
-        yield list(zip(left[:size], chance.sample(nodes, size), strict=True))
+        yield list(zip(left[:size], rng.sample(nodes, size), strict=True))
         left, number = left[size:], number - size
 
 
 def stop_and_start(lab: Lab, instances: Instances) -> None:
     """Stop these by plan, all at once, see each gone, and start them again; returns when all is healthy."""
-    with helpers.healed_by(*(partial(helpers.again, partial(_allow, lab, *each)) for each in instances)):
+    with helpers.healed_by(*(partial(helpers.retry, partial(_allow, lab, *each)) for each in instances)):
         for clone, node in instances:
-            operations.tell(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
+            operations.run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
         for clone, node in instances:
             operations.await_state(f"{clone} gone from {node}", partial(_gone, lab, clone, node))
     lab.wait_healthy(_WHOLE)
 
 
 def _allow(lab: Lab, clone: str, node: str) -> None:
-    operations.tell(lab, ["crm_resource", "--clear", "--resource", clone, "--node", node])
+    operations.run_on_any_node(lab, ["crm_resource", "--clear", "--resource", clone, "--node", node])
 
 
 def _gone(lab: Lab, clone: str, node: str) -> bool:
-    return node not in operations.present(lab, clone)
+    return node not in operations.active_nodes(lab, clone)
 
 
 def _restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
     for number in range(settings.restarts):
         with operations.RollingRestart().inject(lab, random.Random(settings.seed + number)) as injected:
-            progress.detail(injected.words)
-            if "was not whole" in injected.words:
-                raise Failed(f"the rolling restart did harm: {injected.words}")
+            progress.detail(injected.message)
+            if "was not whole" in injected.message:
+                raise Failed(f"the rolling restart did harm: {injected.message}")
     return f"{settings.restarts} rolling restart{'s' if settings.restarts > 1 else ''}"
 
 
@@ -330,11 +332,12 @@ def measure(
 ) -> list[Result]:
     """Every phase in turn, light clients on every service meanwhile; *done* is told of each at once.
 
-    Nobody else may be hurting the lab (:func:`quorate.lab.cluster.sentinels.measuring`). Raises :class:`Failed` when a phase
+    Nobody else may be hurting the lab (:func:`quorate.lab.cluster.sentinels.measuring`). Raises
+    :class:`Failed` when a phase
     is void: the clients had no success, or what was to be done was not seen to have been.
     """
     progress = progress or Progress()
-    watched = sentinels.runs_in(lab)
+    watched = sentinels.is_configured(lab)
     found = []
     for phase in phases:
         if phase.needs_sentinel and not watched:
@@ -347,32 +350,32 @@ def measure(
 
 
 def _measure(lab: Lab, phase: Phase, settings: Settings, progress: Progress, watched: bool) -> Result:
-    health.wait_whole(lab, _WHOLE)
+    health.wait_serving(lab, _WHOLE)
     lab.cleanup()
-    health.wait_whole(lab, _WHOLE)
+    health.wait_serving(lab, _WHOLE)
     if watched:
         sentinels.await_watching(lab)
     # The daemons' own failures are no service's.
     ours = (sentinels.RESOURCE,)
     with tempfile.TemporaryDirectory(dir=lab.folder) as folder, _clients(lab, settings, Path(folder)) as recorders:
         said = _reported(lab) if watched else {}
-        noted = {node: actions.note(lab, node) for node in lab.nodes}
+        noted = {node: actions.log_position(lab, node) for node in lab.nodes}
         wall, begun = time.time(), time.monotonic()
         done = phase.do(lab, settings, progress)
         seconds = time.monotonic() - begun
-        time.sleep(AFTERMATH)
-        health.wait_whole(lab, _WHOLE)
-        good = {recorder.workload.name: recorder.good for recorder in recorders}
+        time.sleep(OBSERVATION_PERIOD)
+        health.wait_serving(lab, _WHOLE)
+        good = {recorder.workload.name: recorder.ok_count for recorder in recorders}
         _await_success(recorders, good)
-    seen = [event for node in lab.nodes for event in actions.since(lab, node, noted[node], wall)]
+    seen = [event for node in lab.nodes for event in actions.events_since(lab, node, noted[node], wall)]
     ops = [op for recorder in recorders for op in recorder.ops]
     return Result(
         phase.name,
         done,
         seconds,
-        words(actions.told(seen)),
+        words(actions.reported_failures(seen)),
         _more(said, _reported(lab)) if watched else 0,
-        words(actions.troubles(seen, ours)),
+        words(actions.other_failures(seen, ours)),
         fail_counts(lab.cib(), ours),
         len(ops),
         sum(op.outcome != OK for op in ops),
@@ -397,13 +400,13 @@ def _more(before: Mapping[str, tuple[int, int]], after: Mapping[str, tuple[int, 
 @contextmanager
 def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Recorder]]:
     """Light clients of every service on all nodes; they are warm, and stopped on leaving."""
-    places = [Place(node, lab.address(node)) for node in lab.nodes]
+    places = [Endpoint(node, lab.address(node)) for node in lab.nodes]
     clones = lab.clones()
     loads = [load for load in (probe() for probe in PROBES) if f"{load.service}-clone" in clones]
     for load in loads:
         load.prepare(lab)
     with HistoryLog(folder / "history.jsonl", {"calm": lab.name}) as log:
-        pace = Pace(settings.rate, workers=2)
+        pace = LoadProfile(settings.rate, workers=2)
         recorders = [Recorder(log, load, places, pace) for load in loads]
         try:
             for recorder in recorders:
@@ -420,7 +423,7 @@ def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Record
 def _await_success(recorders: Sequence[Recorder], before: Mapping[str, int]) -> None:
     """Until each client has had some more successes than *before*. Raises :class:`Failed`."""
     until = time.monotonic() + WARM_UP
-    while cold := [each for each in recorders if each.good < before.get(each.workload.name, 0) + FEWEST]:
+    while cold := [each for each in recorders if each.ok_count < before.get(each.workload.name, 0) + FEWEST]:
         if time.monotonic() > until:
             why = cold[0].last_error or "no request ended"
             raise Failed(f"the client of {cold[0].workload.service} has no success, the measurement is void: {why}")

@@ -183,10 +183,10 @@ def measure(lab: Lab, seconds: float, progress: Progress | None = None) -> list[
     Raises :class:`Failed` when it is not, or a daemon was replaced meanwhile.
     """
     progress = progress or Progress()
-    health.wait_whole(lab)
+    health.wait_serving(lab)
     with progress.step(f"{seconds:.0f} s without clients"), ThreadPoolExecutor(len(lab.nodes)) as pool:
         costs = list(pool.map(lambda node: _watch(lab, node, seconds), lab.nodes))
-    if missing := lab.missing():
+    if missing := lab.health_problems():
         raise Failed(f"the lab {lab.name!r} did not stay whole while it was idle: {'; '.join(missing)}")
     return costs
 

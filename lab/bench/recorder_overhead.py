@@ -16,7 +16,7 @@ from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import state
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.history import HistoryLog
-from quorate.lab.workloads.base import Place, Workload
+from quorate.lab.workloads.base import Endpoint, Workload
 from quorate.lab.workloads.sql_set import SqlSet
 from quorate.lib.errors import Failed
 
@@ -84,13 +84,13 @@ def measure(lab: Lab, load: Workload | None = None, *, patience: float = 120.0, 
     The history goes to *folder*, which should be on the disk that runs use. Raises :class:`Failed` when the clients
     have no success, or somebody else's run is under way on this lab.
     """
-    with state.alone(lab.name):
+    with state.exclusive_lock(lab.name):
         return _measure(lab, load or SqlSet(), patience, folder)
 
 
 def _measure(lab: Lab, load: Workload, patience: float, folder: Path | None) -> Overhead:
     load.prepare(lab)
-    places = [Place(node, lab.address(node)) for node in lab.nodes]
+    places = [Endpoint(node, lab.address(node)) for node in lab.nodes]
     speeds: dict[bool, list[float]] = {True: [], False: []}
     cpu, ops = Counter[bool](), Counter[bool]()
     with tempfile.TemporaryDirectory(dir=folder) as name:
@@ -100,7 +100,7 @@ def _measure(lab: Lab, load: Workload, patience: float, folder: Path | None) -> 
         try:
             time.sleep(_WARM_UP)
             until = time.monotonic() + patience
-            for number, on in enumerate(_turns() if recorder.good else ()):
+            for number, on in enumerate(_turns() if recorder.ok_count else ()):
                 if number % 2 == 0 and (time.monotonic() > until or _settled(speeds[True], speeds[False])):
                     break
                 log.on = on

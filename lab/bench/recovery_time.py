@@ -20,7 +20,7 @@ from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.cluster import health, ndb, sentinels
-from quorate.lab.cluster.bringup import without
+from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
@@ -40,7 +40,7 @@ CASES = (START, KILL, RESTART, POWER_OFF, OUTAGE)
 all nodes get it back together."""
 TOPOLOGIES = (sentinels.TOPOLOGY, sentinels.TOPOLOGY.with_name("heartbeat.yaml"))
 """Who is compared unless somebody says whom: our agents with the sentinel, and the other provider's."""
-PATIENCE = 300.0
+RECOVERY_TIMEOUT = 300.0
 """Seconds in which the service must be whole again."""
 _EMPTY = {"rabbitmq": "rm -rf /var/lib/rabbitmq/mnesia"}
 """What makes a start the first one. A database would need the services' tables again: it starts with its data."""
@@ -122,7 +122,7 @@ def contender(lab: Lab, topology: Path, service: Service) -> Contender:
     if service.clone not in clones:
         raise Problem(f"{topology}: it has no {service.name}")
     needed = _NDB if service.clone in _NDB else {service.clone}
-    return Contender(topology.stem, without(xml, set(clones) - {*needed, sentinels.CLONE}))
+    return Contender(topology.stem, remove_clones(xml, set(clones) - {*needed, sentinels.CLONE}))
 
 
 def measure(
@@ -173,12 +173,12 @@ def _cases(
         if case not in wanted:
             continue
         time.sleep(_REST)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
         # Brokers that began without data lack the monitors' login, too. Pacemaker begins monitors whose first result
         # was "degraded" anew whenever it does anything, and the node that recovers has to share the machine with them.
-        health.tidy(lab)
+        health.reset_brokers(lab)
         lab.cleanup()
-        health.wait_whole(lab)
+        health.wait_serving(lab)
         if watched:
             sentinels.await_watching(lab, instances=[service.name])
         yield case, act
@@ -186,10 +186,10 @@ def _cases(
 
 def _clear(lab: Lab, service: Service, contender: Contender) -> None:
     """Nothing runs, and nothing is left of the last contender's cluster."""
-    empty = without(contender.cib, clones_of(contender.cib))
+    empty = remove_clones(contender.cib, clones_of(contender.cib))
     lab.load_cib(empty)
     fencing = {each.get("id") for each in parse_xml(empty).iterfind(".//primitive")}
-    helpers.await_seen("every service stopped", lambda: not _running(lab, fencing), _GONE, _LOOK)
+    helpers.wait_until("every service stopped", lambda: not _running(lab, fencing), _GONE, _LOOK)
     for node in lab.nodes:
         if service.name in _EMPTY:
             lab.exec(node, ["sh", "-c", _EMPTY[service.name]], timeout=30)
@@ -204,13 +204,13 @@ def _running(lab: Lab, but: Collection[str | None]) -> bool:
 
 
 def _kill(lab: Lab, service: Service, node: str) -> float:
-    return Processes(service.user, service.commands).strike(lab, node, "KILL", again=_ANSWER).over
+    return Processes(service.user, service.commands).send_signal(lab, node, "KILL", again=_ANSWER).over
 
 
 def _restart(lab: Lab, service: Service) -> None:
     """As an operator does it: one command for all nodes."""
     argv = ["crm_resource", "--restart", "--resource", service.clone]
-    lab.exec(lab.nodes[0], argv, timeout=PATIENCE)
+    lab.exec(lab.nodes[0], argv, timeout=RECOVERY_TIMEOUT)
 
 
 def _cut(lab: Lab, nodes: Sequence[str]) -> None:
@@ -223,24 +223,26 @@ def _cut(lab: Lab, nodes: Sequence[str]) -> None:
 
 def _recover(lab: Lab, service: Service, act: Callable[[], float | None]) -> float:
     """Seconds from what *act* did until *service* was started by Pacemaker and answered clients on every node."""
-    noted = {node: actions.note(lab, node) for node in lab.nodes}
+    noted = {node: actions.log_position(lab, node) for node in lab.nodes}
     with _asking(lab, service) as doors:
         began = time.time()
         began = act() or began
-        until = time.monotonic() + PATIENCE
+        until = time.monotonic() + RECOVERY_TIMEOUT
         time.sleep(_SILENT)
-        while missing := (*(f"{service.name} on {node} is silent" for node in doors.silent()), *lab.missing()):
+        while missing := (*(f"{service.name} on {node} is silent" for node in doors.silent()), *lab.health_problems()):
             if time.monotonic() > until:
-                raise Failed(f"{service.name} is not whole after {PATIENCE:.0f} s: {'; '.join(missing)}")
+                raise Failed(f"{service.name} is not whole after {RECOVERY_TIMEOUT:.0f} s: {'; '.join(missing)}")
             # A look costs what a recovery needs: when it ended is told by the doors and by Pacemaker's log.
             time.sleep(_LOOK)
     served = began
     if service.clone in _NDB:
         # The doors of its SQL nodes are open without any data node.
-        helpers.await_seen("every SQL node taking writes", lambda: not ndb.wanting(lab), PATIENCE, _ANSWER)
+        helpers.wait_until(
+            "every SQL node taking writes", lambda: not ndb.health_problems(lab), RECOVERY_TIMEOUT, _ANSWER
+        )
         served = time.time()
     started = [
-        actions.acts(actions.since(lab, node, noted[node], began), service.name, node, began).up or 0.0
+        actions.recovery_times(actions.events_since(lab, node, noted[node], began), service.name, node, began).up or 0.0
         for node in lab.nodes
     ]
     return round(max(served, doors.open(), *started) - began, 2)
@@ -273,7 +275,7 @@ def _asking(lab: Lab, service: Service) -> Iterator[Doors]:
     def ask(node: str) -> None:
         address = lab.address(node)
         while True:
-            doors.tell(node, not service.silent(address, _ANSWER * 5))
+            doors.tell(node, not service.connection_problem(address, _ANSWER * 5))
             if ended.wait(_ANSWER):
                 return
 
@@ -294,7 +296,7 @@ def _tell_boots(lab: Lab, command: str) -> None:
 
 def _restore(lab: Lab, former: str) -> None:
     """The configuration of *former*, whole, with the services' user that emptied brokers have lost."""
-    helpers.again(partial(lab.load_cib, former))
-    helpers.again(lab.cleanup)
-    health.wait_whole(lab, 2 * PATIENCE)
-    health.tidy(lab)
+    helpers.retry(partial(lab.load_cib, former))
+    helpers.retry(lab.cleanup)
+    health.wait_serving(lab, 2 * RECOVERY_TIMEOUT)
+    health.reset_brokers(lab)

@@ -41,7 +41,7 @@ def parse_ticks(stat: str) -> Ticks:
     return Ticks(sum(numbers) - free, sum(numbers))
 
 
-def busy(seconds: float) -> float:
+def cpu_utilization(seconds: float) -> float:
     """The share (0 to 1) of all processors that was busy in the next *seconds*."""
     before = ticks()
     time.sleep(seconds)
@@ -49,7 +49,7 @@ def busy(seconds: float) -> float:
     return (after.busy - before.busy) / max(after.total - before.total, 1)
 
 
-def bearable(paces: Sequence[float], busy_at: Callable[[float], float]) -> float:
+def sustainable_rate(paces: Sequence[float], busy_at: Callable[[float], float]) -> float:
     """The highest of *paces* (operations/s, rising) at which the processors keep the room that a recovery needs.
 
     *busy_at* tries one and tells their share. The first pace is taken in any case, and none is tried beyond the first

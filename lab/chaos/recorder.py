@@ -19,13 +19,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from quorate.lab.history import FAIL, INFO, OK, TROUBLE, HistoryLog, Op
+from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, HistoryLog, Op
 from quorate.lab.workloads.base import (
     Call,
+    Endpoint,
     Follower,
     Interruptible,
-    Pace,
-    Place,
+    LoadProfile,
     Refused,
     Rejected,
     Session,
@@ -77,9 +77,12 @@ class _Running:
 
 
 class Recorder:
-    """The clients of *workload*, from :meth:`start` to :meth:`stop`; then its final reads with :meth:`settle`."""
+    """The clients of *workload*, from :meth:`start` to :meth:`stop`; then its final reads with
+    :meth:`run_final_reads`."""
 
-    def __init__(self, log: HistoryLog, workload: Workload, places: Sequence[Place], pace: Pace | None = None) -> None:
+    def __init__(
+        self, log: HistoryLog, workload: Workload, places: Sequence[Endpoint], pace: LoadProfile | None = None
+    ) -> None:
         self.workload = workload
         self.pace = pace or workload.pace
         self._log = log
@@ -125,7 +128,7 @@ class Recorder:
         self._check(time.monotonic() + self.pace.deadline + _GIVE_UP)
 
     @property
-    def good(self) -> int:
+    def ok_count(self) -> int:
         """How many operations of the load were ok so far."""
         return sum(op.outcome == OK and not op.final for op in tuple(self.ops))
 
@@ -134,7 +137,7 @@ class Recorder:
         """Why the last one that was not ok was not."""
         return self._last_error
 
-    def settle(self, patience: float = 60.0) -> bool:
+    def run_final_reads(self, patience: float = 60.0) -> bool:
         """Carry out the final reads, each tried until it is ok or *patience* seconds have passed; whether all were."""
         with self._watching():
             final = self.workload.final()
@@ -164,7 +167,7 @@ class Recorder:
             except Exception as error:
                 # A mistake of the workload itself: the run is not settled, but what it recorded is kept.
                 said = f"{self.workload.name}: final reads: {type(error).__name__}: {error}"
-                self._log.mark(TROUBLE, seen=said[:300])
+                self._log.mark(HARNESS_ERROR, seen=said[:300])
                 return False
             finally:
                 self._thread(self._close, session, name="close")
@@ -252,7 +255,7 @@ class Recorder:
         """What has no effect was certainly not done when its answer is missing."""
         return FAIL if call.f in self.workload.pure else INFO
 
-    def _order(self, turn: int, call: Call) -> Sequence[Place]:
+    def _order(self, turn: int, call: Call) -> Sequence[Endpoint]:
         first = next((i for i, place in enumerate(self._places) if place.node == call.node), None)
         if first is not None and call.pinned:
             return (self._places[first],)
@@ -285,7 +288,7 @@ class Recorder:
         except Exception as error:
             # A mistake of the workload itself: whatever was not loaded because of it must not look like health.
             self._last_error = f"client {worker} died: {type(error).__name__}: {error}"[:300]
-            self._log.mark(TROUBLE, seen=f"{self.workload.name}: {self._last_error}")
+            self._log.mark(HARNESS_ERROR, seen=f"{self.workload.name}: {self._last_error}")
         finally:
             if session is not None:
                 self._close(session)

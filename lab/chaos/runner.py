@@ -20,10 +20,10 @@ from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.chaos import cpu_load
 from quorate.lab.chaos.recorder import Recorder
-from quorate.lab.chaos.scenario import MIRRORED, Scenario, fitting
+from quorate.lab.chaos.scenario import MIRRORED, Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import ENOUGH, Availability
-from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, judge, worst
+from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, run_checker, worst
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.cluster import health, provision, state
 from quorate.lab.cluster.lab import Lab
@@ -32,7 +32,7 @@ from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import collect, events
 from quorate.lab.progress import Progress
-from quorate.lab.workloads.base import Pace, Place, Workload
+from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lib.errors import Failed, Problem
 
 CIB_BEFORE = "cib-before.xml"
@@ -69,14 +69,14 @@ class Outcome:
     folder: Path
     history: History
     verdicts: tuple[Verdict, ...]
-    trouble: str = ""
+    error: str = ""
     interrupted: bool = False
-    remade: str = ""
+    lab_rebuilt_reason: str = ""
 
     @property
     def value(self) -> str:
         """invalid as soon as a checker found a broken promise; unknown when the run was cut short."""
-        return worst([*(verdict.value for verdict in self.verdicts), *([UNKNOWN] if self.trouble else [])])
+        return worst([*(verdict.value for verdict in self.verdicts), *([UNKNOWN] if self.error else [])])
 
     @property
     def expected(self) -> bool:
@@ -102,7 +102,7 @@ class _Run:
 
     def go(self, loads: Sequence[Workload]) -> None:
         """The whole run. Raises :class:`Failed` with what cut it short; the fault is healed in any case."""
-        places = [Place(node, self.lab.address(node)) for node in self.lab.nodes]
+        places = [Endpoint(node, self.lab.address(node)) for node in self.lab.nodes]
         with self.progress.step("preparing tables, queues and users"):
             for load in loads:
                 load.prepare(self.lab)
@@ -136,11 +136,13 @@ class _Run:
             self._readmit()
         with self.progress.step("final reads"):
             for recorder in self.recorders:
-                if not recorder.settle(patience):
-                    self.log.mark(history.TROUBLE, seen=f"{recorder.workload.name}: a final read was never answered")
+                if not recorder.run_final_reads(patience):
+                    self.log.mark(
+                        history.HARNESS_ERROR, seen=f"{recorder.workload.name}: a final read was never answered"
+                    )
         with self.progress.step("audits of the cluster"):
             for finding in runner.audit(self.lab, self.cib_before):
-                self.log.mark(history.AUDIT, name=finding.name, value=finding.value, seen=finding.seen)
+                self.log.mark(history.AUDIT, name=finding.name, value=finding.value, seen=finding.detail)
 
     def _readmit(self) -> None:
         """Brokers that have lost their users let nobody see what else they have lost."""
@@ -149,12 +151,14 @@ class _Run:
                 seen = "the services' user was gone after the recovery: nobody could log in"
                 self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, seen=seen)
         except Failed as failure:
-            self.log.mark(history.TROUBLE, seen=f"the brokers do not tell their users: {str(failure).splitlines()[0]}")
+            self.log.mark(
+                history.HARNESS_ERROR, seen=f"the brokers do not tell their users: {str(failure).splitlines()[0]}"
+            )
 
     def _warm_up(self) -> None:
         needed = [(recorder, enough(recorder.pace)) for recorder in self.recorders]
         begun = time.monotonic()
-        while cold := [recorder for recorder, count in needed if recorder.good < count]:
+        while cold := [recorder for recorder, count in needed if recorder.ok_count < count]:
             waited = time.monotonic() - begun
             if waited > WARM_UP:
                 why = cold[0].last_error or "no operation ended"
@@ -168,7 +172,7 @@ class _Run:
 
         Else it is the queue for the processors that is measured: a broker's boot takes minutes, and nothing is in time.
         """
-        while (share := cpu_load.busy(BEFORE)) > ROOM:
+        while (share := cpu_load.cpu_utilization(BEFORE)) > ROOM:
             if not self._ease(f"the processors were busy for {share:.0%} of the time"):
                 return
 
@@ -185,24 +189,24 @@ class _Run:
 
     def _break(self) -> None:
         scenario = self.scenario
-        chance = random.Random(self.seed)
-        with self.progress.step(f"fault: {scenario.fault.about}"), ExitStack() as fault:
+        rng = random.Random(self.seed)
+        with self.progress.step(f"fault: {scenario.fault.description}"), ExitStack() as fault:
             self.log.mark(history.FAULT, fault=scenario.fault.name, halvings=self.halvings)
             self.broken = True
             try:
                 # A half-made fault could not be healed, and half a healing is none.
-                with self.interrupts.held():
-                    injected = fault.enter_context(scenario.fault.inject(self.lab, chance))
+                with self.interrupts.deferred():
+                    injected = fault.enter_context(scenario.fault.inject(self.lab, rng))
                     facts = dict(injected.facts)
-                    self.log.mark(history.INJECTED, nodes=list(injected.nodes), words=injected.words, facts=facts)
+                    self.log.mark(history.INJECTED, nodes=list(injected.nodes), words=injected.message, facts=facts)
                     self.hurt = True
-                self.progress.detail(injected.words)
+                self.progress.detail(injected.message)
                 self.interrupts.check()
                 time.sleep(scenario.hold)
                 if scenario.hold:
                     self.log.mark(history.HEALING)
             finally:
-                with self.interrupts.held():
+                with self.interrupts.deferred():
                     fault.close()
                     if self.hurt:
                         self.log.mark(history.HEALED)
@@ -215,7 +219,7 @@ class _Run:
         a slow machine makes a recovery long, not wrong."""
         begun = time.monotonic()
         until = begun + patience
-        while missing := health.wanting(self.lab):
+        while missing := health.health_problems(self.lab):
             tell(missing[0])
             now = time.monotonic()
             if now > until - BETWEEN_ACTIONS and self._acting():
@@ -226,17 +230,17 @@ class _Run:
                 seen = f"the cluster is not whole {now - begun:.0f} s after the fault: {'; '.join(missing)}"
                 self.log.mark(history.GAVE_UP, seen=seen)
                 raise Failed(seen)
-            time.sleep(health.LOOK)
+            time.sleep(health.POLL_INTERVAL)
         self.log.mark(history.RECOVERED)
 
     def _acting(self) -> bool:
         try:
-            return self.lab.health().acting
+            return self.lab.health().has_pending_actions
         except Failed:
             return False
 
 
-def enough(pace: Pace) -> int:
+def enough(pace: LoadProfile) -> int:
     """Successful operations that a load of this *pace* must have before the fault: what it does in a few seconds.
 
     A login every 1.5 s that had to succeed twenty times would make every run half a minute longer.
@@ -253,14 +257,14 @@ def run(
     """
     progress = progress or Progress()
     seed = random.SystemRandom().randrange(2**31) if seed is None else seed
-    why = scenario.fault.available(lab)
+    why = scenario.fault.unavailable_reason(lab)
     if why:
         raise Problem(f"scenario {scenario.name}: {why}")
-    asked, scenario = scenario, fitting(scenario, lab.topology)
+    asked, scenario = scenario, adapt_to_topology(scenario, lab.topology)
     if scenario is not asked:
         progress.note(f"left out: the workload {MIRRORED}: this lab's topology mirrors no queues (mirror=none)")
     loads = [workloads.make(name) for name in scenario.workloads]
-    with state.alone(lab.name):
+    with state.exclusive_lock(lab.name):
         return _run(scenario, lab, folder, seed, loads, progress)
 
 
@@ -269,10 +273,10 @@ def _run(
 ) -> Outcome:
     folder.mkdir(parents=True, exist_ok=True)
     with progress.step("waiting until the lab is whole"):
-        health.wait_whole(lab)
+        health.wait_serving(lab)
     cib = lab.cib()
     (folder / CIB_BEFORE).write_text(cib, encoding="utf-8")
-    noted = collect.note_logs(lab)
+    noted = collect.log_offsets(lab)
     header = {
         "scenario": scenario.name,
         "seed": seed,
@@ -294,17 +298,17 @@ def _run(
         except Exception as error:  # a fault of the harness, which must not cost what was recorded
             trouble = f"the run itself failed: {type(error).__name__}: {error}"
         if trouble:
-            log.mark(history.TROUBLE, seen=trouble)
-        with caught.held():
-            _look_back(lab, log, folder, noted, began, progress)
+            log.mark(history.HARNESS_ERROR, seen=trouble)
+        with caught.deferred():
+            _collect_evidence(lab, log, folder, noted, began, progress)
         log.mark(history.END)
     seen = read_history(path)
-    verdicts = tuple(judge(checker, seen) for checker in checkers(scenario, loads))
+    verdicts = tuple(run_checker(checker, seen) for checker in checkers(scenario, loads))
     # One that came after the cluster was whole again has stopped nothing, but no further run is wanted.
-    return Outcome(scenario, seed, folder, seen, verdicts, trouble, bool(caught.seen))
+    return Outcome(scenario, seed, folder, seen, verdicts, trouble, bool(caught.received))
 
 
-def _look_back(
+def _collect_evidence(
     lab: Lab,
     log: HistoryLog,
     folder: Path,
@@ -319,9 +323,9 @@ def _look_back(
                 log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
             (folder / "cib-after.xml").write_text(lab.cib(), encoding="utf-8")
         except (Failed, OSError, docker.errors.DockerException) as failure:
-            log.mark(history.TROUBLE, seen=f"the cluster could not be asked afterwards: {failure}")
+            log.mark(history.HARNESS_ERROR, seen=f"the cluster could not be asked afterwards: {failure}")
         for trouble in collect.collect_run(lab, folder, noted, began):
-            log.mark(history.TROUBLE, seen=trouble)
+            log.mark(history.HARNESS_ERROR, seen=trouble)
 
 
 def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ...]:

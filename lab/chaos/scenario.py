@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID
 from quorate.lab.faults.base import Fault
-from quorate.lab.workloads.base import Pace
+from quorate.lab.workloads.base import LoadProfile
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-bank")
 MIRRORED = "queue-mirrored"
@@ -26,16 +26,16 @@ class Scenario:
     """
 
     name: str
-    about: str
+    description: str
     fault: Fault
     workloads: tuple[str, ...] = ALL_WORKLOADS
     hold: float = 0.0
     recovery: float = 180.0
     expect: str = VALID
-    paces: Mapping[str, Pace] = field(default_factory=dict)
+    paces: Mapping[str, LoadProfile] = field(default_factory=dict)
 
 
-def fitting(scenario: Scenario, topology: Topology) -> Scenario:
+def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:
     """*scenario* without the load on mirrored queues where *topology* says that nothing mirrors them."""
     unmirrored = any(("mirror", "none") in service.parameters for service in topology.services)
     if not unmirrored or MIRRORED not in scenario.workloads:

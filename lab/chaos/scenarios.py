@@ -56,7 +56,7 @@ def _scenario(
 
 
 def _of(fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _ONE, expect: str = VALID) -> Scenario:
-    return Scenario(fault.name, fault.about, fault, workloads, hold, recovery, expect)
+    return Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
 
 
 SCENARIOS: tuple[Scenario, ...] = (

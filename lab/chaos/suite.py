@@ -49,28 +49,28 @@ def run_all(
     left_out = skipped(scenarios, lab)
     if len(scenarios) == 1 and left_out:
         raise Problem("; ".join(f"scenario {name}: {why}" for name, why in left_out.items()))
-    keeper = health.Keeper(lab, mend, progress)
+    keeper = health.LabRestorer(lab, mend, progress)
     before, clean, last = "", False, ""
     for scenario in scenarios:
         if scenario.name in left_out:
             continue
-        with state.alone(lab.name):
+        with state.exclusive_lock(lab.name):
             why = keeper.restore(before, audited=clean)
         outcome = runner.run(scenario, lab, folder / scenario.name, seed=seed, progress=progress)
-        yield replace(outcome, remade=f"{last}{why}" if why else "")
+        yield replace(outcome, lab_rebuilt_reason=f"{last}{why}" if why else "")
         if outcome.interrupted:
             return
         before = (outcome.folder / runner.CIB_BEFORE).read_text(encoding="utf-8")
         clean = any(each.checker == Audits().name and each.value == VALID for each in outcome.verdicts)
         last = f"after {scenario.name}: "
     if last:
-        with state.alone(lab.name):
+        with state.exclusive_lock(lab.name):
             keeper.settle()
 
 
 def skipped(scenarios: Sequence[Scenario], lab: Lab) -> dict[str, str]:
     """Those of *scenarios* that *lab* cannot have, and why."""
-    return {scenario.name: why for scenario in scenarios if (why := scenario.fault.available(lab))}
+    return {scenario.name: why for scenario in scenarios if (why := scenario.fault.unavailable_reason(lab))}
 
 
 def check_folder(folder: Path) -> None:

@@ -21,8 +21,8 @@ class Verdict:
 
     checker: str
     value: str
-    words: str
-    figures: Mapping[str, Any] = field(default_factory=dict)
+    message: str
+    metrics: Mapping[str, Any] = field(default_factory=dict)
     offending: tuple[str, ...] = ()
 
 
@@ -40,7 +40,7 @@ def worst(values: Sequence[str]) -> str:
     return max(values, key=_SEVERITY.index, default=UNKNOWN)
 
 
-def judge(checker: Checker, history: History) -> Verdict:
+def run_checker(checker: Checker, history: History) -> Verdict:
     """The verdict of *checker*; that of a checker which crashes is unknown."""
     try:
         return checker.check(history)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
-from quorate.lab.history import EVENT, FAULT, GAVE_UP, HEALED, INJECTED, RECOVERED, TROUBLE, History, Mark
+from quorate.lab.history import EVENT, FAULT, GAVE_UP, HARNESS_ERROR, HEALED, INJECTED, RECOVERED, History, Mark
 
 DETECTED = frozenset({"failed", "fencing", "membership-lost", "quorum"})
 """Kinds of events by which a cluster shows that it has noticed something."""
@@ -34,7 +34,9 @@ class Recovery:
     def check(self, history: History) -> Verdict:
         gave_up = history.mark(GAVE_UP)
         # What the wait for the recovery ended with, rather than what came of it.
-        trouble = "; ".join(str(mark.detail.get("seen")) for mark in ([gave_up] if gave_up else history.all(TROUBLE)))
+        trouble = "; ".join(
+            str(mark.detail.get("seen")) for mark in ([gave_up] if gave_up else history.all(HARNESS_ERROR))
+        )
         fault, injected = history.mark(FAULT), history.mark(INJECTED)
         if fault is None or injected is None:
             return Verdict(self.name, UNKNOWN, f"the fault was not injected: {trouble or 'no reason is recorded'}")

@@ -63,7 +63,7 @@ def up(lab: Lab, release: int, topology_text: str, progress: Progress | None = N
             kept = _make(lab, release, image, layer, topology_text, progress)
         else:
             _refresh(lab, image, progress)
-            state.keep_topology(lab.name, topology_text)
+            state.save_topology(lab.name, topology_text)
         assert kept is not None
         if not bare:
             _complete(lab, kept, progress)
@@ -100,7 +100,7 @@ def cib_xml(lab: Lab) -> str:
     return render_cib(build(lab.topology))
 
 
-def without(xml: str, clones: Collection[str]) -> str:
+def remove_clones(xml: str, clones: Collection[str]) -> str:
     """The CIB *xml* without *clones* and without the constraints that speak of them."""
     root = parse_xml(xml)
     gone = set()
@@ -209,7 +209,7 @@ def _check_place(lab: Lab) -> None:
 def _create(lab: Lab, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
     """Network, running gateway, and nodes without power; the ids of the containers."""
     containers.create_network(lab.client, lab.layout)
-    state.keep_topology(lab.name, topology_text)
+    state.save_topology(lab.name, topology_text)
     secrets = lab.secrets
     gateway = containers.create_gateway(lab.client, lab.layout, image, layer)
     accounts = archive.read_accounts(gateway)
@@ -238,7 +238,7 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
                     lab.container(node).unpause()
                 lab.power_on(node)
             lab.wait_online(FORM)
-    for node in firewall.left_over(lab):
+    for node in firewall.nodes_with_rules(lab):
         with progress.step(f"{node}: removing what a run that was killed left of its cut"):
             lab.exec(node, ["sh", "-s"], stdin=firewall.REMOVE)
     outdated = [node for node in lab.nodes if _code_of(lab, node) != image]
@@ -281,14 +281,14 @@ def _complete(lab: Lab, kept: Record, progress: Progress) -> None:
         first = [name for name in names if name in provision.STATEFUL]
         loaded = provision.tables(lab, names, progress)
         with progress.step(f"starting {' and '.join(first) or 'the cluster'}"):
-            lab.load_cib(without(xml, [service.clone for service in present if service.name not in first]))
+            lab.load_cib(remove_clones(xml, [service.clone for service in present if service.name not in first]))
             lab.wait_healthy(SETTLE)
         provision.databases(lab, names, progress, loaded)
-    if difference(xml, lab.cib()) or lab.missing():
+    if difference(xml, lab.cib()) or lab.health_problems():
         with progress.step("loading the CIB"):
             lab.load_cib(xml)  # also takes back what a test left behind, such as a node in standby
             lab.cleanup()  # a resource that failed too often is not tried again by itself
-    if lab.missing():
+    if lab.health_problems():
         with progress.step("waiting until everything is started everywhere"):
             lab.wait_healthy(SETTLE)
     if not kept.provisioned:

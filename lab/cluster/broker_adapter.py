@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 
-def door(lab: Lab, node: str = "", *, without: str = "") -> Run:
+def command_runner(lab: Lab, node: str = "", *, without: str = "") -> Run:
     """Commands on *node*; empty: on the first node whose power is on and that is not *without*."""
     if not node:
         running = [name for name in lab.running() if name != without]

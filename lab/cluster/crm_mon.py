@@ -71,11 +71,11 @@ class Health:
     failures: tuple[Failure, ...]
 
     @property
-    def acting(self) -> bool:
+    def has_pending_actions(self) -> bool:
         """Whether Pacemaker is doing something to a resource just now, or looks at one for the first time."""
         return any(each.pending for each in self.instances)
 
-    def missing(self, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
+    def health_problems(self, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
         """What keeps this from being healthy, one phrase each.
 
         Healthy is: each of *nodes* online, a DC, quorum, an active instance of each of *clones* on each node, as many
@@ -121,7 +121,7 @@ def clones_of(xml: str | bytes) -> dict[str, int]:
     return {clone.get("id") or "": _promoted(clone) for clone in root.iterfind(".//clone")}
 
 
-def under_way(cib: str | bytes, *, first: bool = False) -> tuple[str, ...]:
+def pending_operations(cib: str | bytes, *, first: bool = False) -> tuple[str, ...]:
     """What Pacemaker does to resources, from the status in *cib*, as ``NAME_monitor_10000 on NODE``.
 
     That is every operation without a result yet and, unless only *first* results are asked about, every recurring one,

@@ -13,23 +13,23 @@ from quorate.lab.cluster import ndb, provision
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES, service
-from quorate.lab.workloads.queue import forget_queues
+from quorate.lab.workloads.queue import delete_old_queues
 from quorate.lib.errors import Failed
 
 PATIENCE = 180.0
 """Seconds that a lab gets to be whole by itself."""
 FRESH = 60.0
 """Seconds in which what is passing in a lab that was just made may pass."""
-LOOK = 0.5
+POLL_INTERVAL = 0.5
 """Seconds between two looks at the cluster."""
 
 
-def wanting(lab: Lab) -> tuple[str, ...]:
+def health_problems(lab: Lab) -> tuple[str, ...]:
     """What keeps the lab from serving just now: in the cluster's eyes, or in those of a client at each node's door.
 
     A service that is killed or frozen is wanting before Pacemaker has noticed.
     """
-    missing = lab.missing()
+    missing = lab.health_problems()
     if missing:
         return missing
     try:
@@ -41,10 +41,10 @@ def wanting(lab: Lab) -> tuple[str, ...]:
         for service in SERVICES
         if service.clone in clones
         for node in lab.nodes
-        if (silence := service.silent(lab.address(node)))
+        if (silence := service.connection_problem(lab.address(node)))
     )
     if not silent and service("ndb-sql").clone in clones:
-        return ndb.wanting(lab)
+        return ndb.health_problems(lab)
     if silent or service("galera").clone not in clones:
         return silent
     return tuple(f"galera on {node} {refusal}" for node in lab.nodes if (refusal := _refusal(lab, node)))
@@ -60,20 +60,20 @@ def _refusal(lab: Lab, node: str) -> str:
     return "" if status.get("wsrep_ready") == "ON" else f"takes no queries ({status.get('wsrep_local_state_comment')})"
 
 
-def wait_whole(lab: Lab, patience: float = PATIENCE) -> None:
+def wait_serving(lab: Lab, patience: float = PATIENCE) -> None:
     """Until nothing is wanting. Raises :class:`Failed` after *patience* seconds, saying what is and, below, why."""
     until = time.monotonic() + patience
-    while missing := wanting(lab):
+    while missing := health_problems(lab):
         if time.monotonic() > until:
             raise Failed(f"the lab {lab.name!r} is not whole after {patience:.0f} s: {'; '.join(missing)}{lab.why()}")
-        time.sleep(LOOK)
+        time.sleep(POLL_INTERVAL)
 
 
 def unsettled(lab: Lab) -> str:
     """Why *lab* does not serve although past failures were forgotten and it had its time; empty when it does."""
     try:
         lab.cleanup()
-        wait_whole(lab, PATIENCE)
+        wait_serving(lab, PATIENCE)
     except (Failed, OSError, docker.errors.DockerException) as failure:
         return (str(failure) or type(failure).__name__).splitlines()[0]
     return ""
@@ -86,22 +86,22 @@ def findings(lab: Lab, cib_before: str = "", patience: float = runner.PATIENCE) 
     made anew would not show it either.
     """
     found = runner.audit(lab, cib_before, patience)
-    return {one.name: one.seen for one in found if one.value == INVALID}
+    return {one.name: one.detail for one in found if one.value == INVALID}
 
 
-def tidy(lab: Lab, *, users: bool = True) -> None:
+def reset_brokers(lab: Lab, *, users: bool = True) -> None:
     """The brokers as a run expects them: without the queues of runs that are over, and with the services' user.
 
     A queue that stayed would expire, perhaps in a later run's fault: RabbitMQ deletes none at one stroke, and what a
     power cut leaves of a half deleted quorum queue is listed for ever and answers nobody.
     """
     if service("rabbitmq").clone in lab.clones():
-        forget_queues(lab)
+        delete_old_queues(lab)
         if users:
             provision.amqp_user(lab, lab.nodes[0])
 
 
-class Keeper:
+class LabRestorer:
     """Sees to it that a scenario gets a lab that is whole: the one that is there, or one made anew by *mend*."""
 
     def __init__(self, lab: Lab, mend: Callable[[], None] | None = None, progress: Progress | None = None) -> None:
@@ -120,7 +120,7 @@ class Keeper:
         with self._progress.step("seeing that the lab is whole"):
             why = unsettled(self._lab)
             if not why:
-                tidy(self._lab, users=not audited)
+                reset_brokers(self._lab, users=not audited)
                 why = "" if audited else self._found(cib_before)
         if why:
             self._anew(why)

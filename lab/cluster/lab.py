@@ -13,8 +13,8 @@ import docker.errors
 from lxml import etree
 
 from quorate.cib.plan.apply import WAIT
-from quorate.cib.plan.history_workarounds import FORGET, lasting
-from quorate.cib.plan.pending_operations import waited_for_in_vain
+from quorate.cib.plan.history_workarounds import FORGET, probe_records_recur
+from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.predict import clock
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import parse
@@ -22,7 +22,7 @@ from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import secrets as secret_store
 from quorate.lab.cluster import state
 from quorate.lab.cluster.config import File
-from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon, under_way
+from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon, pending_operations
 from quorate.lab.docker import archive, containers, engine
 from quorate.lab.docker import exec as remote
 from quorate.lab.docker.exec import ExecResult
@@ -169,10 +169,10 @@ class Lab:
         """The clones that the loaded CIB holds, each with the number of instances that are to be promoted."""
         return clones_of(self._cib_section(next(iter(self.running()), self.nodes[0]), "resources"))
 
-    def missing(self) -> tuple[str, ...]:
+    def health_problems(self) -> tuple[str, ...]:
         """What keeps the lab from being healthy just now, one phrase each; nothing when all is well."""
         try:
-            return self.health().missing(self.nodes, self.clones())
+            return self.health().health_problems(self.nodes, self.clones())
         except Failed as failure:
             return (str(failure),)
 
@@ -182,7 +182,7 @@ class Lab:
         Raises :class:`Failed` after *deadline* seconds, saying what is missing, with the failed operations and
         the last lines of the logs.
         """
-        return self._wait(deadline, self.missing)
+        return self._wait(deadline, self.health_problems)
 
     def wait_online(self, deadline: float = 60.0) -> float:
         """Wait until every node is a member, with quorum and a DC, whatever the resources do; the seconds it took."""
@@ -192,7 +192,7 @@ class Lab:
                 health = self.health()
             except Failed as failure:
                 return (str(failure),)
-            return Health(health.dc, health.quorate, health.nodes, (), ()).missing(self.nodes, {})
+            return Health(health.dc, health.quorate, health.nodes, (), ()).health_problems(self.nodes, {})
 
         return self._wait(deadline, missing)
 
@@ -265,12 +265,12 @@ class Lab:
         make a changed parameter restart what can reload it.
         """
         until = time.monotonic() + _FIRST_RESULTS
-        while under_way(self.cib(), first=True) and time.monotonic() < until:
+        while pending_operations(self.cib(), first=True) and time.monotonic() < until:
             time.sleep(_LOOK)
         self.exec(next(iter(self.running()), self.nodes[0]), ["crm_resource", "--cleanup"], timeout=60)
         with suppress(Failed):
             self.settle(_PROBES)
-        if not lasting(parse(self.cib())):
+        if not probe_records_recur(parse(self.cib())):
             self.exec(next(iter(self.running()), self.nodes[0]), FORGET, timeout=20, check=False)
 
     def settle(self, deadline: float = 60.0) -> None:
@@ -287,7 +287,7 @@ class Lab:
             if done.rc == 0:
                 return
             with suppress(Problem):
-                if waited_for_in_vain(self.cib(), clock()):
+                if only_stale_operations_pending(self.cib(), clock()):
                     return
             if time.monotonic() > until:
                 said = (done.err.strip() or done.out.strip())[-600:]

@@ -102,7 +102,7 @@ def load(lab: Lab, node: str, tables: Mapping[str, Tables]) -> None:
         lab.exec(node, ["mariadb", "--batch", database], stdin=statements, timeout=_LOAD)
 
 
-def wanting(lab: Lab) -> tuple[str, ...]:
+def health_problems(lab: Lab) -> tuple[str, ...]:
     """Which SQL nodes take no writes or lack a data node. Pacemaker calls all of them started meanwhile."""
     return tuple(f"ndb-sql on {node} {refusal}" for node in lab.nodes if (refusal := _refusal(lab, node)))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.cib.plan.cluster import Ran
+from quorate.cib.plan.cluster import CommandResult
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
 
@@ -20,10 +20,10 @@ class LabCluster:
         """``lab quorate``."""
         return f"lab {self.lab.name}"
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         """Run *argv* on that node, as root. Raises :class:`Failed` when no node runs, or it is not done in time."""
         node = next(iter(self.lab.running()), None)
         if node is None:
             raise Failed(f"no node of the lab {self.lab.name!r} is running")
         result = self.lab.exec(node, argv, timeout=timeout, check=False, stdin=stdin)
-        return Ran(result.rc, result.out, result.err)
+        return CommandResult(result.rc, result.out, result.err)

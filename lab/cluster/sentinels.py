@@ -53,19 +53,19 @@ class Watch:
     pid: int
     state: str
     misses: int
-    seen: str
-    last_look: float | None
+    detail: str
+    last_check: float | None
     reports: int
 
 
 @dataclass(frozen=True)
-class Told:
+class FailureReport:
     """One report of a daemon, at *at* (wall clock): *why*, and what became of it."""
 
     at: float
     instance: str
-    why: str
-    told: str
+    reason: str
+    outcome: str
 
 
 @dataclass(frozen=True)
@@ -77,7 +77,7 @@ class Status:
     since: float
     late: int
     watched: tuple[Watch, ...]
-    reports: tuple[Told, ...]
+    reports: tuple[FailureReport, ...]
     reported: int
 
     def of(self, instance: str) -> Watch | None:
@@ -96,7 +96,7 @@ def parse_status(text: str) -> Status:
             int(said["late"]),
             tuple(_watch(each) for each in said["watched"]),
             tuple(
-                Told(float(one["at"]), str(one["instance"]), str(one["why"]), str(one["told"]))
+                FailureReport(float(one["at"]), str(one["instance"]), str(one["why"]), str(one["told"]))
                 for one in said["reports"]
             ),
             int(said["reported"]),
@@ -140,7 +140,7 @@ def unwatched(seen: Status, instances: Sequence[str]) -> list[str]:
         if watch is None:
             found.append(f"node {seen.node}: the sentinel does not watch {instance}")
         elif watch.state != ALIVE:
-            found.append(f"node {seen.node}: to the sentinel {instance} is {watch.state}{_because(watch.seen)}")
+            found.append(f"node {seen.node}: to the sentinel {instance} is {watch.state}{_because(watch.detail)}")
     return found
 
 
@@ -185,7 +185,7 @@ def kill(lab: Lab, node: str) -> int:
     lab.exec(node, ["kill", "-KILL", str(pid)], timeout=10)
     # One that nobody has waited for yet is gone too.
     gone = ["sh", "-c", f"! grep -qs '^State:.[^ZX]' /proc/{pid}/status"]
-    helpers.await_seen(
+    helpers.wait_until(
         f"node {node}: the sentinel (pid {pid}) gone", lambda: not lab.exec(node, gone, timeout=10, check=False).rc, 10
     )
     return pid
@@ -202,7 +202,7 @@ def _await(missing: Callable[[], Sequence[str]], patience: float) -> None:
 # -- a lab that has it -----------------------------------------------------------------------------------------------
 
 
-def runs_in(lab: Lab) -> bool:
+def is_configured(lab: Lab) -> bool:
     """Whether the loaded CIB has the sentinel."""
     return CLONE in lab.clones()
 
@@ -266,10 +266,10 @@ def _restore(lab: Lab, former: str) -> None:
     """The configuration of *former*, no daemon, and no failure that a measurement left."""
     # While the sentinel's failures still have a resource that they belong to. Pacemaker knows the daemons again
     # afterwards: those that it does not know it would not stop.
-    helpers.again(lab.cleanup)
-    helpers.again(partial(lab.load_cib, former))
+    helpers.retry(lab.cleanup)
+    helpers.retry(partial(lab.load_cib, former))
     _await(partial(_left, lab), _GONE)
-    helpers.again(lab.cleanup)
+    helpers.retry(lab.cleanup)
     lab.wait_healthy(_WHOLE)
 
 
@@ -289,8 +289,8 @@ def measuring(lab: Lab, sentinel: bool, progress: Progress) -> Iterator[None]:
     Ctrl-C or a signal ends the measurement, and what it loaded is taken back first. Raises :class:`Failed` when
     somebody is hurting the lab already, or it does not become whole.
     """
-    with terminable(), record.alone(lab.name):
+    with terminable(), record.exclusive_lock(lab.name):
         with progress.step("waiting until the lab is whole"):
-            health.wait_whole(lab)
+            health.wait_serving(lab)
         with loaded(lab, progress) if sentinel else nullcontext():
             yield

@@ -55,7 +55,7 @@ def topology_file(name: str) -> Path:
     return folder(name) / _TOPOLOGY
 
 
-def keep_topology(name: str, text: str) -> None:
+def save_topology(name: str, text: str) -> None:
     """Keep the *text* of the lab's topology, so that later commands need no option to find it."""
     _write(topology_file(name), text)
 
@@ -85,7 +85,7 @@ def locked(name: str, file: str = "lock", busy: str = "being changed") -> Iterat
         yield
 
 
-def alone(name: str) -> AbstractContextManager[None]:
+def exclusive_lock(name: str) -> AbstractContextManager[None]:
     """Nobody else hurts the lab *name* or measures it within; raises :class:`Failed` when somebody does.
 
     Two at once would undo each other's faults, and take each other's tables and objects for leftovers.

@@ -43,7 +43,7 @@ def status(lab: Lab) -> LabStatus:
     health: Health | None
     try:
         health = lab.health()
-        missing = health.missing(lab.nodes, lab.clones())
+        missing = health.health_problems(lab.nodes, lab.clones())
     except Failed as failure:
         health, missing = None, (str(failure),)
     running = lab.running()

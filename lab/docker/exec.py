@@ -36,7 +36,7 @@ class ExecResult:
     err: str
 
 
-class Deadline(Failed):
+class ExecTimeout(Failed):
     """The command was not done in time."""
 
 
@@ -50,7 +50,7 @@ def run(
     env: Mapping[str, str] | None = None,
     user: str = "root",
 ) -> ExecResult:
-    """Run *argv* in *container*; at most *timeout* seconds, then it is killed there and :class:`Deadline` raised.
+    """Run *argv* in *container*; at most *timeout* seconds, then it is killed there and :class:`ExecTimeout` raised.
 
     Raises :class:`Failed` when the engine cannot run it at all (no such container, not running, paused).
     """
@@ -64,13 +64,13 @@ def run(
         out, err = _attach(made["Id"], stdin, begun + timeout + _GRACE)
         rc = client.api.exec_inspect(made["Id"])["ExitCode"]
     except TimeoutError:
-        raise Deadline(_late(container, argv, timeout)) from None
+        raise ExecTimeout(_late(container, argv, timeout)) from None
     except docker.errors.APIError as error:
         raise Failed(f"{container}: cannot run {argv[0]}: {error.explanation or error}") from error
     except (OSError, requests.exceptions.RequestException) as error:
         raise Failed(f"{container}: the connection to the engine broke while {argv[0]} ran: {error}") from error
     if rc == 137 and time.monotonic() - begun >= timeout:
-        raise Deadline(f"{_late(container, argv, timeout)}{_quoted(out, err)}")
+        raise ExecTimeout(f"{_late(container, argv, timeout)}{_quoted(out, err)}")
     return ExecResult(-1 if rc is None else rc, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
 

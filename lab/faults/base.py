@@ -23,24 +23,24 @@ class Injected:
     """What was seen to have happened: the *nodes* that were hurt, in *words*, and *facts* such as pids."""
 
     nodes: tuple[str, ...]
-    words: str
+    message: str
     facts: Mapping[str, Any] = field(default_factory=dict)
 
 
 class Fault(Protocol):
-    """Something that breaks, on nodes that *chance* may choose."""
+    """Something that breaks, on nodes that *rng* may choose."""
 
     @property
     def name(self) -> str: ...
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         """One line: what breaks, and how it is seen to have."""
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         """Empty when this lab can have it (its topology has the service, its kernel the means), else why not."""
 
-    def inject(self, lab: Lab, chance: random.Random) -> AbstractContextManager[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> AbstractContextManager[Injected]:
         """Do it and see that it happened, else raise :class:`NotInjected`; leaving the context heals it.
 
         Healing is done whatever happened meanwhile, and does as much as can be done even when parts of it fail.

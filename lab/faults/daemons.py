@@ -44,33 +44,34 @@ class KillDaemon:
         return f"kill-{self.daemon}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         return f"kill -9 of {self.daemon} on {'the DC' if self.dc else 'one node'}, seen gone"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(lab, chance, 1)
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(lab, rng, 1)
         if self.dc:
             node = lab.health().dc
         processes = Processes("", (self.daemon[:_COMMAND_LENGTH],))
-        before = helpers.boot(lab, node)
+        before = helpers.boot_state(lab, node)
         if before[0] != "running":
             raise NotInjected(f"node {node}: it is {before[0]}, {self.daemon} cannot be killed there")
         with helpers.healed_by(
-            partial(helpers.power_on_if_off, lab, node), partial(helpers.persist, lab, node, partial(_stack, lab, node))
+            partial(helpers.power_on_if_off, lab, node),
+            partial(helpers.retry_while_powered, lab, node, partial(_stack, lab, node)),
         ):
             try:
                 # Once: whoever watches over it starts another one at once, which is not to be hurt.
-                strike = processes.strike(lab, node, "KILL", again=0)
+                strike = processes.send_signal(lab, node, "KILL", again=0)
                 pid, facts = strike.hit[0][0], moments({node: strike})
                 words = f"{node}: {self.daemon} (pid {pid}) is gone"
             except NotInjected:
                 raise
             except Failed:
-                if helpers.boot(lab, node) == before:
+                if helpers.boot_state(lab, node) == before:
                     raise
                 # Nobody is left there who could tell when it was.
                 pid, facts, words = 0, {}, f"{node}: the machine went down with {self.daemon}"

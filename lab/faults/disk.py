@@ -52,11 +52,11 @@ class DiskFull:
         return f"disk-full-{self.service}{helpers.suffix(self.count)}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         where = helpers.words(self.count)
         return f"no space left on the disk with the data of {self.service} on {where}; a write there is seen to fail"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         if service(self.service).clone not in lab.clones():
             return f"{self.service} is not in the lab's topology"
         for node in lab.nodes:
@@ -68,8 +68,8 @@ class DiskFull:
         return helpers.too_few(lab, self.count)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        nodes = helpers.choose(lab, chance, self.count)
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        nodes = helpers.choose(lab, rng, self.count)
         # The space is taken from outside: healing needs nothing of the node, which may be off by then.
         with helpers.healed_by(*(partial(self._relieve, lab, node) for node in nodes)):
             said = []

@@ -32,16 +32,18 @@ class LostFencing:
     """The gateway is stopped, then one node loses its power: the cluster cannot know that it is off."""
 
     name: str = "lost-fencing"
-    about: str = "the fencing device is lost, then one node's power: nobody can fence it, and it is seen to stay off"
+    description: str = (
+        "the fencing device is lost, then one node's power: nobody can fence it, and it is seen to stay off"
+    )
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         if not lab.topology.fencing:
             return "the lab's topology has no fencing that could be lost"
         return "" if _gateway(lab) else "the lab has no gateway"
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(lab, chance, 1)
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(lab, rng, 1)
         gateway = _gateway(lab)
         if gateway is None:
             raise NotInjected("the lab has no gateway to stop")

@@ -85,7 +85,7 @@ if iptables -w -n -L {CHAIN} >/dev/null 2>&1; then iptables -w -F {CHAIN}; iptab
 """The shell commands that leave nothing of the chain; nothing there is fine."""
 
 
-def counted(saved: str) -> dict[str, int]:
+def dropped_packets(saved: str) -> dict[str, int]:
     """How many packets of each source address the chain has dropped, from what ``iptables-save -c`` prints."""
     found: dict[str, int] = defaultdict(int)
     for line in saved.splitlines():
@@ -144,7 +144,7 @@ class Cut:
         Raises :class:`NotInjected`.
         """
         lab = self._lab
-        self._boots = {node: helpers.boot(lab, node) for node in lab.nodes}
+        self._boots = {node: helpers.boot_state(lab, node) for node in lab.nodes}
         off = [node for node, (status, _) in self._boots.items() if status != "running"]
         if off:
             raise NotInjected(f"{', '.join(off)} is not running: there is no network to cut")
@@ -157,7 +157,10 @@ class Cut:
         self._ended.set()
         if self._keeper.is_alive():
             self._keeper.join(_ASK + 5)
-        steps = [partial(helpers.persist, self._lab, node, partial(self._clear, node)) for node in self._lab.nodes]
+        steps = [
+            partial(helpers.retry_while_powered, self._lab, node, partial(self._clear, node))
+            for node in self._lab.nodes
+        ]
         with helpers.healed_by(*steps):
             pass
 
@@ -178,7 +181,7 @@ class Cut:
         while not self._ended.wait(_LOOK):
             for node in self._lab.nodes:
                 try:
-                    now = helpers.boot(self._lab, node)
+                    now = helpers.boot_state(self._lab, node)
                     if now[0] == "running" and now[1] != self._boots[node][1]:
                         self._apply(node)
                         self._boots[node] = now
@@ -251,7 +254,7 @@ class Cut:
 
     def _count(self, node: str) -> dict[str, int]:
         try:
-            return counted(self._lab.exec(node, ["iptables-save", "-c", "-t", "filter"], timeout=_ASK).out)
+            return dropped_packets(self._lab.exec(node, ["iptables-save", "-c", "-t", "filter"], timeout=_ASK).out)
         except Failed:
             if self._fenced(node):
                 return dict.fromkeys(self._addresses.values(), 1)
@@ -259,7 +262,7 @@ class Cut:
 
     def _fenced(self, node: str) -> bool:
         """A node that was fenced while it was asked was cut off for certain."""
-        now = helpers.boot(self._lab, node)
+        now = helpers.boot_state(self._lab, node)
         return now[0] != "running" or now[1] != self._boots[node][1]
 
 
@@ -271,6 +274,6 @@ def dropping(lab: Lab, drops: Drops) -> Iterator[str]:
         yield cut.install()
 
 
-def left_over(lab: Lab) -> tuple[str, ...]:
+def nodes_with_rules(lab: Lab) -> tuple[str, ...]:
     """The running nodes that hold anything of our chain."""
     return tuple(node for node in lab.running() if CHAIN in lab.exec(node, ["iptables-save"], timeout=_ASK).out)

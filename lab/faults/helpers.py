@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 Which = int | tuple[int, ...]
-"""The nodes of a fault: how many, for chance to choose; or which, by their place in the lab, from 1."""
+"""The nodes of a fault: how many, for rng to choose; or which, by their place in the lab, from 1."""
 ALL = 0
 """How many nodes a fault takes, when it is every node that the lab has."""
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
@@ -50,15 +50,15 @@ def too_few(lab: Lab, which: Which) -> str:
     return f"it takes {least} nodes and the lab has {len(lab.nodes)}" if least > len(lab.nodes) else ""
 
 
-def choose(lab: Lab, chance: random.Random, which: Which) -> tuple[str, ...]:
+def choose(lab: Lab, rng: random.Random, which: Which) -> tuple[str, ...]:
     """The nodes of a fault, in the lab's order."""
     if not isinstance(which, int):
         return tuple(lab.nodes[place - 1] for place in sorted(which))
-    chosen = chance.sample(lab.nodes, which or len(lab.nodes))
+    chosen = rng.sample(lab.nodes, which or len(lab.nodes))
     return tuple(node for node in lab.nodes if node in chosen)
 
 
-def boot(lab: Lab, node: str) -> tuple[str, str]:
+def boot_state(lab: Lab, node: str) -> tuple[str, str]:
     """The node's state (``running``, ``paused``, ``exited``…) and when its life began: another one after a reboot."""
     state = lab.container(node).attrs["State"]
     return str(state["Status"]), str(state["StartedAt"])
@@ -66,7 +66,7 @@ def boot(lab: Lab, node: str) -> tuple[str, str]:
 
 def is_off(lab: Lab, node: str) -> bool:
     """Whether the node's power is off. A frozen node is on."""
-    return boot(lab, node)[0] in _OFF
+    return boot_state(lab, node)[0] in _OFF
 
 
 def power_on_if_off(lab: Lab, node: str) -> None:
@@ -76,7 +76,7 @@ def power_on_if_off(lab: Lab, node: str) -> None:
         if is_off(lab, node):
             lab.power_on(node)
 
-    again(step)
+    retry(step)
 
 
 def freeze(lab: Lab, node: str) -> None:
@@ -86,23 +86,23 @@ def freeze(lab: Lab, node: str) -> None:
     """
 
     def step() -> None:
-        if boot(lab, node)[0] == "running":
+        if boot_state(lab, node)[0] == "running":
             lab.container(node).pause()
 
-    again(step)
+    retry(step)
 
 
 def unfreeze(lab: Lab, node: str) -> None:
     """The node runs on if it is frozen; one that was fenced meanwhile is not any more."""
 
     def step() -> None:
-        if boot(lab, node)[0] == "paused":
+        if boot_state(lab, node)[0] == "paused":
             lab.container(node).unpause()
 
-    again(step)
+    retry(step)
 
 
-def again(step: Callable[[], object], patience: float = _HEALING) -> None:
+def retry(step: Callable[[], object], patience: float = _HEALING) -> None:
     """Do *step* until it succeeds; after *patience* seconds raises what it raised."""
     until = time.monotonic() + patience
     while True:
@@ -115,7 +115,7 @@ def again(step: Callable[[], object], patience: float = _HEALING) -> None:
             time.sleep(_PAUSE)
 
 
-def await_seen(what: str, seen: Callable[[], bool], patience: float, pause: float = 0.1) -> None:
+def wait_until(what: str, seen: Callable[[], bool], patience: float, pause: float = 0.1) -> None:
     """Until *seen*, at most *patience* seconds; then :class:`NotInjected` says that *what* did not happen."""
     until = time.monotonic() + patience
     while not seen():
@@ -124,7 +124,7 @@ def await_seen(what: str, seen: Callable[[], bool], patience: float, pause: floa
         time.sleep(pause)
 
 
-def persist(lab: Lab, node: str, step: Callable[[], object], patience: float = _HEALING) -> None:
+def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], patience: float = _HEALING) -> None:
     """Do *step* on *node* until it succeeds, as long as the node's power is on.
 
     A node that is fenced while it is being healed loses what its memory held, and a booting one answers late.
@@ -138,7 +138,7 @@ def persist(lab: Lab, node: str, step: Callable[[], object], patience: float = _
             if not is_off(lab, node):
                 raise
 
-    again(unless_off, patience)
+    retry(unless_off, patience)
 
 
 @contextmanager

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Partition:
-    """*shape* between the nodes, for one *port* alone if given. *lead*: the DC plays the first part, not chance.
+    """*shape* between the nodes, for one *port* alone if given. *lead*: the DC plays the first part, not rng.
 
     Clients and the power switch are not part of it: they reach every node.
     """
@@ -33,20 +33,20 @@ class Partition:
         return f"partition-{self.shape.name}{port}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         port = f", for {self.port} only" if self.port else ""
         dc = ", the DC among the first" if self.lead else ""
-        return f"{self.shape.about}{dc}{port}; connections that exist are cut too"
+        return f"{self.shape.description}{dc}{port}; connections that exist are cut too"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         if not self.shape.cut(lab.nodes):
             return f"{len(lab.nodes)} nodes are too few for the shape {self.shape.name}"
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         nodes = list(lab.nodes)
-        chance.shuffle(nodes)
+        rng.shuffle(nodes)
         if self.lead:
             dc = lab.health().dc
             nodes.sort(key=lambda node: node != dc)
@@ -74,14 +74,14 @@ class Loss:
         return f"loss-{self.share * 100:.0f}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         return f"{self.share:.0%} of the packets between the nodes are lost, each way"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return "" if len(lab.nodes) > 1 else "one node has no network to lose packets in"
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         pairs = everybody(lab.nodes)
         with dropping(lab, Drops(pairs, share=self.share)) as seen:
             yield Injected(lab.nodes, f"{self.share:.0%} lost; {seen}", {"pairs": sorted(pairs)})

@@ -26,7 +26,7 @@ _WHOLE = 180.0
 _LOOK = 0.5
 
 
-def tell(lab: Lab, argv: list[str]) -> str:
+def run_on_any_node(lab: Lab, argv: list[str]) -> str:
     """Give the command *argv* on the first node that is running; what it printed."""
     running = lab.running()
     if not running:
@@ -34,7 +34,7 @@ def tell(lab: Lab, argv: list[str]) -> str:
     return lab.exec(running[0], argv, timeout=60).out
 
 
-def present(lab: Lab, clone: str) -> set[str]:
+def active_nodes(lab: Lab, clone: str) -> set[str]:
     """The nodes where anything is left of *clone*, be it only stopping."""
     return {each.node for each in lab.health().instances if each.clone == clone and each.node}
 
@@ -48,7 +48,7 @@ def await_state(what: str, seen: Callable[[], bool], patience: float = _DONE) ->
         except Failed:
             return False
 
-    helpers.await_seen(what, look, patience, _LOOK)
+    helpers.wait_until(what, look, patience, _LOOK)
 
 
 def _in_topology(lab: Lab, name: str) -> str:
@@ -60,19 +60,19 @@ class RollingRestart:
     """Every node in turn into standby and back, the next one when all is whole."""
 
     name: str = "rolling-restart"
-    about: str = "every node in turn in standby, seen without services, and back; the next one when all is whole"
+    description: str = "every node in turn in standby, seen without services, and back; the next one when all is whole"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return "" if len(lab.nodes) > 1 else "one node alone cannot be restarted without an outage"
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         clones = tuple(lab.clones())
         took: dict[str, float] = {}
-        with helpers.healed_by(*(partial(helpers.again, partial(self._online, lab, node)) for node in lab.nodes)):
+        with helpers.healed_by(*(partial(helpers.retry, partial(self._online, lab, node)) for node in lab.nodes)):
             for node in lab.nodes:
                 begun = time.monotonic()
-                tell(lab, ["crm_standby", "--node", node, "--update", "on"])
+                run_on_any_node(lab, ["crm_standby", "--node", node, "--update", "on"])
                 await_state(f"node {node} in standby without services", partial(self._empty, lab, node, clones))
                 self._online(lab, node)
                 try:
@@ -87,7 +87,7 @@ class RollingRestart:
             yield Injected(lab.nodes, _listed(took), took)
 
     def _online(self, lab: Lab, node: str) -> None:
-        tell(lab, ["crm_standby", "--node", node, "--delete"])
+        run_on_any_node(lab, ["crm_standby", "--node", node, "--delete"])
 
     def _empty(self, lab: Lab, node: str, clones: tuple[str, ...]) -> bool:
         health = lab.health()
@@ -108,7 +108,7 @@ def _await_answers(lab: Lab, clones: tuple[str, ...]) -> None:
             for each in SERVICES
             if each.clone in clones
             for node in lab.nodes
-            if (silence := each.silent(lab.address(node)))
+            if (silence := each.connection_problem(lab.address(node)))
         ]
         if not silent:
             return
@@ -128,20 +128,20 @@ class Move:
         return f"move-{self.service}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         return (
             f"{self.service} is moved to one node and the constraint cleared again; the constraint is seen in the CIB"
         )
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return _in_topology(lab, self.service)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(lab, chance, 1)
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(lab, rng, 1)
         clone = service(self.service).clone
-        with helpers.healed_by(partial(helpers.again, partial(_clear, lab, clone))):
-            tell(lab, ["crm_resource", "--move", "--resource", clone, "--node", node])
+        with helpers.healed_by(partial(helpers.retry, partial(_clear, lab, clone))):
+            run_on_any_node(lab, ["crm_resource", "--move", "--resource", clone, "--node", node])
             if not (constraint := _constraint(lab, "cli-prefer", clone)):
                 raise NotInjected(f"no constraint prefers {node} for {clone}")
             yield Injected((node,), f"{clone} is told to be on {node}: {constraint}")
@@ -159,25 +159,25 @@ class Ban:
         return f"ban-{self.service}{helpers.suffix(self.which)}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         return f"{self.service} is banned from {helpers.words(self.which)}, seen to have stopped there, and let back"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return _in_topology(lab, self.service) or helpers.too_few(lab, self.which)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        nodes = helpers.choose(lab, chance, self.which)
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        nodes = helpers.choose(lab, rng, self.which)
         clone = service(self.service).clone
-        with helpers.healed_by(partial(helpers.again, partial(_clear, lab, clone))):
+        with helpers.healed_by(partial(helpers.retry, partial(_clear, lab, clone))):
             for node in nodes:
-                tell(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
-            await_state(f"{clone} gone from {', '.join(nodes)}", lambda: not {*nodes} & present(lab, clone))
+                run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
+            await_state(f"{clone} gone from {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(lab, clone))
             yield Injected(nodes, f"{clone} has left {', '.join(nodes)}: {_constraint(lab, 'cli-ban', clone)}")
 
 
 def _clear(lab: Lab, clone: str) -> None:
-    tell(lab, ["crm_resource", "--clear", "--resource", clone])
+    run_on_any_node(lab, ["crm_resource", "--clear", "--resource", clone])
     if left := _constraint(lab, "cli-", clone):
         raise Failed(f"the constraint {left} is still there")
 
@@ -200,17 +200,17 @@ class Refresh:
         return f"cleanup-{self.service}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         return f"the history of {self.service} is cleaned up on all nodes, each seen to be probed anew"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return _in_topology(lab, self.service)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         clone = service(self.service).clone
         before = self._probes(lab)
-        tell(lab, ["crm_resource", "--refresh", "--resource", clone])
+        run_on_any_node(lab, ["crm_resource", "--refresh", "--resource", clone])
 
         def probed() -> bool:
             now = self._probes(lab)
@@ -234,15 +234,15 @@ class Maintenance:
     """The whole cluster in maintenance mode, then back."""
 
     name: str = "maintenance"
-    about: str = "the cluster is put in maintenance mode, every resource seen unmanaged, and back"
+    description: str = "the cluster is put in maintenance mode, every resource seen unmanaged, and back"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        with helpers.healed_by(partial(helpers.again, partial(_leave_maintenance, lab))):
-            tell(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"])
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        with helpers.healed_by(partial(helpers.retry, partial(_leave_maintenance, lab))):
+            run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"])
             await_state("every resource unmanaged", lambda: _managed(lab) == 0)
             yield Injected(lab.nodes, "maintenance mode: no resource is managed")
 
@@ -251,12 +251,12 @@ _MAINTENANCE = "maintenance-mode"
 
 
 def _leave_maintenance(lab: Lab) -> None:
-    tell(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"])
+    run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"])
 
 
 def _managed(lab: Lab) -> int:
     """How many resources the cluster looks after."""
-    root = parse_xml(tell(lab, ["crm_mon", "-1", "--output-as=xml"]))
+    root = parse_xml(run_on_any_node(lab, ["crm_mon", "-1", "--output-as=xml"]))
     return sum(each.get("managed") == "true" for each in root.iterfind("resources//resource"))
 
 
@@ -271,19 +271,19 @@ class Restart:
         return f"restart-{self.service}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         return f"{self.service} is stopped on all nodes (target-role), seen inactive everywhere, and started again"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return _in_topology(lab, self.service)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         clone = service(self.service).clone
         role = ["crm_resource", "--resource", clone, "--meta"]
         with helpers.healed_by(
-            partial(helpers.again, partial(tell, lab, [*role, "--delete-parameter", "target-role"])),
+            partial(helpers.retry, partial(run_on_any_node, lab, [*role, "--delete-parameter", "target-role"])),
         ):
-            tell(lab, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
-            await_state(f"{clone} inactive everywhere", lambda: not present(lab, clone))
+            run_on_any_node(lab, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
+            await_state(f"{clone} inactive everywhere", lambda: not active_nodes(lab, clone))
             yield Injected(lab.nodes, f"{clone} is stopped on every node")

@@ -59,7 +59,7 @@ class Shape:
     into the pairs that are cut."""
 
     name: str
-    about: str
+    description: str
     cut: Callable[[Sequence[str]], frozenset[Pair]]
 
 

@@ -43,17 +43,17 @@ class Power:
         return f"{self.kind}{helpers.suffix(self.which)}{'-staggered' if self.apart else ''}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         apart = f", {self.apart:.0f} s apart" if self.apart else ""
         return KINDS[self.kind].format(nodes=helpers.words(self.which), apart=apart)
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return helpers.too_few(lab, self.which)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        nodes = list(helpers.choose(lab, chance, self.which))
-        chance.shuffle(nodes)
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        nodes = list(helpers.choose(lab, rng, self.which))
+        rng.shuffle(nodes)
         healing = [partial(step, lab, node) for node in nodes for step in (helpers.unfreeze, helpers.power_on_if_off)]
         with helpers.healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
@@ -64,7 +64,7 @@ class Power:
     def _hit(self, lab: Lab, node: str, delay: float) -> str:
         """Do it to *node* in *delay* seconds; what was seen."""
         time.sleep(delay)
-        before = helpers.boot(lab, node)
+        before = helpers.boot_state(lab, node)
         if before[0] != "running" and not self.apart:
             raise NotInjected(f"node {node}: it is {before[0]} already, it cannot be hurt")
         try:
@@ -76,12 +76,14 @@ class Power:
         container = lab.container(node)
 
         def off() -> bool:
-            now = helpers.boot(lab, node)
+            now = helpers.boot_state(lab, node)
             return now[0] not in ("running", "paused") or now[1] != before[1]
 
         if self.kind == "pause":
             helpers.freeze(lab, node)
-            helpers.await_seen(f"node {node} frozen", lambda: helpers.boot(lab, node)[0] == "paused" or off(), _SEEN)
+            helpers.wait_until(
+                f"node {node} frozen", lambda: helpers.boot_state(lab, node)[0] == "paused" or off(), _SEEN
+            )
             return "frozen"
         if self.kind == "reboot":
             begun = time.monotonic()
@@ -93,12 +95,12 @@ class Power:
             lab.power_on(node)
             return f"shut down in {took:.1f} s, and on again"
         lab.power_off(node)
-        helpers.await_seen(f"node {node} without power", off, _SEEN)
+        helpers.wait_until(f"node {node} without power", off, _SEEN)
         if self.kind == "reset":
             try:
                 lab.power_on(node)
             except Failed as failure:
                 raise NotInjected(str(failure)) from failure
-            helpers.await_seen(f"node {node} on again", lambda: helpers.boot(lab, node)[0] == "running", _SEEN)
+            helpers.wait_until(f"node {node} on again", lambda: helpers.boot_state(lab, node)[0] == "running", _SEEN)
             return "reset"
         return "without power"

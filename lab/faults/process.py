@@ -91,7 +91,7 @@ sys.exit(f"still stopped: {left}" if left else 0)
 
 
 @dataclass(frozen=True)
-class Strike:
+class SignalResult:
     """A signal that was taken: pid and start (ticks) of each process that it *hit*, and two moments.
 
     Both are seconds of the node's wall clock, which Pacemaker's log there has too: *sent* when the last of those that
@@ -111,7 +111,7 @@ class Processes:
     user: str
     commands: tuple[str, ...]
 
-    def strike(self, lab: Lab, node: str, signal: str, *, again: float = 0.3) -> Strike:
+    def send_signal(self, lab: Lab, node: str, signal: str, *, again: float = 0.3) -> SignalResult:
         """Send *signal* to all of them on *node*, and see that they took it; which, and when.
 
         Those that appear within *again* seconds get it too, but not with SIGTERM, which lets a process end in
@@ -133,14 +133,14 @@ class Processes:
             raise NotInjected(f"node {node}: SIG{signal}: there is no process {' or '.join(self.commands)}")
         if not said["done"]:
             raise NotInjected(f"node {node}: SIG{signal}: {said['left']} processes are not seen to have taken it")
-        return Strike(tuple((pid, start) for pid, start in said["hit"]), said["sent"], said["over"])
+        return SignalResult(tuple((pid, start) for pid, start in said["hit"]), said["sent"], said["over"])
 
     def find(self, lab: Lab, node: str) -> list[list[int]]:
         """Pid and start (ticks) of each that lives on *node*."""
         said = self._run(lab, node, _SCRIPT + "print(json.dumps([p[:2] for p in find()]))", 10)
         return list(json.loads(said))
 
-    def let_go(self, lab: Lab, node: str) -> None:
+    def resume(self, lab: Lab, node: str) -> None:
         """SIGCONT to each that is stopped on *node*, and see that none is any more."""
         self._run(lab, node, _CONTINUE, 10)
 
@@ -162,28 +162,28 @@ class Signal:
         return f"{self.signal.lower()}-{self.service}{helpers.suffix(self.which)}"
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         taken = "stopped" if self.signal == "STOP" else "gone"
         return f"SIG{self.signal} to every process of {self.service} on {helpers.words(self.which)}, each seen {taken}"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         if service(self.service).clone not in lab.clones():
             return f"{self.service} is not in the lab's topology"
         return helpers.too_few(lab, self.which)
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         what = service(self.service)
         processes = Processes(what.user, what.commands)
-        nodes = helpers.choose(lab, chance, self.which)
+        nodes = helpers.choose(lab, rng, self.which)
         healing = [
-            partial(helpers.persist, lab, node, partial(processes.let_go, lab, node))
+            partial(helpers.retry_while_powered, lab, node, partial(processes.resume, lab, node))
             for node in nodes
             if self.signal == "STOP"
         ]
         with helpers.healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
-                taken = list(pool.map(lambda node: processes.strike(lab, node, self.signal), nodes))
+                taken = list(pool.map(lambda node: processes.send_signal(lab, node, self.signal), nodes))
             strikes = dict(zip(nodes, taken, strict=True))
             said = "; ".join(f"{node}: {len(strike.hit)} processes" for node, strike in strikes.items())
             end = "stopped" if self.signal == "STOP" else "gone"
@@ -193,7 +193,7 @@ class Signal:
             )
 
 
-def moments(strikes: Mapping[str, Strike]) -> dict[str, dict[str, float]]:
+def moments(strikes: Mapping[str, SignalResult]) -> dict[str, dict[str, float]]:
     """The moments of *strikes*, given by node, as a fault tells them among its facts: *sent* and *over*, by node."""
     return {
         "sent": {node: strike.sent for node, strike in strikes.items()},

@@ -22,18 +22,18 @@ _PRECISION = 0.001
 
 
 @dataclass(frozen=True)
-class Acts:
+class RecoveryTimes:
     """Seconds of the wall clock, None for what has not happened: *told* of the failure from outside, the first action
     *begun*, and *up* again, which is when the last start or promotion ended; *starting* is when the last start began.
     """
 
-    told: float | None = None
+    reported: float | None = None
     begun: float | None = None
     up: float | None = None
     starting: float | None = None
 
 
-def acts(seen: Sequence[Event], resource: str, node: str, since: float) -> Acts:
+def recovery_times(seen: Sequence[Event], resource: str, node: str, since: float) -> RecoveryTimes:
     """What the events *seen* say about *resource* on *node* from *since* on."""
     told = begun = up = starting = None
     for event in seen:
@@ -48,15 +48,15 @@ def acts(seen: Sequence[Event], resource: str, node: str, since: float) -> Acts:
             starting = event.wall if event.kind == "start" else starting
         elif event.kind in _UP and _resource(event.text) == resource and begun is not None:
             up = event.wall
-    return Acts(told, begun, up, starting)
+    return RecoveryTimes(told, begun, up, starting)
 
 
-def told(seen: Sequence[Event]) -> list[Event]:
+def reported_failures(seen: Sequence[Event]) -> list[Event]:
     """Every failure that Pacemaker was told of from outside."""
     return [event for event in seen if _told_of(event)]
 
 
-def troubles(seen: Sequence[Event], but: Sequence[str] = ()) -> list[Event]:
+def other_failures(seen: Sequence[Event], but: Sequence[str] = ()) -> list[Event]:
     """Every other failure: of operations, except those of the resources *but*, and nodes that were fenced."""
     return [
         event
@@ -80,11 +80,11 @@ def _resource(name: str) -> str:
     return name.partition(":")[0]
 
 
-def note(lab: Lab, node: str) -> Mapping[str, int]:
+def log_position(lab: Lab, node: str) -> Mapping[str, int]:
     """Where the log of *node* ends now."""
     return files.sizes(lab, node, (PACEMAKER,))
 
 
-def since(lab: Lab, node: str, noted: Mapping[str, int], wall: float) -> list[Event]:
+def events_since(lab: Lab, node: str, noted: Mapping[str, int], wall: float) -> list[Event]:
     """What the log of *node* tells beyond what was *noted*, from *wall* on. Raises :class:`Failed`."""
     return events.read_events([files.read(lab, node, (PACEMAKER,), noted)], lab.nodes, wall)

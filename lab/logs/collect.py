@@ -154,14 +154,14 @@ def _state(lab: Lab, node: str) -> dict[str, str]:
 # -- one run ---------------------------------------------------------------------------------------------------------
 
 
-def note_logs(lab: Lab) -> dict[str, dict[str, int]]:
+def log_offsets(lab: Lab) -> dict[str, dict[str, int]]:
     """How long every log of every node is now: by node and path."""
     with ThreadPoolExecutor(len(lab.nodes)) as pool:
         return dict(zip(lab.nodes, pool.map(lambda node: files.sizes(lab, node, LOGS), lab.nodes), strict=True))
 
 
 def collect_run(lab: Lab, folder: Path, noted: Mapping[str, Mapping[str, int]], since: float) -> list[str]:
-    """Write into ``logs/NODE`` of *folder* what was logged after *noted* (by :func:`note_logs`, at *since*).
+    """Write into ``logs/NODE`` of *folder* what was logged after *noted* (by :func:`log_offsets`, at *since*).
 
     With it go the state of each node now, and ``actions.log``: Pacemaker's and the agents' lines about each action.
     Nothing that is empty is written, and no secret. A node that cannot be asked is described; the trouble is returned.

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from quorate.lab.checkers.availability import Availability
-from quorate.lab.checkers.base import Verdict, judge
+from quorate.lab.checkers.base import Verdict, run_checker
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.history import END, EVENT, FAULT, FINAL, HEALED, HEALING, INJECTED, OK, RECOVERED, History
 from quorate.lab.report.model import Load, Moment, Part
@@ -26,8 +26,8 @@ def load(history: History, workload: str, verdicts: Sequence[Verdict] = ()) -> L
     Final reads do not count.
     """
     checker = Availability(workload)
-    verdict = next((one for one in verdicts if one.checker == checker.name), None) or judge(checker, history)
-    seen = verdict.figures
+    verdict = next((one for one in verdicts if one.checker == checker.name), None) or run_checker(checker, history)
+    seen = verdict.metrics
     fault = history.mark(FAULT)
     ops = [op for op in history.of(workload) if not op.final]
     unanswered = int(seen.get("without outcome", 0))
@@ -61,5 +61,5 @@ def moments(history: History) -> tuple[Moment, ...]:
 
 def recovery(history: History) -> tuple[float | None, float | None, float | None]:
     """Seconds from the fault until the cluster noticed, until an instance was back, until all was whole again."""
-    seen = judge(Recovery(), history).figures
+    seen = run_checker(Recovery(), history).metrics
     return seen.get("fault to detected (s)"), seen.get("fault to first instance (s)"), seen.get("fault to whole (s)")

@@ -102,7 +102,7 @@ class Entry:
     """
 
     name: str
-    about: str
+    description: str
     folder: str
     began: str
     seed: int
@@ -136,7 +136,7 @@ class Entry:
         return self._total("duplicated")
 
     def _total(self, figure: str) -> int | None:
-        values = [verdict.figures.get(figure) for verdict in self.verdicts]
+        values = [verdict.metrics.get(figure) for verdict in self.verdicts]
         found = [value for value in values if isinstance(value, int)]
         return sum(found) if found else None
 
@@ -284,7 +284,7 @@ def _entry(at: _Place) -> Entry:
         raise Problem(f"{at.where}: folder: must lie inside the report")
     return Entry(
         name=at.at("name", str),
-        about=at.at("about", str),
+        description=at.at("description", str),
         folder=folder,
         began=at.at("began", str),
         seed=at.at("seed", int),

@@ -278,8 +278,8 @@ def _verdicts(entry: Entry) -> Html | None:
             "tr",
             tag("td", parts.chip(verdict.value)),
             tag("td", verdict.checker),
-            tag("td", verdict.words),
-            tag("td", None if verdict.checker in told else figures(verdict.figures)),
+            tag("td", verdict.message),
+            tag("td", None if verdict.checker in told else figures(verdict.metrics)),
         )
         for verdict in entry.verdicts
     ]

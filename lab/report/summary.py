@@ -28,8 +28,9 @@ def summed(entries: Sequence[Entry]) -> str:
 
 def broke(entry: Entry) -> str:
     """What was done, and what was seen to have happened."""
-    about = _sentence(entry.about)
-    return f"{about} {_sentence(entry.injected)}" if entry.injected else f"{about} It was not seen to have happened."
+    description = _sentence(entry.description)
+    return f"{description} {_sentence(entry.injected)}" if entry.injected else f"{description} It was not seen
+    to have happened."
 
 
 def took(entry: Entry) -> str:
@@ -68,7 +69,7 @@ def lost(entry: Entry) -> str:
     bad = [verdict for verdict in entry.verdicts if verdict.value != VALID]
     if bad:
         return " ".join(
-            f"{verdict.checker} is {verdict.value}: {_sentence(verdict.words, capital=False)}" for verdict in bad
+            f"{verdict.checker} is {verdict.value}: {_sentence(verdict.message, capital=False)}" for verdict in bad
         )
     if entry.lost is None and entry.duplicated is None:
         return "No checker found a broken promise."

@@ -92,7 +92,7 @@ def entry(outcome: Outcome, folder: Path) -> Entry:
     detect, one, whole = metrics.recovery(seen)
     return Entry(
         name=scenario.name,
-        about=scenario.about,
+        description=scenario.description,
         folder=_inside(outcome.folder, folder),
         began=_utc(seen.header.get("wall", 0.0)),
         seed=outcome.seed,
@@ -101,7 +101,7 @@ def entry(outcome: Outcome, folder: Path) -> Entry:
         nodes=tuple(str(node) for node in detail.get("nodes", ())),
         value=outcome.value,
         expect=scenario.expect,
-        trouble=outcome.trouble,
+        trouble=outcome.error,
         marks=metrics.marks(seen),
         detect=detect,
         one=one,
@@ -109,7 +109,7 @@ def entry(outcome: Outcome, folder: Path) -> Entry:
         verdicts=outcome.verdicts,
         loads=tuple(metrics.load(seen, name, outcome.verdicts) for name in seen.workloads),
         events=metrics.moments(seen),
-        remade=outcome.remade,
+        remade=outcome.lab_rebuilt_reason,
     )
 
 

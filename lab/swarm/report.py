@@ -33,7 +33,7 @@ class Report:
     rss: int
 
     @property
-    def missing(self) -> tuple[str, ...]:
+    def problems(self) -> tuple[str, ...]:
         """What is not as it should be at the end, one phrase each; nothing when every hypervisor is there and answers.
 
         Calls that failed meanwhile are no such thing: they are what is measured.
@@ -55,7 +55,7 @@ class Report:
         return tuple(found)
 
     def as_json(self) -> dict[str, object]:
-        return {**asdict(self), "missing": list(self.missing)}
+        return {**asdict(self), "missing": list(self.problems)}
 
 
 def facts(report: Report) -> list[list[str]]:
@@ -129,7 +129,7 @@ def as_markdown(report: Report) -> str:
     if report.errors:
         parts.append((("connections lost or refused", "times"), errors(report)))
     text = "\n".join(markdown.table(headings, rows) for headings, rows in parts)
-    return text + "".join(f"\nNot as it should be: {phrase}\n" for phrase in report.missing)
+    return text + "".join(f"\nNot as it should be: {phrase}\n" for phrase in report.problems)
 
 
 def _seconds(value: float | None) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from quorate.lab.cluster.broker_adapter import door
+from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
@@ -50,7 +50,7 @@ def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> R
     allow_descriptors(settings.connections + 3 * settings.workers)
     # Thousands of refused connections are what is looked at, and not a page of warnings each.
     logging.getLogger("pika").setLevel(logging.CRITICAL)
-    ctl = Ctl(door(lab, without=settings.kill), timeout=_COMMAND)
+    ctl = Ctl(command_runner(lab, without=settings.kill), timeout=_COMMAND)
     with _vhost(ctl, settings):
         return asyncio.run(_Run(lab, settings, ctl, progress).all())
 
@@ -95,7 +95,7 @@ class _Run:
         heard: list[int] = []
         try:
             await self._mark("connecting")
-            deadline = max(settings.settle, _PER_CONNECTION * settings.connections)
+            deadline = max(settings.recovery_timeout, _PER_CONNECTION * settings.connections)
             with progress.step(f"{settings.connections} connections of {settings.hypervisors} hypervisors"):
                 connected = await swarm.connect(deadline, progress)
             await self._mark("before")
@@ -111,7 +111,7 @@ class _Run:
                 with progress.step(f"{settings.after:.0f} s of calls after"):
                     await asyncio.sleep(settings.after)
             with progress.step("roll-call"):
-                silent = await swarm.roll_call(max(settings.settle, 2 * settings.answer))
+                silent = await swarm.roll_call(max(settings.recovery_timeout, 2 * settings.rpc_timeout))
                 heard.append(await swarm.fanout(_FANOUT))
             await self._mark("end")
         finally:
@@ -139,13 +139,13 @@ class _Run:
         """SIGKILL to the broker, seen to be gone; the moment of it on the loop's clock."""
         broker = service("rabbitmq")
         processes = Processes(broker.user, broker.commands)
-        strike = await asyncio.to_thread(processes.strike, self._lab, self._settings.kill, "KILL")
+        strike = await asyncio.to_thread(processes.send_signal, self._lab, self._settings.kill, "KILL")
         # The node's wall clock is this machine's.
         return asyncio.get_running_loop().time() - (time.time() - strike.sent)
 
     async def _recovered(self, swarm: Swarm, killed: float) -> None:
         """Until every connection is there and every hurt way was answered; not longer than the settings allow."""
-        until = time.monotonic() + self._settings.settle
+        until = time.monotonic() + self._settings.recovery_timeout
         while time.monotonic() < until:
             await swarm.wait_ready(max(0.0, until - time.monotonic()), self._progress)
             seen = recovery(swarm.tally.calls, swarm.tally.changes, killed)
@@ -166,7 +166,7 @@ class _Run:
         calls = swarm.tally.calls
         if killed is None or after is None:
             return (("before", latency(calls)),)
-        over = killed + (after.answering if after.answering is not None else self._settings.settle)
+        over = killed + (after.answering if after.answering is not None else self._settings.recovery_timeout)
         return (
             ("before", latency(one for one in calls if one.ended < killed)),
             ("during", latency(one for one in calls if one.ended >= killed and one.begun <= over)),

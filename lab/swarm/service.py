@@ -151,7 +151,7 @@ class Service:
             content_type="application/json", reply_to=self._answers.name, correlation_id=identity
         )
         try:
-            async with asyncio.timeout(self._around.settings.answer):
+            async with asyncio.timeout(self._around.settings.rpc_timeout):
                 await self.links[REPLY].up.wait()
                 await self._send(EXCHANGE, key, properties)
                 await answered
@@ -205,7 +205,7 @@ class Service:
 
     async def _answer(self, key: str, properties: pika.BasicProperties) -> None:
         try:
-            async with asyncio.timeout(self._around.settings.answer):
+            async with asyncio.timeout(self._around.settings.rpc_timeout):
                 await self._send("", key, properties)
         except TimeoutError:
             pass

@@ -31,12 +31,12 @@ class Settings:
     queues: str = "classic"
     kill: str = ""
     patience: float = 15.0
-    answer: float = 60.0
+    rpc_timeout: float = 60.0
     interval: float = 10.0
     heartbeat: int = 60
     before: float = 20.0
     after: float = 20.0
-    settle: float = 300.0
+    recovery_timeout: float = 300.0
     at_once: int = 32
     workers: int = 6
     retry: tuple[float, ...] = field(default=(0.5, 1.0, 3.0, 5.0, 7.0, 9.0))

@@ -10,7 +10,7 @@ import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
-from quorate.lab.workloads.base import CONNECT_TIMEOUT, Place, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
 from quorate.lab.workloads.link import HELLO_TIMEOUT, shut
 
 PORT = 5672
@@ -41,7 +41,7 @@ class Channels:
         self._queue = queue
         self._wires: dict[str, _Wire] = {}
 
-    def get(self, place: Place, timeout: float) -> BlockingChannel:
+    def get(self, place: Endpoint, timeout: float) -> BlockingChannel:
         """The channel to *place*. Raises :class:`Refused` when there is none to be had."""
         wire = self._wires.get(place.node)
         if wire is not None:
@@ -82,7 +82,7 @@ class Channels:
         wire.channel = channel
         return channel
 
-    def drop(self, place: Place) -> None:
+    def drop(self, place: Endpoint) -> None:
         """Let go of the connection to *place* without a word: what it had taken and not acknowledged goes back."""
         wire = self._wires.pop(place.node, None)
         if wire is not None:

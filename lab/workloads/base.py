@@ -35,7 +35,7 @@ class Uncertain(Exception):
         self.result = result
 
 
-class Place(NamedTuple):
+class Endpoint(NamedTuple):
     """Where a client goes: a node's name and its address."""
 
     node: str
@@ -56,7 +56,7 @@ class Call:
 
 
 @dataclass(frozen=True)
-class Pace:
+class LoadProfile:
     """How fast a workload goes: *rate* operations per second (0: as fast as they end) by *workers* clients.
 
     *deadline*: seconds after which an operation has no outcome, whatever its client is stuck in.
@@ -70,7 +70,7 @@ class Pace:
 class Session(Protocol):
     """One client's connections. Used by one thread at a time."""
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         """Carry *call* out at *place* within *timeout* seconds; its result, as JSON can say it.
 
         Raises :class:`Refused` before anything was asked, :class:`Rejected` when it was certainly not done, and
@@ -104,7 +104,7 @@ class Workload(Protocol):
     def name(self) -> str: ...
 
     @property
-    def about(self) -> str:
+    def description(self) -> str:
         """One line: what the clients do, and what they must never see."""
 
     @property
@@ -115,7 +115,7 @@ class Workload(Protocol):
     def pure(self) -> frozenset[str]: ...
 
     @property
-    def pace(self) -> Pace:
+    def pace(self) -> LoadProfile:
         """The pace when the scenario asks for none."""
 
     def prepare(self, lab: Lab) -> None:

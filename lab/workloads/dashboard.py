@@ -11,7 +11,7 @@ from http.cookies import CookieError, SimpleCookie
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.cluster.provision import DEMO_USER
-from quorate.lab.workloads.base import Call, Pace, Place
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
 from quorate.lab.workloads.http import Http, Reply
 
 if TYPE_CHECKING:
@@ -35,10 +35,10 @@ class Dashboard:
     """``login`` N: the whole way. It is about availability alone: a session that is lost is logged in again."""
 
     name = "dashboard"
-    about = "a scripted login: page, form with its token, a page behind it, logout"
+    description = "a scripted login: page, form with its token, a page behind it, logout"
     service = "dashboard"
     pure = frozenset({"login"})
-    pace = Pace(rate=0.7, workers=3)
+    pace = LoadProfile(rate=0.7, workers=3)
 
     def __init__(self) -> None:
         self._password = ""
@@ -65,7 +65,7 @@ class DashboardSession:
         self._password = password
         self._http = Http(PORT)
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         visit = _Visit(self._http, place, time.monotonic() + timeout)
         page = visit.go("GET", LOGIN).expect(200).body.decode("utf-8", "replace")
         field, region = _FIELD.search(page), _REGION.search(page)
@@ -95,7 +95,7 @@ class DashboardSession:
 class _Visit:
     """Requests of one browser to one node, with the cookies that it was given."""
 
-    def __init__(self, http: Http, place: Place, until: float) -> None:
+    def __init__(self, http: Http, place: Endpoint, until: float) -> None:
         self._http = http
         self._place = place
         self._until = until

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.lab.workloads.base import Place
+from quorate.lab.workloads.base import Endpoint
 from quorate.lab.workloads.link import connect, shut
 
 
@@ -49,7 +49,7 @@ class Http:
 
     def request(
         self,
-        place: Place,
+        place: Endpoint,
         method: str,
         path: str,
         timeout: float,

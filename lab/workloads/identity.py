@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING
 
 from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
-from quorate.lab.workloads.base import Place, Refused
+from quorate.lab.workloads.base import Endpoint, Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed
 
@@ -18,7 +18,7 @@ TOKENS = "/v3/auth/tokens"
 _PATIENCE = 20.0
 
 
-def issue(http: Http, place: Place, timeout: float, user: str, password: str, project: str) -> str:
+def issue(http: Http, place: Endpoint, timeout: float, user: str, password: str, project: str) -> str:
     """A token for *user* in *project*. Raises :class:`UnexpectedStatus` when keystone gives none."""
     domain = {"id": "default"}
     body = {
@@ -39,7 +39,7 @@ def issue(http: Http, place: Place, timeout: float, user: str, password: str, pr
 
 
 def _token(lab: Lab, user: str, password: str, project: str) -> str:
-    place = Place(lab.nodes[0], lab.address(lab.nodes[0]))
+    place = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
     try:
         return issue(Http(PORT), place, _PATIENCE, user, password, project)
     except (UnexpectedStatus, Refused, OSError) as error:

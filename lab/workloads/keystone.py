@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.lab.checkers.tokens import TokenChecker
 from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
 from quorate.lab.history import OK
-from quorate.lab.workloads.base import Call, Pace, Place, Rejected
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Rejected
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.identity import PORT, TOKENS, issue, service_token
 
@@ -33,12 +33,12 @@ class Keystone:
     """``issue`` N, ``validate`` N (``valid`` or ``gone``), ``revoke`` N. A token itself is in no history."""
 
     name = "keystone"
-    about = "tokens issued, validated elsewhere and revoked; valid everywhere until revoked, refused after"
+    description = "tokens issued, validated elsewhere and revoked; valid everywhere until revoked, refused after"
     service = "keystone"
     # A token that nobody has received has no effect.
     pure = frozenset({"issue", "validate"})
     # A token costs a third of a second of a processor: passwords are hashed slowly on purpose.
-    pace = Pace(rate=3, workers=4)
+    pace = LoadProfile(rate=3, workers=4)
 
     def __init__(self) -> None:
         self._random = random.Random()
@@ -93,15 +93,15 @@ class Keystone:
 
     # -- for the sessions --------------------------------------------------------------------------------
 
-    def issue(self, http: Http, number: int, place: Place, timeout: float) -> None:
+    def issue(self, http: Http, number: int, place: Endpoint, timeout: float) -> None:
         self._tokens[number] = issue(http, place, timeout, DEMO_USER, self._password, DEMO_PROJECT)
 
-    def validate(self, http: Http, number: int, place: Place, timeout: float) -> str:
+    def validate(self, http: Http, number: int, place: Endpoint, timeout: float) -> str:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
         reply = http.request(place, "GET", TOKENS, timeout, headers).expect(200, 404)
         return "valid" if reply.status == 200 else "gone"
 
-    def revoke(self, http: Http, number: int, place: Place, timeout: float) -> None:
+    def revoke(self, http: Http, number: int, place: Endpoint, timeout: float) -> None:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
         reply = http.request(place, "DELETE", TOKENS, timeout, headers).expect(204, 404)
         if reply.status == 404:
@@ -113,7 +113,7 @@ class KeystoneSession:
         self._load = load
         self._http = Http(PORT)
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         if call.f == "issue":
             return self._load.issue(self._http, call.value, place, timeout)
         if call.f == "revoke":

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import socket
 
-from quorate.lab.workloads.base import CONNECT_TIMEOUT, Place, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
 
 HELLO_TIMEOUT = 3.0
 """Seconds a client waits for the first words of a server whose kernel has accepted the connection."""
 
 
-def connect(place: Place, port: int, timeout: float) -> socket.socket:
+def connect(place: Endpoint, port: int, timeout: float) -> socket.socket:
     """A connection to *port* of *place*. Raises :class:`Refused`."""
     try:
         link = socket.create_connection((place.address, port), max(0.05, min(CONNECT_TIMEOUT, timeout)))

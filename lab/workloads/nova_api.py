@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.history import OK
-from quorate.lab.workloads.base import Call, Pace, Place, Refused, Rejected
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
 from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
 from quorate.lab.workloads.identity import admin_token, demo_token
 from quorate.lib.errors import Failed
@@ -60,10 +60,10 @@ class NovaApi:
     """``create-K`` and ``delete-K`` NAME, ``list-Ks``: names, for K in keypair and flavor. A name is used once."""
 
     name = "nova-api"
-    about = "key pairs and flavors created, listed and deleted; none lost, none twice, none back from the dead"
+    description = "key pairs and flavors created, listed and deleted; none lost, none twice, none back from the dead"
     service = "nova-api"
     pure = frozenset({"list-keypairs", "list-flavors"})
-    pace = Pace(rate=3, workers=4)
+    pace = LoadProfile(rate=3, workers=4)
 
     def __init__(self) -> None:
         self._nodes: tuple[str, ...] = ()
@@ -74,7 +74,7 @@ class NovaApi:
 
     def prepare(self, lab: Lab) -> None:
         self._nodes = lab.nodes
-        place, http = Place(lab.nodes[0], lab.address(lab.nodes[0])), Http(PORT)
+        place, http = Endpoint(lab.nodes[0], lab.address(lab.nodes[0])), Http(PORT)
         self._catalogues["keypair"].token = demo_token(lab)
         self._catalogues["flavor"].token = admin_token(lab)
         try:
@@ -115,7 +115,7 @@ class NovaApi:
 
     # -- for the sessions --------------------------------------------------------------------------------
 
-    def create(self, http: Http, kind: str, name: str, place: Place, timeout: float) -> None:
+    def create(self, http: Http, kind: str, name: str, place: Endpoint, timeout: float) -> None:
         catalogue = self._catalogues[kind]
         reply = self._request(http, catalogue, place, "POST", catalogue.path, timeout, catalogue.body(name))
         if reply.status in (400, 403):
@@ -123,20 +123,26 @@ class NovaApi:
         # 409 too: the name is new, so that whoever made it did it for this request.
         reply.expect(200, 201)
 
-    def delete(self, http: Http, kind: str, name: str, place: Place, timeout: float) -> None:
+    def delete(self, http: Http, kind: str, name: str, place: Endpoint, timeout: float) -> None:
         catalogue = self._catalogues[kind]
         reply = self._request(http, catalogue, place, "DELETE", f"{catalogue.path}/{name}", timeout)
         if reply.status == 404:
             raise Rejected("status 404: it is not there")
         reply.expect(202, 204)
 
-    def list(self, http: Http, kind: str, place: Place, timeout: float) -> list[str]:
+    def list(self, http: Http, kind: str, place: Endpoint, timeout: float) -> list[str]:
         catalogue = self._catalogues[kind]
         return catalogue.names(self._request(http, catalogue, place, "GET", catalogue.path, timeout).expect(200))
 
     @staticmethod
     def _request(
-        http: Http, catalogue: _Catalogue, place: Place, method: str, path: str, timeout: float, body: str | None = None
+        http: Http,
+        catalogue: _Catalogue,
+        place: Endpoint,
+        method: str,
+        path: str,
+        timeout: float,
+        body: str | None = None,
     ) -> Reply:
         headers = {"X-Auth-Token": catalogue.token, "Content-Type": "application/json"}
         return http.request(place, method, path, timeout, headers, body)
@@ -147,7 +153,7 @@ class NovaSession:
         self._load = load
         self._http = Http(PORT)
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         verb, _, kind = call.f.partition("-")
         if verb == "create":
             return self._load.create(self._http, kind, call.value, place, timeout)

@@ -16,7 +16,7 @@ import pymysql
 from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.workloads import dashboard, identity, nova_api
 from quorate.lab.workloads.amqp import ERRORS, Channels
-from quorate.lab.workloads.base import Call, Pace, Place, Session, Workload
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Session, Workload
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.sql import Links, make_database
 
@@ -34,11 +34,11 @@ QUEUE = "drill"
 class Probe:
     """``ask`` N. *prepare* makes what the clients need and returns what opens one."""
 
-    pace = Pace(rate=RATE)
+    pace = LoadProfile(rate=RATE)
 
     def __init__(self, service: str, about: str, pure: bool, prepare: Callable[[Lab], Callable[[], Session]]) -> None:
         self.name = f"probe-{service}"
-        self.about = about
+        self.description = about
         self.service = service
         self.pure = frozenset({"ask"}) if pure else frozenset()
         self._prepare = prepare
@@ -64,7 +64,7 @@ class Probe:
 class Unprepared:
     """A client of nobody."""
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         raise RuntimeError("the workload was not prepared")
 
     def interrupt(self) -> None:
@@ -82,7 +82,7 @@ class HttpProbe:
         self._path = path
         self._headers = headers
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         self._http.request(place, "GET", self._path, timeout, self._headers).expect(200)
 
     def interrupt(self) -> None:
@@ -98,7 +98,7 @@ class DatabaseProbe:
     def __init__(self, password: str) -> None:
         self._links = Links(DATABASE, password)
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         link = self._links.get(place, timeout)
         try:
             with link.cursor() as cursor:
@@ -119,7 +119,7 @@ class QueueProbe:
     def __init__(self, password: str) -> None:
         self._channels = Channels(AMQP_USER, password, QUEUE)
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         channel = self._channels.get(place, timeout)
         try:
             channel.basic_publish("", QUEUE, b"quorate", pika.BasicProperties(delivery_mode=2))

@@ -19,7 +19,7 @@ from pika.adapters.blocking_connection import BlockingChannel
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.workloads.amqp import ERRORS, Channels
-from quorate.lab.workloads.base import Call, Pace, Place, Refused, Rejected, Uncertain
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected, Uncertain
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -44,11 +44,11 @@ class Queue:
     # What was not acknowledged goes back into the queue: that a consumer failed has no effect. (When it may have
     # acknowledged it says so itself.)
     pure = frozenset({"consume", "drain"})
-    pace = Pace(rate=20)
+    pace = LoadProfile(rate=20)
 
     def __init__(self, name: str, kind: str, about: str) -> None:
         self.name = name
-        self.about = about
+        self.description = about
         self._kind = kind
         # New each time: what an earlier run lost, or left hanging, is no business of this one.
         self._queue = f"{_PREFIX}{kind}-{random.token_hex(4)}"
@@ -57,7 +57,7 @@ class Queue:
 
     def prepare(self, lab: Lab) -> None:
         self._password = lab.secrets.amqp_password
-        place = Place(lab.nodes[0], lab.address(lab.nodes[0]))
+        place = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
         arguments = {"x-queue-type": self._kind, "x-expires": _EXPIRES}
         channels = Channels(AMQP_USER, self._password)
         # Nothing that a broker does not answer may hold the run.
@@ -112,7 +112,7 @@ def queue_quorum() -> Queue:
     )
 
 
-def forget_queues(lab: Lab) -> None:
+def delete_old_queues(lab: Lab) -> None:
     """Delete the queues of runs that are over, with whatever those left of them. What cannot be deleted stays."""
     node = lab.nodes[0]
     listed = lab.exec(node, ["rabbitmqctl", "-q", "list_queues", "--no-table-headers", "name"], check=False)
@@ -133,7 +133,7 @@ class QueueSession:
         self._channels = channels
         self._queue = queue
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         until = time.monotonic() + timeout
         channel = self._channels.get(place, timeout)
         try:

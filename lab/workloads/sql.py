@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
-from quorate.lab.workloads.base import Place, Refused, Rejected
+from quorate.lab.workloads.base import Endpoint, Refused, Rejected
 from quorate.lab.workloads.link import HELLO_TIMEOUT, connect, shut
 from quorate.lib.admin.ndb_schema import durable
 
@@ -96,7 +96,7 @@ class Links:
         self._links: dict[str, Link] = {}
         self._sockets: dict[str, socket.socket] = {}
 
-    def get(self, place: Place, timeout: float) -> Link:
+    def get(self, place: Endpoint, timeout: float) -> Link:
         """The connection to *place*. Raises :class:`Refused` when there is none to be had."""
         hello = min(HELLO_TIMEOUT, timeout)
         link = self._links.get(place.node)
@@ -128,7 +128,7 @@ class Links:
             raise Refused(str(error)) from None
         return link.patience(timeout)
 
-    def failed(self, place: Place, error: pymysql.MySQLError) -> Exception:
+    def failed(self, place: Endpoint, error: pymysql.MySQLError) -> Exception:
         """What *error*, met while *place* carried out one statement, means to the client; the connection is let go."""
         self.drop(place)
         code = code_of(error)
@@ -138,7 +138,7 @@ class Links:
             return Rejected(str(error))
         return error
 
-    def drop(self, place: Place) -> None:
+    def drop(self, place: Endpoint) -> None:
         """Let go of the connection to *place*, without a word to it: what was under way there is rolled back."""
         wire = self._sockets.pop(place.node, None)
         shut(wire)
@@ -162,7 +162,7 @@ class Links:
                 link.close()
             except (pymysql.MySQLError, OSError):
                 pass
-            self.drop(Place(node, ""))
+            self.drop(Endpoint(node, ""))
 
 
 def code_of(error: pymysql.MySQLError) -> int:

@@ -11,7 +11,7 @@ import pymysql
 from pymysql.constants import ER
 
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.workloads.base import Call, Pace, Place, Refused, Rejected
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
 from quorate.lab.workloads.sql import NOT_READY, ROLLED_BACK, SYNC_READS, Link, Links, code_of, make_database
 
 if TYPE_CHECKING:
@@ -33,10 +33,10 @@ class SqlBank:
     """``transfer`` [from, to, amount] in a transaction; ``read``: {account: balance}, of all of them at one moment."""
 
     name = "sql-bank"
-    about = f"transfers between {ACCOUNTS} accounts on every node; whoever reads them all sees {TOTAL} in all"
+    description = f"transfers between {ACCOUNTS} accounts on every node; whoever reads them all sees {TOTAL} in all"
     service = "galera"
     pure = frozenset({"read"})
-    pace = Pace(rate=15)
+    pace = LoadProfile(rate=15)
 
     def __init__(self) -> None:
         self._random = random.Random()
@@ -83,7 +83,7 @@ class SqlBankSession:
     def __init__(self, links: Links) -> None:
         self._links = links
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         if call.f == "transfer":
             return self._transfer_anew(place, timeout, *call.value)
         link = self._links.get(place, timeout)
@@ -94,7 +94,7 @@ class SqlBankSession:
         except pymysql.MySQLError as error:
             raise self._links.failed(place, error) from None
 
-    def _transfer_anew(self, place: Place, timeout: float, source: int, target: int, amount: int) -> None:
+    def _transfer_anew(self, place: Endpoint, timeout: float, source: int, target: int, amount: int) -> None:
         """A transfer that lost against another one is tried again, as the services' own database layer does.
 
         Otherwise every conflict, which is no fault of the database, would count as a time without it.
@@ -109,7 +109,7 @@ class SqlBankSession:
                     raise
                 time.sleep(pause)
 
-    def _transfer(self, link: Link, place: Place, source: int, target: int, amount: int) -> None:
+    def _transfer(self, link: Link, place: Endpoint, source: int, target: int, amount: int) -> None:
         with link.cursor() as cursor:
             try:
                 cursor.execute("START TRANSACTION")

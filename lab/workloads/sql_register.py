@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 
 from quorate.lab.checkers.register import RegisterChecker
-from quorate.lab.workloads.base import Call, Pace, Place
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
 from quorate.lab.workloads.sql import SYNC_READS, Links, make_database
 
 if TYPE_CHECKING:
@@ -29,10 +29,12 @@ class SqlRegister:
     """``write`` [key, n], n growing per key and one writer per key at a time; ``read`` key: its n, or null."""
 
     name = "sql-register"
-    about = "registers written on one node and read on another; no read is older than what was acknowledged before it"
+    description = (
+        "registers written on one node and read on another; no read is older than what was acknowledged before it"
+    )
     service = "galera"
     pure = frozenset({"read"})
-    pace = Pace(rate=15)
+    pace = LoadProfile(rate=15)
 
     def __init__(self) -> None:
         self._random = random.Random()
@@ -83,7 +85,7 @@ class SqlRegisterSession:
     def __init__(self, links: Links) -> None:
         self._links = links
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         link = self._links.get(place, timeout)
         try:
             if call.f == "read":

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 
 from quorate.lab.checkers.sets import SetChecker
-from quorate.lab.workloads.base import Call, Pace, Place
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
 from quorate.lab.workloads.sql import SYNC_READS, Links, make_database
 
 if TYPE_CHECKING:
@@ -26,10 +26,10 @@ class SqlSet:
     """``insert`` N: one row. Final ``read`` [from, to): the numbers that are there, on each node."""
 
     name = "sql-set"
-    about = "unique rows inserted on every node; none that was acknowledged may be missing on any node at the end"
+    description = "unique rows inserted on every node; none that was acknowledged may be missing on any node at the end"
     service = "galera"
     pure = frozenset({"read"})
-    pace = Pace(rate=30)
+    pace = LoadProfile(rate=30)
 
     def __init__(self) -> None:
         self._password = ""
@@ -61,7 +61,7 @@ class SqlSetSession:
     def __init__(self, links: Links) -> None:
         self._links = links
 
-    def invoke(self, call: Call, place: Place, timeout: float) -> Any:
+    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
         link = self._links.get(place, timeout)
         try:
             if call.f == "insert":

@@ -6,7 +6,7 @@ a sentinel that is not there or does not answer is waited for half a second and 
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Exchange, ProbeError
+from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.sentinel.records import Watched
 from quorate.lib.system.deadline import Deadline
@@ -14,13 +14,13 @@ from quorate.lib.system.deadline import Deadline
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.ocf.daemon import Daemon
-    from quorate.lib.system.process import Record
+    from quorate.lib.system.process import PidRecord
 
 # Seconds for the whole conversation. The daemon's main loop answers, which never waits for anything.
 PATIENCE = 0.5
 
 
-def register(agent: Daemon, record: Record, run: str) -> None:
+def register(agent: Daemon, record: PidRecord, run: str) -> None:
     """Write down in the folder *run* what the sentinel needs to watch *agent*'s service, and tell it to read that."""
     instance = agent.context.instance
     entry = Watched(instance, agent.name, record.pid, record.start, agent.params.given)
@@ -48,8 +48,8 @@ def withdraw(agent: Daemon, run: str) -> None:
 def nudge(agent: Daemon, verb: str, run: str) -> None:
     """Say *verb* about the instance to the daemon, and wait until it has taken it in."""
     try:
-        with Exchange(agent.host, f"{run}/sentinel.sock", Deadline(agent.host.clock, PATIENCE)) as exchange:
+        with Connection(agent.host, f"{run}/sentinel.sock", Deadline(agent.host.clock, PATIENCE)) as exchange:
             exchange.send(f"{verb} {agent.context.instance}\n".encode())
             exchange.receive(256)
-    except (OcfError, ProbeError):
+    except (OcfError, HealthCheckError):
         pass

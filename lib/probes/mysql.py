@@ -7,7 +7,7 @@ client/server protocol, version 10 handshake, text result sets.
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Exchange, ProbeError
+from quorate.lib.probes.tcp import Connection, HealthCheckError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,10 +21,10 @@ OK, ERROR, END, AUTH_SWITCH = 0x00, 0xFF, 0xFE, 0xFE
 NULL = 0xFB
 
 # 'Too many connections', of all users or of one: the server serves, and a restart would send its clients elsewhere.
-FULL = (1040, 1203, 1226)
+TOO_MANY_CONNECTIONS = (1040, 1203, 1226)
 
 
-class SqlError(ProbeError):
+class SqlError(HealthCheckError):
     """The server answered with an error: it lives, but will not do this."""
 
     def __init__(self, code: int, message: str) -> None:
@@ -34,12 +34,12 @@ class SqlError(ProbeError):
 
 def query(host: Host, path: str, user: str, statement: str, deadline: Deadline) -> list[list[str]]:
     """Rows of *statement*, asked over the UNIX socket *path* as *user*; NULL reads as the empty string."""
-    with Exchange(host, path, deadline) as exchange:
+    with Connection(host, path, deadline) as exchange:
         greeting = _packet(exchange)
         if greeting[:1] == b"\xff":
             raise _error(greeting)
         if greeting[:1] != b"\x0a":
-            raise ProbeError(f"{path} answers, but not in the MySQL protocol")
+            raise HealthCheckError(f"{path} answers, but not in the MySQL protocol")
         _login(exchange, user)
         _send(exchange, 0, COM_QUERY + statement.encode("utf-8"))
         rows = _result(exchange)
@@ -47,7 +47,7 @@ def query(host: Host, path: str, user: str, statement: str, deadline: Deadline) 
         return rows
 
 
-def _login(exchange: Exchange, user: str) -> None:
+def _login(exchange: Connection, user: str) -> None:
     flags = CLIENT_LONG_PASSWORD | CLIENT_PROTOCOL_41 | CLIENT_SECURE_CONNECTION | CLIENT_PLUGIN_AUTH
     response = (
         flags.to_bytes(4, "little")
@@ -67,10 +67,10 @@ def _login(exchange: Exchange, user: str) -> None:
         if answer[0] == ERROR:
             raise _error(answer)
         _send(exchange, sequence + 1, b"")
-    raise ProbeError(f"the server does not let {user} in over its socket")
+    raise HealthCheckError(f"the server does not let {user} in over its socket")
 
 
-def _result(exchange: Exchange) -> list[list[str]]:
+def _result(exchange: Connection) -> list[list[str]]:
     head = _packet(exchange)
     if head[0] == ERROR:
         raise _error(head)
@@ -90,7 +90,7 @@ def _result(exchange: Exchange) -> list[list[str]]:
         try:
             rows.append(_row(packet, columns))
         except (IndexError, KeyError):
-            raise ProbeError("the server sent a row that cannot be read") from None
+            raise HealthCheckError("the server sent a row that cannot be read") from None
 
 
 def _row(packet: bytes, columns: int) -> list[str]:
@@ -116,16 +116,16 @@ def _error(packet: bytes) -> SqlError:
     return SqlError(int.from_bytes(packet[1:3], "little"), text[6:] if text[:1] == "#" else text)
 
 
-def _send(exchange: Exchange, sequence: int, payload: bytes) -> None:
+def _send(exchange: Connection, sequence: int, payload: bytes) -> None:
     exchange.send(len(payload).to_bytes(3, "little") + bytes([sequence & 0xFF]) + payload)
 
 
-def _numbered(exchange: Exchange) -> tuple[bytes, int]:
+def _numbered(exchange: Connection) -> tuple[bytes, int]:
     head = exchange.exactly(4)
     size = int.from_bytes(head[:3], "little")
     payload = exchange.exactly(size) if size else b"\xfe"
     return payload, head[3]
 
 
-def _packet(exchange: Exchange) -> bytes:
+def _packet(exchange: Connection) -> bytes:
     return _numbered(exchange)[0]

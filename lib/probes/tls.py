@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import ssl
 
-from quorate.lib.probes.tcp import ProbeError, Untrusted
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.files import RealFiles
 
 TYPE_CHECKING = False
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import TypeVar
 
-    from quorate.lib.probes.tcp import Exchange
+    from quorate.lib.probes.tcp import Connection
 
     _Result = TypeVar("_Result")
 
@@ -36,11 +36,11 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
         context.load_cert_chain(path, password="")
 
 
-class Secured:
+class TlsConnection:
     """What *exchange* carries from now on, encrypted as *context* says. Raises Untrusted where the handshake fails."""
 
-    def __init__(self, exchange: Exchange, context: ssl.SSLContext) -> None:
-        self.what = exchange.what
+    def __init__(self, exchange: Connection, context: ssl.SSLContext) -> None:
+        self.label = exchange.label
         self._exchange = exchange
         self._arriving, self._leaving = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._channel = context.wrap_bio(self._arriving, self._leaving)
@@ -53,7 +53,7 @@ class Secured:
         """Up to *size* bytes; an end of the stream is an error."""
         data = self._until_done(lambda: self._channel.read(size))
         if not data:
-            raise ProbeError(f"{self.what} closed the connection without an answer")
+            raise HealthCheckError(f"{self.label} closed the connection without an answer")
         return data
 
     def _until_done(self, step: Callable[[], _Result]) -> _Result:
@@ -64,7 +64,9 @@ class Secured:
                 self._flush()
                 self._arriving.write(self._exchange.receive(16384))
             except ssl.SSLError as error:
-                raise Untrusted(f"{self.what} does not speak TLS with this node: {error.reason or error}") from None
+                raise TlsVerificationError(
+                    f"{self.label} does not speak TLS with this node: {error.reason or error}"
+                ) from None
             else:
                 self._flush()
                 return result

@@ -23,14 +23,14 @@ from quorate.lib.sentinel.lost_nodes import Lost
 from quorate.lib.sentinel.pacemaker import Cluster
 from quorate.lib.sentinel.pid_watch import INTERVAL, Deaths
 from quorate.lib.sentinel.pidfiles import main_process
-from quorate.lib.sentinel.records import Refused, Watched, named
+from quorate.lib.sentinel.records import Refused, Watched, is_valid_name
 from quorate.lib.sentinel.reporter import Outcome, Telling
 from quorate.lib.sentinel.server import Door, Occupied
 from quorate.lib.sentinel.state_machine import ALIVE, Judgement
 from quorate.lib.sentinel.status import Entry
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
-from quorate.lib.system.process import Record, look_recorded
+from quorate.lib.system.process import PidRecord, read_recorded_process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -361,7 +361,7 @@ class Sentinel:
         And whether it is dead indeed, if that is what would be told.
         """
         instance, pid, start = incident.key
-        if incident.death and look_recorded(self._host, Record(pid, start)) is not None:
+        if incident.death and read_recorded_process(self._host, PidRecord(pid, start)) is not None:
             return False
         if self._is_foreign(instance):
             process = main_process(self._host, self._foreign[instance])
@@ -486,7 +486,7 @@ class Sentinel:
 
             return json.dumps(self._document()).encode() + b"\n"
         if len(words) == 2 and words[0] in ("watch", "forget"):
-            if not named(words[1]):
+            if not is_valid_name(words[1]):
                 return b"error: that is no resource's name\n"
             if words[0] == "watch":
                 self._read_one(words[1], now)
@@ -578,7 +578,7 @@ def parse(arguments: list[str]) -> Options | None:
         value = rest.pop(0) if rest else ""
         if option == "--watch":
             resource, _, pid_file = value.partition("=")
-            if not named(resource) or not pid_file.startswith("/"):
+            if not is_valid_name(resource) or not pid_file.startswith("/"):
                 return None
             foreign[resource] = pid_file
         elif option == "--peer" and all(value.partition("=")):
@@ -587,7 +587,7 @@ def parse(arguments: list[str]) -> Options | None:
             isolated = value
         elif option == "--metrics" and value.isdecimal() and int(value) < 65536:
             port = int(value)
-        elif option == "--instance" and named(value):
+        elif option == "--instance" and is_valid_name(value):
             instance = value
         else:
             return None

@@ -6,7 +6,7 @@ from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.params import Params
 from quorate.lib.system import process as processes
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import Record
+from quorate.lib.system.process import PidRecord
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ class Looker:
         self._host = host
         self._log = log
         self._load = load
-        self._record = Record(watched.pid, watched.start)
+        self._record = PidRecord(watched.pid, watched.start)
         self._agent: Glancing | None = None
         self._complained = False
         self.watched = watched
@@ -90,7 +90,7 @@ class Looker:
         clock = self._host.clock
         started = clock.monotonic()
         seen, gone, silent, well = "", False, False, False
-        process = processes.look_recorded(self._host, self._record)
+        process = processes.read_recorded_process(self._host, self._record)
         if process is None:
             gone = True
         elif process.stopped:
@@ -121,8 +121,8 @@ class Looker:
                 timeout=agent_class.action_timeout("monitor", 0),
             )
             agent = agent_class(context, Params(agent_class.parameters, self.watched.parameters, lenient=True))
-            if any(parameter.name == "probe_timeout" for parameter in agent_class.parameters):
-                self.patience = agent.params.seconds("probe_timeout")
+            if any(parameter.name == "check_timeout" for parameter in agent_class.parameters):
+                self.patience = agent.params.seconds("check_timeout")
             self._agent = agent  # type: ignore[assignment]
         assert self._agent is not None
         return self._agent

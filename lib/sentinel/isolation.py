@@ -55,7 +55,7 @@ class Isolation:
         ):
             result = self._cluster.run([*PROGRAM, "-I", "OUTPUT", place, *match, *rule], TIMEOUT)
             if result.rc:
-                self._log.info(f"{node}, which was lost, is not kept out of ports {self._ports}: {result.words()}")
+                self._log.info(f"{node}, which was lost, is not kept out of ports {self._ports}: {result.last_line()}")
                 return False
         return True
 
@@ -69,14 +69,14 @@ class Isolation:
             if _address(rule) in addresses:
                 result = self._cluster.run([*PROGRAM, "-D", *rule], TIMEOUT)
                 if result.rc:
-                    raise OSError(result.words())
+                    raise OSError(result.last_line())
 
     def _rules(self) -> list[list[str]]:
         if not self._ports:
             return []
         result = self._cluster.run([*PROGRAM, "-S", "OUTPUT"], TIMEOUT)
         if result.rc and result.rc != ABSENT:
-            raise OSError(result.words())
+            raise OSError(result.last_line())
         return [shlex.split(line)[1:] for line in result.out.splitlines() if COMMENT in line]
 
 

@@ -153,7 +153,7 @@ class Lost:
         # What the kernel does not close is left out without a word.
         left = self._cluster.run([*look, "state", "established", "dst", address], TIMEOUT)
         if left.rc or left.out:
-            why = left.words() if left.rc else "the kernel does not do it (CONFIG_INET_DIAG_DESTROY)"
+            why = left.last_line() if left.rc else "the kernel does not do it (CONFIG_INET_DIAG_DESTROY)"
             self._log.warning(f"the connections to {node} ({address}), which was lost, are not closed: {why}")
         else:
             self._log.info(f"{len(closed.out.splitlines())} connections to {node}, which was lost, are closed")

@@ -63,7 +63,7 @@ class Cluster:
         if not self._node:
             result = self.run(["crm_node", "--name"], NAME_TIMEOUT)
             if result.rc != 0 or not result.out.strip():
-                raise OSError(result.words())
+                raise OSError(result.last_line())
             self._node = result.out.strip()
         return self._node
 
@@ -71,7 +71,7 @@ class Cluster:
         """The CIB as this node has it. Raises OSError while the cluster does not answer."""
         result = self.run(["cibadmin", "--query", "--local"], QUERY_TIMEOUT)
         if result.rc != 0:
-            raise OSError(result.words())
+            raise OSError(result.last_line())
         return result.out
 
     def tell(self, resource: str) -> Running:

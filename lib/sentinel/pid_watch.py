@@ -6,7 +6,7 @@ import os
 import select
 
 from quorate.lib.system import process as processes
-from quorate.lib.system.process import Record
+from quorate.lib.system.process import PidRecord
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -96,4 +96,4 @@ class Deaths:
         return ended
 
     def _lives(self, key: Key) -> bool:
-        return processes.look_recorded(self._host, Record(key[1], key[2])) is not None
+        return processes.read_recorded_process(self._host, PidRecord(key[1], key[2])) is not None

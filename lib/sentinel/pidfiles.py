@@ -30,5 +30,5 @@ def main_process(host: Host, path: str) -> Process | None:
     pid = read_pid(path)
     if pid in (0, 1, os.getpid()):
         return None
-    process = processes.look(host, pid)
+    process = processes.read_process(host, pid)
     return None if process is None or process.dead else process

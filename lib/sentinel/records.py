@@ -79,9 +79,9 @@ class Watched:
         if record.get("version") != VERSION:
             raise Refused(f"has version {str(record.get('version'))[:20]}, not {VERSION}")
         instance, agent = record.get("instance"), record.get("agent")
-        if instance != name or not named(name):
+        if instance != name or not is_valid_name(name):
             raise Refused("does not name the instance that the file is called after")
-        if not (isinstance(agent, str) and named(agent)):
+        if not (isinstance(agent, str) and is_valid_name(agent)):
             raise Refused("names no agent")
         pid, start, parameters = record.get("pid"), record.get("start"), record.get("parameters")
         # bool is an int, and no pid.
@@ -92,14 +92,14 @@ class Watched:
         return cls(name, agent, pid, start, parameters)
 
 
-def named(text: str) -> bool:
+def is_valid_name(text: str) -> bool:
     """Whether *text* can be the id of a resource or the name of an agent: a file name, and one word everywhere."""
     return len(text) < 200 and text.replace("-", "_").replace(".", "_").isidentifier() and text[0] not in "-."
 
 
 def read(folder: str, name: str) -> Watched | None:
     """The record called *name*, None if there is none. Raises Refused for what must not be believed."""
-    if not named(name):
+    if not is_valid_name(name):
         raise Refused("has a name that is no resource's")
     try:
         # A FIFO must not hold the reader up, and a link may lead anywhere.

@@ -177,4 +177,4 @@ class Telling:
             if result.rc == 0:
                 yield Outcome(incident, TOLD)
             else:
-                yield Outcome(incident, FAILED, result.words())
+                yield Outcome(incident, FAILED, result.last_line())

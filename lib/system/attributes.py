@@ -79,7 +79,7 @@ class ClusterAttributes:
     @staticmethod
     def _check(result: Result) -> None:
         if result.rc != 0:
-            raise OcfError(ERR_GENERIC, f"the cluster does not answer: {result.words()}")
+            raise OcfError(ERR_GENERIC, f"the cluster does not answer: {result.last_line()}")
 
 
 def parse_query(text: str) -> dict[str, str]:

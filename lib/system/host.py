@@ -160,7 +160,7 @@ class Result:
         self.out = out
         self.err = err
 
-    def words(self) -> str:
+    def last_line(self) -> str:
         """The last line the command said, for a reason: standard error first."""
         lines = [line for line in (self.err or self.out).splitlines() if line.strip()]
         return lines[-1].strip() if lines else f"exit status {self.rc} and no message"
@@ -200,9 +200,9 @@ class RealHost:
         return self._attributes
 
     def alone(self, node: str) -> None:
-        from quorate.lib.system.standalone import Alone
+        from quorate.lib.system.standalone import StandaloneAttributes
 
-        self._attributes = Alone(node)
+        self._attributes = StandaloneAttributes(node)
 
     def run(
         self,

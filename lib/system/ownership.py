@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import sys
 
-from quorate.lib.system.process import TAG, look, user_ids
+from quorate.lib.system.process import TAG, read_process, user_ids
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
     from quorate.lib.system.host import Host
-    from quorate.lib.system.process import Process, Record
+    from quorate.lib.system.process import PidRecord, Process
 
 # See getauxval(3).
 AT_SECURE = 23
@@ -33,7 +33,7 @@ def read_proc(host: Host, pid: int, name: str) -> bytes:
 
 def all_processes(host: Host) -> list[Process]:
     """Return every process that still holds resources."""
-    found = (look(host, int(name)) for name in host.files.listdir("/proc") if name.isdigit())
+    found = (read_process(host, int(name)) for name in host.files.listdir("/proc") if name.isdigit())
     return [process for process in found if process and not process.gone]
 
 
@@ -74,7 +74,7 @@ def claimed_instance(host: Host, pid: int) -> str:
 def members(
     host: Host,
     instance: str,
-    record: Record | None,
+    record: PidRecord | None,
     user: str = "root",
     *,
     worker_uids: Collection[int] | None = None,
@@ -95,7 +95,7 @@ def members(
     identities = {(process.pid, process.start) for process in known}
     pids = {process.pid for process in everything if (process.pid, process.start) in identities}
     if record:
-        leader = look(host, record.pid)
+        leader = read_process(host, record.pid)
         session = [process.pid for process in everything if record.pid in (process.session, process.pid)]
         if leader is None and (uid or worker_uids is not None):
             # Once the session is empty, any user can obtain its id by forking until the pid is reused.
@@ -144,7 +144,7 @@ def write_lock_holders(host: Host, paths: Iterable[str]) -> list[Process]:
         return []
     rows = [line.split() for line in host.files.read("/proc/locks").decode().splitlines()]
     pids = {int(row[4]) for row in rows if row[1:4] == ["POSIX", "ADVISORY", "WRITE"] and row[5] in wanted}
-    return [process for pid in sorted(pids) if (process := look(host, pid))]
+    return [process for pid in sorted(pids) if (process := read_process(host, pid))]
 
 
 def servers_in(

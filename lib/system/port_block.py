@@ -36,7 +36,7 @@ TABLES = ("/proc/net/tcp", "/proc/net/tcp6")
 ESTABLISHED = "01"
 
 
-class Gate:
+class PortBlock:
     """The packet filter rules of one resource. Without iptables it has no effect.
 
     *bind* is the address that the service will listen on, or "" if only its own configuration file says so.
@@ -82,7 +82,7 @@ class Gate:
         if result.rc in (0, TIMED_OUT):
             self._inserted.setdefault(program, []).append(rule)
         if result.rc != 0:
-            self._log.info(f"Cannot block port {self._port} on {address}: {result.words()}")
+            self._log.info(f"Cannot block port {self._port} on {address}: {result.last_line()}")
 
     def open(self, deadline: Deadline) -> bool:
         """Remove all rules of this resource. Return false if one that this action inserted may remain."""

@@ -55,7 +55,7 @@ class Process:
         return self.state in "Tt"
 
 
-class Record:
+class PidRecord:
     """The identity of a daemon's main process, as written under ``/run/quorate``."""
 
     __slots__ = ("pid", "start")
@@ -68,7 +68,7 @@ class Record:
         return b"%d %d\n" % (self.pid, self.start)
 
     @classmethod
-    def decode(cls, data: bytes) -> Record | None:
+    def decode(cls, data: bytes) -> PidRecord | None:
         """None for anything that is not such a record (truncated by a full disk, or another's file)."""
         fields = data.split()
         if len(fields) != 2 or not all(field.isdigit() and len(field) < 20 for field in fields):
@@ -84,7 +84,7 @@ def parse_stat(text: str) -> Process:
     return Process(int(pid), comm, fields[0], int(fields[1]), int(fields[3]), int(fields[19]), int(fields[17]))
 
 
-def look(host: Host, pid: int) -> Process | None:
+def read_process(host: Host, pid: int) -> Process | None:
     """The process now, or None if there is none. Raises OSError if that cannot be told."""
     try:
         return parse_stat(host.files.read(f"/proc/{pid}/stat").decode("utf-8", "replace"))
@@ -93,9 +93,9 @@ def look(host: Host, pid: int) -> Process | None:
         return None
 
 
-def look_recorded(host: Host, record: Record) -> Process | None:
+def read_recorded_process(host: Host, record: PidRecord) -> Process | None:
     """The recorded process if it still lives: the same pid *and* the same start time."""
-    process = look(host, record.pid)
+    process = read_process(host, record.pid)
     if process is None or process.dead or process.start != record.start:
         return None
     return process

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 WIDEST = 0o640
 
 
-def refuse_open(host: Host, path: str, parameter: str) -> None:
+def require_private(host: Host, path: str, parameter: str) -> None:
     """Raise OcfError(ERR_PERM) if *path* is readable or writable more widely than 0640."""
     try:
         mode = host.files.mode(path)

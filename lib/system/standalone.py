@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 
-class Alone:
+class StandaloneAttributes:
     """What *node* says to itself, while this process lives. It is always in the majority."""
 
     __slots__ = ("_node", "_said")

@@ -50,7 +50,7 @@ def lab(shared_lab: Lab) -> Lab:
     Pacemaker alone would not say: of what was killed or frozen it knows only after its next monitor, 10 s later.
     """
     shared_lab.wait_healthy(180)
-    health.wait_whole(shared_lab)
+    health.wait_serving(shared_lab)
     return shared_lab
 
 

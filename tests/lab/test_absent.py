@@ -50,7 +50,7 @@ def unpowered(lab: Lab) -> Iterator[Lab]:
         lab.exec("n1", ["crm_attribute", "--name", "stonith-action", "--delete"])
         lab.cleanup()
         lab.wait_healthy(300)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
 
 
 def await_database(lab: Lab, nodes: tuple[str, ...], password: str, patience: float) -> tuple[int, float]:
@@ -68,7 +68,7 @@ def await_database(lab: Lab, nodes: tuple[str, ...], password: str, patience: fl
 def await_brokers(lab: Lab, nodes: tuple[str, ...], patience: float) -> float:
     """After how many seconds a broker lets clients in on each of *nodes*."""
     begun = time.monotonic()
-    while missing := [node for node in nodes if service("rabbitmq").silent(lab.address(node))]:
+    while missing := [node for node in nodes if service("rabbitmq").connection_problem(lab.address(node))]:
         if time.monotonic() - begun > patience:
             pytest.fail(f"the brokers of {', '.join(missing)} are not back after {patience:.0f} s")
         time.sleep(0.5)

@@ -35,7 +35,7 @@ def test_every_tool_reads_the_metadata(shared_lab: Lab, name: str) -> None:
     ):
         result = shared_lab.exec(NODE, argv, timeout=60)
         assert shortdesc in result.out, argv
-        assert "probe_timeout" in result.out, argv
+        assert "check_timeout" in result.out, argv
         assert "rror" not in result.err, argv
 
 
@@ -80,7 +80,7 @@ def test_stopped_workers_are_a_failure_too(maintenance: Lab) -> None:
     assert workers
     maintenance.exec(NODE, ["kill", "-STOP", *workers])
     try:
-        result = act(maintenance, "keystone", "monitor", given={"probe_timeout": "2s"})
+        result = act(maintenance, "keystone", "monitor", given={"check_timeout": "2s"})
         assert result.rc == ERR_GENERIC
         assert "did not answer within 2.0 s" in reason(result)
     finally:
@@ -188,7 +188,7 @@ def test_credentials_that_everybody_can_read_are_refused(shared_lab: Lab) -> Non
 def test_a_node_without_the_service_answers_a_probe_and_a_stop(shared_lab: Lab) -> None:
     """As on a node that was never meant to run it: no program, no configuration, no such instance."""
     env = {"OCF_ROOT": "/usr/lib/ocf", "OCF_RESOURCE_INSTANCE": "elsewhere", "OCF_RESKEY_CRM_meta_interval": "0"}
-    missing = {"OCF_RESKEY_binary": "/none", "OCF_RESKEY_config": "/none", "OCF_RESKEY_probe_timeout": "soon"}
+    missing = {"OCF_RESKEY_binary": "/none", "OCF_RESKEY_config": "/none", "OCF_RESKEY_check_timeout": "soon"}
     for name in NAMES:
         for action, rc in (("monitor", NOT_RUNNING), ("stop", SUCCESS)):
             agent = f"/usr/lib/ocf/resource.d/quorate/{name}"

@@ -39,7 +39,7 @@ def planted(lab: Lab, plant: str, heal: str) -> Iterator[None]:
 def test_a_healthy_lab_has_no_findings(lab: Lab) -> None:
     begun = time.monotonic()
     found = list(audit(lab, lab.cib()))
-    assert [(one.name, one.seen) for one in found if one.value != "valid"] == []
+    assert [(one.name, one.detail) for one in found if one.value != "valid"] == []
     assert [one.name for one in found] == [*(one.name for one in AUDITS), "configuration"]
     assert time.monotonic() - begun < 30
 
@@ -81,13 +81,13 @@ def healed(lab: Lab) -> Iterator[Lab]:
     # brokers' take longer than an audit is patient.
     lab.settle(150)
     lab.wait_healthy(120)
-    assert [(one.name, one.seen) for one in audit(lab) if one.value != "valid"] == []
+    assert [(one.name, one.detail) for one in audit(lab) if one.value != "valid"] == []
 
 
 def test_every_plant_is_found_and_only_those_and_they_are_events(healed: Lab, tmp_path: Path) -> None:
     lab = healed
     before = lab.cib()
-    noted, began = collect.note_logs(lab), time.time()
+    noted, began = collect.log_offsets(lab), time.time()
     with ExitStack() as stack:
         for plant, heal in PLANTS.values():
             stack.enter_context(planted(lab, plant, heal))
@@ -95,9 +95,9 @@ def test_every_plant_is_found_and_only_those_and_they_are_events(healed: Lab, tm
     invalid = {name for name, one in found.items() if one.value == "invalid"}
     assert set(PLANTS) | {"configuration"} <= invalid
     assert invalid <= set(PLANTS) | {"configuration", "resources"}
-    assert f"{NODE}: the rule -A {CHAIN} -s 192.0.2.1/32 -j DROP is left" in found["firewall"].seen
-    assert f"table {DATABASE}.t differs" in found["galera data"].seen
-    assert "uwsgi_python3" in found["processes"].seen
+    assert f"{NODE}: the rule -A {CHAIN} -s 192.0.2.1/32 -j DROP is left" in found["firewall"].detail
+    assert f"table {DATABASE}.t differs" in found["galera data"].detail
+    assert "uwsgi_python3" in found["processes"].detail
 
     seen = [event.text for event in cluster_events(lab, began) if event.kind == "maintenance"]
     assert "maintenance-mode is true" in seen

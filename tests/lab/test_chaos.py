@@ -77,32 +77,32 @@ def test_an_interrupted_run_heals_and_reports(lab: Lab, tmp_path: Path, number: 
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
         wait_for(folder / name / "history.jsonl", '"name":"injected"')
-        cut = firewall.left_over(lab)
+        cut = firewall.nodes_with_rules(lab)
         process.send_signal(number)
         out, _ = process.communicate(timeout=60)
     finally:
         process.kill()
     assert len(cut) == 2, "the fault was not there when the run was interrupted"
     assert process.returncode == 130, out
-    assert firewall.left_over(lab) == ()
+    assert firewall.nodes_with_rules(lab) == ()
     assert verdicts(folder) == {name: UNKNOWN}
     assert name in (folder / "index.html").read_text()
     seen = history.read_history(folder / name / "history.jsonl")
     assert seen.mark(history.HEALED) is not None
-    assert number.name in str([mark.detail for mark in seen.all(history.TROUBLE)])
+    assert number.name in str([mark.detail for mark in seen.all(history.HARNESS_ERROR)])
 
 
 class NeverBack:
     """A node whose power is cut, and whose switch does not answer until the run is over."""
 
     name = "never-back"
-    about = "a node is off and nobody can fence it"
+    description = "a node is off and nobody can fence it"
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         gateway(lab).pause()
         lab.power_off("n3")
         yield Injected(("n3",), "n3 is off")
@@ -121,7 +121,7 @@ def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path
         lab.power_on("n3")
         lab.wait_healthy(180)
     assert outcome.value == INVALID
-    assert "n3" in outcome.trouble
+    assert "n3" in outcome.error
     assert (tmp_path / "out" / "logs" / "n1").is_dir()
 
 
@@ -185,17 +185,17 @@ class EngineGone:
     """kill -9 of galera, and then the engine goes away."""
 
     name = "engine-gone"
-    about = "the engine ends in the middle of a run"
+    description = "the engine ends in the middle of a run"
 
     def __init__(self, relay: Relay) -> None:
         self._relay = relay
 
-    def available(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: Lab) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, chance: random.Random) -> Iterator[Injected]:
-        with Signal("KILL", "galera").inject(lab, chance) as injected:
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        with Signal("KILL", "galera").inject(lab, rng) as injected:
             self._relay.end()
             yield injected
 
@@ -211,4 +211,4 @@ def test_an_engine_that_goes_away_makes_the_result_unknown(
     outcome = runner.run(scenario, seen_through, tmp_path / "out")
     assert time.monotonic() - began < 120
     assert outcome.value == UNKNOWN
-    assert outcome.trouble
+    assert outcome.error

@@ -19,7 +19,7 @@ from quorate.lab import layout
 from quorate.lab.cluster import bringup, config, state
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import containers, engine
-from quorate.lab.docker.exec import Deadline
+from quorate.lab.docker.exec import ExecTimeout
 from quorate.lab.images import layers
 from quorate.lab.logs import collect
 from quorate.lib.errors import Failed, Problem, Unavailable
@@ -36,7 +36,7 @@ def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
     health = lab.health()
     assert health.quorate
     assert [(node.name, node.online) for node in health.nodes] == [(name, True) for name in NAMES]
-    assert lab.missing() == ()
+    assert lab.health_problems() == ()
 
 
 def test_up_again_changes_nothing(lab: Lab) -> None:
@@ -111,7 +111,7 @@ def test_a_large_output_is_whole(lab: Lab) -> None:
 
 def test_a_command_ends_at_its_deadline_there_too(lab: Lab) -> None:
     begun = time.monotonic()
-    with pytest.raises(Deadline, match="was not done within 1 s"):
+    with pytest.raises(ExecTimeout, match="was not done within 1 s"):
         lab.exec("n1", ["sleep", "4321"], timeout=1.0)
     assert time.monotonic() - begun < 10
     assert lab.exec("n1", ["pgrep", "-f", "^sleep 4321"], check=False).out == ""
@@ -279,7 +279,7 @@ def test_a_lab_that_runs_is_not_given_up_for_one_that_cannot_be(lab: Lab, monkey
             bring_up_second(lab.name, None)
         assert not state.folder(lab.name).exists()
     assert lab.running() == lab.nodes
-    assert lab.missing() == ()
+    assert lab.health_problems() == ()
 
 
 def test_a_subnet_that_a_foreign_network_has_is_named(lab: Lab, second: str) -> None:

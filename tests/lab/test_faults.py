@@ -39,7 +39,7 @@ def reaches(lab: Lab, source: str, destination: str, port: int) -> bool:
 
 def nothing_left(lab: Lab) -> None:
     """No rule of ours, and no process of a service that is stopped."""
-    assert firewall.left_over(lab) == ()
+    assert firewall.nodes_with_rules(lab) == ()
     for node in lab.nodes:
         rules = lab.exec(node, ["iptables-save"]).out
         assert firewall.CHAIN not in rules
@@ -58,16 +58,16 @@ def test_a_stopped_service_runs_on_after_healing(maintenance: Lab) -> None:
         stopped = lab.exec(node, ["ps", "-o", "stat=", "-C", "apache2"]).out.split()
         assert stopped
         assert all(state.startswith("T") for state in stopped)
-        assert "timed out" in what.silent(lab.address(node), 1.0)
+        assert "timed out" in what.connection_problem(lab.address(node), 1.0)
         before = {pid for pid, _ in processes.find(lab, node)}
     assert {pid for pid, _ in processes.find(lab, node)} & before, "healed, not replaced"
-    assert what.silent(lab.address(node)) == ""
+    assert what.connection_problem(lab.address(node)) == ""
     nothing_left(lab)
 
 
 def test_a_bridge_of_one_port_cuts_two_nodes_and_heals(lab: Lab) -> None:
-    chance = random.Random(1)
-    with Partition(BRIDGE, DISTRIBUTION).inject(lab, chance) as seen:
+    rng = random.Random(1)
+    with Partition(BRIDGE, DISTRIBUTION).inject(lab, rng) as seen:
         one, other = seen.nodes
         (third,) = set(lab.nodes) - {one, other}
         assert not reaches(lab, one, other, DISTRIBUTION.number)
@@ -84,7 +84,7 @@ def test_a_connection_that_exists_is_cut_too(lab: Lab) -> None:
     drops = Drops(frozenset({(one, other)}), Port("tcp", 4567))
     with dropping(lab, drops):
         saved = lab.exec(other, ["iptables-save", "-c"]).out
-        assert firewall.counted(saved)[lab.address(one)] > 0
+        assert firewall.dropped_packets(saved)[lab.address(one)] > 0
     nothing_left(lab)
 
 
@@ -101,14 +101,14 @@ def test_a_cut_that_does_not_cut_is_void(lab: Lab, monkeypatch: pytest.MonkeyPat
 
 def test_a_signal_to_nobody_is_void(lab: Lab) -> None:
     with pytest.raises(NotInjected, match="there is no process"):
-        Processes("", ("nobody-has-this",)).strike(lab, lab.nodes[0], "KILL")
+        Processes("", ("nobody-has-this",)).send_signal(lab, lab.nodes[0], "KILL")
 
 
 def test_a_frozen_node_is_unfrozen(lab: Lab) -> None:
     with Power("pause").inject(lab, random.Random(1)) as seen:
         (node,) = seen.nodes
-        assert helpers.boot(lab, node)[0] == "paused"
-    assert helpers.boot(lab, node)[0] != "paused"
+        assert helpers.boot_state(lab, node)[0] == "paused"
+    assert helpers.boot_state(lab, node)[0] != "paused"
     # Held for longer than corosync's token it was fenced, and boots.
     lab.wait_healthy(240)
     nothing_left(lab)
@@ -116,7 +116,7 @@ def test_a_frozen_node_is_unfrozen(lab: Lab) -> None:
 
 def test_a_full_disk_is_full_and_then_is_not(lab: Lab) -> None:
     fault = DiskFull("rabbitmq")
-    if why := fault.available(lab):
+    if why := fault.unavailable_reason(lab):
         pytest.skip(why)
     with fault.inject(lab, random.Random(1)) as seen:
         (node,) = seen.nodes
@@ -129,6 +129,6 @@ def test_a_full_disk_is_full_and_then_is_not(lab: Lab) -> None:
 
 def test_what_the_lab_does_not_have_is_refused_in_a_sentence(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Lab, "clones", lambda lab: {"galera-clone": 0})
-    assert Signal("KILL", "galera").available(lab) == ""
-    assert Signal("KILL", "rabbitmq").available(lab) == "rabbitmq is not in the lab's topology"
-    assert "it takes 9 nodes and the lab has 3" in Power("power-off", 9).available(lab)
+    assert Signal("KILL", "galera").unavailable_reason(lab) == ""
+    assert Signal("KILL", "rabbitmq").unavailable_reason(lab) == "rabbitmq is not in the lab's topology"
+    assert "it takes 9 nodes and the lab has 3" in Power("power-off", 9).unavailable_reason(lab)

@@ -85,7 +85,7 @@ def test_a_backup_is_put_back_everywhere(lab: Lab, password: str) -> None:
             run(lab, saved, PUT_BACK, 120)
             for node in (first, *others):
                 without_data(lab, node)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
         assert [rows(lab, node, password) for node in lab.nodes] == [before] * len(lab.nodes)
         one_primary_component(lab)
     finally:

@@ -50,7 +50,7 @@ def same_cluster_afterwards(lab: Lab) -> Iterator[None]:
     query = ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_state_uuid'"]
     before = lab.exec("n1", query).out
     yield
-    health.wait_whole(lab)
+    health.wait_serving(lab)
     one_primary_component(lab)
     assert lab.exec("n1", query).out == before
 
@@ -97,7 +97,7 @@ def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, passw
         for node in lab.nodes:
             without_data(lab, node)
         lab.exec("n2", ["sh", "-ec", LOAD_DUMP_STANDALONE], timeout=180)
-    health.wait_whole(lab)
+    health.wait_serving(lab)
     one_primary_component(lab)
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 

@@ -55,7 +55,7 @@ def encrypted(lab: Lab) -> Iterator[Lab]:
             for node in lab.nodes:
                 lab.exec(node, ["rm", "-f", CONFIG])
         lab.wait_healthy(180)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
 
 
 @pytest.mark.timeout(1200)
@@ -73,7 +73,7 @@ def test_members_clients_and_copies_are_encrypted(encrypted: Lab, tmp_path: Path
     ban = ["crm_resource", "--resource", "galera-clone", "--node", joiner]
     lab.exec(joiner, [*ban, "--ban"])
     try:
-        operations.await_state("galera gone", lambda: joiner not in operations.present(lab, "galera-clone"))
+        operations.await_state("galera gone", lambda: joiner not in operations.active_nodes(lab, "galera-clone"))
         without_data(lab, joiner)
         lab.exec(joiner, ["truncate", "--size=0", LOG])
     finally:
@@ -85,6 +85,6 @@ def test_members_clients_and_copies_are_encrypted(encrypted: Lab, tmp_path: Path
     assert {rows(lab, node, password) for node in lab.nodes} == {20 * len(lab.nodes)}
 
     kill(lab, *lab.nodes)
-    health.wait_whole(lab)
+    health.wait_serving(lab)
     one_primary_component(lab)
     assert {rows(lab, node, password) for node in lab.nodes} == {20 * len(lab.nodes)}

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from quorate.cib.canonical.exact import difference
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.generate.build import build
 from quorate.cib.generate.crm import render_crm
 from quorate.cib.generate.pcs import render_pcs
@@ -83,7 +83,7 @@ def test_as_pcs_commands(lab: Lab, topology: Topology) -> None:
     cib = build(topology)
     lab.exec("n1", ["sh", put(lab, render_pcs(cib))], timeout=600)
     # pcs gives ids of its own to properties, and writes out that an order is one of starts.
-    assert meaning(held(lab)) == meaning(render_cib(cib))
+    assert normalize(held(lab)) == normalize(render_cib(cib))
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
     assert (checked.rc, checked.out, checked.err) == (0, "", "")
 

@@ -7,7 +7,7 @@ import time
 from typing import cast
 
 from quorate.agents.rabbitmq.ctl import Control
-from quorate.agents.rabbitmq.queue_repair import free
+from quorate.agents.rabbitmq.queue_repair import unblock_queues
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.ocf.log import Log
 from tests.support.lab.queues import channel, fill, left
@@ -55,7 +55,7 @@ def test_a_queue_that_waits_for_a_mirror_for_ever_is_freed(lab: Lab) -> None:
         time.sleep(5)
         unresponsive = ("list_unresponsive_queues", "--queue-timeout", "2", "name")
         assert QUEUE in tool.text(*unresponsive)
-        assert free(cast(Log, log), cast(Control, tool)) == 1
+        assert unblock_queues(cast(Log, log), cast(Control, tool)) == 1
         assert "go on without" in log.warnings[0]
         assert QUEUE not in tool.text(*unresponsive)
         assert left(lab, node, QUEUE) == 20

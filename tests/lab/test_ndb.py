@@ -59,7 +59,7 @@ def own_lab() -> Iterator[Lab]:
 @pytest.fixture
 def cluster(own_lab: Lab) -> Lab:
     """That lab, whole at the beginning of the test whatever the one before did."""
-    health.wait_whole(own_lab, 400)
+    health.wait_serving(own_lab, 400)
     return own_lab
 
 
@@ -78,8 +78,8 @@ def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
 @pytest.mark.parametrize("name", ["kill-ndb-data", "kill-ndb-sql"])
 def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -> None:
     outcome = runner.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
-    assert outcome.trouble == ""
-    assert {verdict.checker: verdict.words for verdict in outcome.verdicts if verdict.value != VALID} == {}
+    assert outcome.error == ""
+    assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
 
 
 @pytest.mark.timeout(900)
@@ -94,7 +94,7 @@ def test_an_outage_takes_back_plain_commits_and_no_durable_one(cluster: Lab) -> 
         time.sleep(5)
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: cluster.exec(node, ["pkill", "-KILL", "ndbmtd"], check=False), cluster.nodes))
-    health.wait_whole(cluster, 400)
+    health.wait_serving(cluster, 400)
     there = set(ask(cluster, cluster.nodes[0], f"SELECT id FROM {commits.DATABASE}.written").split())
     lost = {}
     for way in commits.WAYS:
@@ -328,8 +328,10 @@ def links(lab: Lab, node: str) -> tuple[int, int]:
 def await_links(lab: Lab, every: int, encrypted: int) -> None:
     """Until all is healthy and the data nodes have so many connections, each of them started anew."""
     until = time.monotonic() + 900
-    while lab.missing() or links(lab, lab.nodes[0]) != (every, encrypted):
-        assert time.monotonic() < until, f"{links(lab, lab.nodes[0])} instead of {every, encrypted}: {lab.missing()}"
+    while lab.health_problems() or links(lab, lab.nodes[0]) != (every, encrypted):
+        assert time.monotonic() < until, (
+            f"{links(lab, lab.nodes[0])} instead of {every, encrypted}: {lab.health_problems()}"
+        )
         time.sleep(2)
 
 

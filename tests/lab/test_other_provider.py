@@ -39,7 +39,7 @@ def rival() -> Iterator[Lab]:
 def test_none_of_our_agents_runs_there(rival: Lab) -> None:
     assert 'provider="quorate"' not in rival.cib()
     assert {f"{name}-clone" for name in NAMES} < set(rival.clones())
-    assert health.wanting(rival) == ()
+    assert health.health_problems(rival) == ()
     promoted = {each.node for each in rival.health().instances if each.resource == "galera" and each.role == "Promoted"}
     assert promoted == set(rival.nodes)
 
@@ -49,6 +49,6 @@ def test_none_of_our_agents_runs_there(rival: Lab) -> None:
 def test_a_killed_service_is_judged_like_ours(rival: Lab, tmp_path: Path, name: str) -> None:
     """Whatever the verdict is about those agents, it is one about them: the run itself is sound."""
     outcome = runner.run(scenarios.find(name), rival, tmp_path / name, seed=1)
-    assert outcome.trouble == ""
-    assert {verdict.checker: verdict.words for verdict in outcome.verdicts if verdict.value == UNKNOWN} == {}
+    assert outcome.error == ""
+    assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value == UNKNOWN} == {}
     assert "recovery" not in {verdict.checker for verdict in outcome.verdicts if verdict.value == INVALID}

@@ -17,13 +17,13 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
-from quorate.cib.canonical.normalize import configuration, meaning
-from quorate.cib.plan.apply import Outcome, Patience, apply
-from quorate.cib.plan.errors import ChangedSince, RolledBack
+from quorate.cib.canonical.normalize import configuration, normalize
+from quorate.cib.plan.apply import Outcome, SettleTimeout, apply
+from quorate.cib.plan.errors import RolledBack, StalePlan
 from quorate.cib.plan.plan import Plan, make_plan
 from quorate.cib.plan.predict import Effect
 from quorate.cib.plan.push import load
-from quorate.cib.plan.reloading import of_cluster
+from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.scheduler.runner import parse
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
@@ -239,10 +239,12 @@ class Site:
         """To change the base."""
         new = copy.deepcopy(self.configured)
         change(new)
-        return make_plan(parse(self.lab.cib()), new, of_cluster(self.cluster))
+        return make_plan(parse(self.lab.cib()), new, read_reloadable_parameters(self.cluster))
 
     def apply(self, plan: Plan, how: str = "crm", *, rollback: bool = False) -> Outcome:
-        return apply(plan, self.cluster, how=how, rollback=rollback, patience=Patience(DEADLINE), where=self.copies)
+        return apply(
+            plan, self.cluster, how=how, rollback=rollback, patience=SettleTimeout(DEADLINE), where=self.copies
+        )
 
     def back(self) -> None:
         """To the base."""
@@ -253,7 +255,7 @@ class Site:
 def site(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     lab = shared_lab
     lab.wait_healthy(180)
-    health.wait_whole(lab)
+    health.wait_serving(lab)
     former = lab.cib()
     site = Site(lab, tmp_path_factory.mktemp("copies"))
     try:
@@ -268,7 +270,7 @@ def site(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
         lab.exec(lab.nodes[0], ["crm_resource", "--wait", "--timeout=60s"], timeout=75, check=False)
         lab.cleanup()
         lab.wait_healthy(240)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -285,7 +287,7 @@ def test_what_happens_is_what_was_planned(site: Site, kind: str) -> None:
     seen = log.acts()
     assert without_guesses(seen, plan) == without_guesses(planned(plan), plan)
     assert {(what, resource) for what, resource, _ in seen} >= set(wanted)
-    assert meaning(site.lab.cib()) == meaning(plan.configuration)
+    assert normalize(site.lab.cib()) == normalize(plan.configuration)
     others = {resource for _, resource, _ in seen if not resource.startswith("plan-")}
     assert others == set(), "a real service was touched"
 
@@ -296,10 +298,10 @@ def test_a_concurrent_change_is_refused(site: Site, how: str) -> None:
     attribute = ["crm_attribute", "--node", "n1", "--name", "plan-other", "--lifetime", "forever"]
     site.lab.exec("n1", [*attribute, "--update", "1"])
     try:
-        before = meaning(site.lab.cib())
-        with pytest.raises(ChangedSince, match="the configuration changed since the plan was made"):
+        before = normalize(site.lab.cib())
+        with pytest.raises(StalePlan, match="the configuration changed since the plan was made"):
             site.apply(plan, how)
-        assert meaning(site.lab.cib()) == before
+        assert normalize(site.lab.cib()) == before
     finally:
         site.lab.exec("n1", [*attribute, "--delete"])
 
@@ -308,10 +310,10 @@ def test_a_change_at_the_last_moment_is_refused_by_the_cluster_itself(site: Site
     held = parse(site.lab.cib())
     plan = site.plan(put("plan-d-params-fake", "four"))
     site.lab.exec("n2", ["cibadmin", "--bump"])
-    before = meaning(site.lab.cib())
-    with pytest.raises(ChangedSince, match="at the last moment; nothing was loaded"):
+    before = normalize(site.lab.cib())
+    with pytest.raises(StalePlan, match="at the last moment; nothing was loaded"):
         load(site.cluster, held, plan.configuration, plan.schema, "cibadmin")
-    assert meaning(site.lab.cib()) == before
+    assert normalize(site.lab.cib()) == before
 
 
 def test_a_failing_change_is_taken_back(site: Site) -> None:
@@ -328,7 +330,7 @@ def test_a_failing_change_is_taken_back(site: Site) -> None:
     assert [(each.kind, each.resource, each.node) for each in plan.prediction.effects] == [("start", "plan-bad", "n1")]
     with pytest.raises(RolledBack, match=r"plan-bad on n1.*is in force again"):
         site.apply(plan, rollback=True)
-    assert meaning(site.lab.cib()) == meaning(etree.tostring(site.configured))
+    assert normalize(site.lab.cib()) == normalize(etree.tostring(site.configured))
     assert "plan-bad" not in {each.resource for each in site.lab.health().instances}
 
 
@@ -361,14 +363,14 @@ def test_crm_configure_load_gives_the_same_cib(site: Site) -> None:
 
     plan = site.plan(change)
     assert site.apply(plan).differences == ()
-    ours = meaning(site.lab.cib())
+    ours = normalize(site.lab.cib())
     shown = site.lab.exec("n1", ["crm", "configure", "show"], timeout=30).out
     site.back()
-    assert meaning(site.lab.cib()) != ours
+    assert normalize(site.lab.cib()) != ours
     path = "/var/lib/pacemaker/plan.crm"
     site.lab.put("n1", [File(path, shown.encode(), "hacluster", "haclient", 0o600)])
     site.lab.exec("n1", ["crm", "-F", "configure", "load", "update", path], timeout=60)
-    assert meaning(site.lab.cib()) == ours
+    assert normalize(site.lab.cib()) == ours
     site.lab.exec("n1", ["crm_resource", "--wait", "--timeout=30s"], timeout=45)
 
 

@@ -9,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from lxml import etree
 
-from quorate.cib.prove.cases import Event, FailedStart, Failure, Loss
-from quorate.cib.prove.engine import expected
-from quorate.cib.prove.proof import Places, Result
+from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss
+from quorate.cib.prove.engine import predict_event
+from quorate.cib.prove.proof import Placement, Result
 from quorate.lab.bench import drill
 from quorate.lab.cluster import health as whole
 from quorate.lab.cluster.lab import Lab
@@ -47,14 +47,14 @@ def load(lab: Lab) -> Iterator[Callable[[etree._Element], None]]:
         lab.load_cib(before)
         lab.cleanup()
         lab.wait_healthy(240)
-        whole.wait_whole(lab)
+        whole.wait_serving(lab)
 
 
 def root_of(lab: Lab) -> etree._Element:
     return etree.fromstring(lab.cib().encode())
 
 
-def places(lab: Lab) -> Places | None:
+def places(lab: Lab) -> Placement | None:
     """Where each instance serves that is no fencing device; None while no node tells."""
     try:
         health = lab.health()
@@ -68,11 +68,11 @@ def places(lab: Lab) -> Places | None:
     return {resource: tuple(sorted(nodes)) for resource, nodes in sorted(found.items())}
 
 
-def services(expected_places: Places) -> Places:
+def services(expected_places: Placement) -> Placement:
     return {resource: nodes for resource, nodes in expected_places.items() if resource != "power"}
 
 
-def await_places(lab: Lab, wanted: Places, patience: float = 90.0) -> None:
+def await_places(lab: Lab, wanted: Placement, patience: float = 90.0) -> None:
     """Until the cluster is as *wanted*: some look must show it."""
     until = time.monotonic() + patience
     while (seen := places(lab)) != services(wanted):
@@ -109,10 +109,10 @@ def await_changed(lab: Lab, before: dict[tuple[str, str], str], wanted: set[tupl
     while True:
         now = processes(lab)
         changed = {key for key in before if now[key] != before[key]}
-        if wanted <= changed and all(now.values()) and not lab.missing():
+        if wanted <= changed and all(now.values()) and not lab.health_problems():
             assert changed == wanted
             return
-        assert time.monotonic() < until, f"expected new processes of {wanted}, seen {changed}; {lab.missing()}"
+        assert time.monotonic() < until, f"expected new processes of {wanted}, seen {changed}; {lab.health_problems()}"
         time.sleep(0.5)
 
 
@@ -124,8 +124,8 @@ def restarted(result: Result) -> set[tuple[str, str]]:
 
 def proven(lab: Lab, *events: Event) -> Result:
     """What is expected of the lab's own CIB; nothing of it is broken."""
-    result = expected(root_of(lab), events)
-    assert result.breaches == ()
+    result = predict_event(root_of(lab), events)
+    assert result.violations == ()
     return result
 
 
@@ -147,7 +147,7 @@ def test_failures_are_recovered_in_their_place(lab: Lab) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(400)
 def test_a_lost_node(lab: Lab) -> None:
-    result = proven(lab, Loss(("n2",)))
+    result = proven(lab, NodeLoss(("n2",)))
     before = processes(lab)
     lab.power_off("n2")
     await_offline(lab, "n2")
@@ -163,7 +163,7 @@ def test_a_lost_node(lab: Lab) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(500)
 def test_two_lost_nodes_leave_what_was_said(lab: Lab) -> None:
-    result = proven(lab, Loss(("n2", "n3")))
+    result = proven(lab, NodeLoss(("n2", "n3")))
     assert result.verdict == "remains"
     try:
         with ThreadPoolExecutor(2) as pool:
@@ -181,7 +181,7 @@ def test_two_lost_nodes_leave_what_was_said(lab: Lab) -> None:
 def test_a_start_that_fails(lab: Lab, load: Callable[[etree._Element], None]) -> None:
     root = root_of(lab)
     add(root, CLONE)
-    result = expected(root, [FailedStart("proof", "n2", MONITOR)])
+    result = predict_event(root, [FailedStart("proof", "n2", MONITOR)])
     assert result.active["proof"] == ("n1", "n3")
     load(root)
     await_places(lab, result.active)
@@ -196,8 +196,8 @@ def test_worse_a_ban_that_was_left(lab: Lab, load: Callable[[etree._Element], No
     for node in ("n1", "n2"):
         ban = {"id": f"cli-ban-proof-on-{node}", "rsc": "proof", "node": node, "score": "-INFINITY"}
         etree.SubElement(constraints, "rsc_location", ban)
-    result = expected(root, [Failure("proof", "n3", 2000)])
-    assert [breach.words for breach in result.breaches if breach.promise == "active"] == [
+    result = predict_event(root, [Failure("proof", "n3", 2000)])
+    assert [breach.message for breach in result.violations if breach.invariant == "active"] == [
         "proof has 0 active; 1 promised"
     ]
     load(root)
@@ -215,10 +215,10 @@ def test_worse_mandatory_orders_across_nodes(lab: Lab, load: Callable[[etree._El
         order.set("kind", "Mandatory")
     for pair in root.iterfind("configuration/resources//nvpair[@name='interleave']"):
         pair.set("value", "false")
-    result = expected(root, [Failure("keystone", "n1", MONITOR)])
+    result = predict_event(root, [Failure("keystone", "n1", MONITOR)])
     wanted = restarted(result)
     assert {node for resource, node in wanted if resource == "nova-api"} == set(lab.nodes)
-    assert any(breach.promise == "undisturbed" for breach in result.breaches)
+    assert any(breach.invariant == "undisturbed" for breach in result.violations)
     load(root)
     lab.wait_healthy(120)
     before = processes(lab)
@@ -233,9 +233,9 @@ def test_worse_a_monitor_that_fences(lab: Lab, load: Callable[[etree._Element], 
     root = root_of(lab)
     for operation in root.iterfind("configuration/resources//primitive[@id='keystone']/operations/op[@name='monitor']"):
         operation.set("on-fail", "fence")
-    result = expected(root, [Failure("keystone", "n1", MONITOR)])
+    result = predict_event(root, [Failure("keystone", "n1", MONITOR)])
     assert result.fenced == ("n1",)
-    assert [breach.promise for breach in result.breaches if breach.promise == "fencing"]
+    assert [breach.invariant for breach in result.violations if breach.invariant == "fencing"]
     load(root)
     drill.KillService("keystone").inject(lab, "n1")
     await_offline(lab, "n1")

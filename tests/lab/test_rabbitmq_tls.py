@@ -37,7 +37,7 @@ chown rabbitmq node.key
 def start_anew(lab: Lab) -> None:
     """The broker of the node, by Pacemaker, with the configuration that is there now."""
     kill(lab, NODE, name="rabbitmq")
-    health.wait_whole(lab)
+    health.wait_serving(lab)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.lab.bench import drill, recovery_time
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
@@ -44,7 +44,7 @@ def await_new_instances(lab: Lab, before: dict[tuple[str, str], str], services: 
     while True:
         now = instances(lab, lab.nodes)
         old = [key for key in before if key[1] in services and now[key] in ("", before[key])]
-        missing = lab.missing()
+        missing = lab.health_problems()
         if not old and not missing:
             return
         assert time.monotonic() < until, f"not back: {old}; {missing}"
@@ -170,11 +170,11 @@ def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
 @pytest.mark.timeout(900)
 def test_a_measured_recovery_leaves_the_lab_as_it_was(lab: Lab) -> None:
     """Each case once. The brokers begin without any data, so the services' user has to be made again."""
-    before = meaning(lab.cib())
+    before = normalize(lab.cib())
     broker = service("rabbitmq")
     seen = recovery_time.measure(lab, broker, [recovery_time.contender(lab, TOPOLOGY, broker)], recovery_time.Rounds(1))
     assert [one.case for one in seen] == list(recovery_time.CASES)
-    assert all(1 < one.seconds < recovery_time.PATIENCE for one in seen), seen
-    assert meaning(lab.cib()) == before
+    assert all(1 < one.seconds < recovery_time.RECOVERY_TIMEOUT for one in seen), seen
+    assert normalize(lab.cib()) == before
     fill(lab, "n2", QUEUE, 1)
     one_broker_cluster(lab)

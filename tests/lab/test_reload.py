@@ -17,8 +17,8 @@ from lxml import etree
 from pika.exceptions import AMQPError
 
 from quorate.cib.canonical.normalize import configuration
-from quorate.cib.plan.apply import Patience, apply
-from quorate.cib.plan.history_workarounds import lasting, probed
+from quorate.cib.plan.apply import SettleTimeout, apply
+from quorate.cib.plan.history_workarounds import probe_records_recur, resources_with_probe_records
 from quorate.cib.plan.plan import make_plan
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import services
@@ -74,7 +74,7 @@ def prepared(lab: Lab) -> Iterator[Lab]:
 def load(lab: Lab, new: etree._Element, copies: Path) -> list[str]:
     """Load the configuration of *new*: what the cluster did, as it was planned."""
     plan = make_plan(parse(lab.cib()), new)
-    assert apply(plan, LabCluster(lab), patience=Patience(60), where=copies).differences == ()
+    assert apply(plan, LabCluster(lab), patience=SettleTimeout(60), where=copies).differences == ()
     return sorted(str(effect) for effect in plan.prediction.effects)
 
 
@@ -94,14 +94,14 @@ def log_in(lab: Lab, node: str) -> None:
 def test_parameters_that_can_be_reloaded_restart_no_broker(prepared: Lab, tmp_path: Path) -> None:
     """Mirroring changes; a user comes with a virtual host, permissions and a policy, and they outlive the brokers."""
     lab = prepared
-    if lasting(parse(lab.cib())):
+    if probe_records_recur(parse(lab.cib())):
         # What was probed since its start would be restarted.
         lab.exec("n1", ["crm_resource", "--restart", "--resource", BROKERS.clone], timeout=300)
     else:
         lab.exec("n1", ["crm_resource", "--refresh", "--resource", "rabbitmq"], timeout=60)
     lab.settle(120)
     former = parse(lab.cib())
-    assert ("rabbitmq" in probed(former)) is not lasting(former)
+    assert ("rabbitmq" in resources_with_probe_records(former)) is not probe_records_recur(former)
     processes = Processes(BROKERS.user, BROKERS.commands)
     before = {node: processes.find(lab, node) for node in lab.nodes}
 
@@ -123,7 +123,7 @@ def test_parameters_that_can_be_reloaded_restart_no_broker(prepared: Lab, tmp_pa
     await_log_in(lab)
     assert policies(lab, VHOST)[POLICY] == {"expires": 600_000}
     lab.wait_healthy(120)
-    health.wait_whole(lab)
+    health.wait_serving(lab)
 
 
 def await_log_in(lab: Lab) -> None:

@@ -46,13 +46,15 @@ class Noted:
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        self.ends = {node: actions.note(lab, node) for node in lab.nodes}
+        self.ends = {node: actions.log_position(lab, node) for node in lab.nodes}
         self.wall = time.time()
 
     def told(self) -> list[Event]:
         """What Pacemaker was told of from outside, on any node."""
-        seen = [event for node, end in self.ends.items() for event in actions.since(self.lab, node, end, self.wall)]
-        return actions.told(seen)
+        seen = [
+            event for node, end in self.ends.items() for event in actions.events_since(self.lab, node, end, self.wall)
+        ]
+        return actions.reported_failures(seen)
 
 
 @pytest.fixture(scope="module")
@@ -95,27 +97,27 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
             assert watch is not None
             record = ready.exec(node, ["cat", f"/run/quorate/{name}.pid"]).out.split()
             assert watch.pid == int(record[0])
-            assert watch.last_look is not None
-            assert watch.last_look < 5
+            assert watch.last_check is not None
+            assert watch.last_check < 5
         assert ready.exec(node, ["stat", "-c", "%a %U", "/run/quorate/sentinel"]).out == "700 root\n"
 
 
 @pytest.mark.parametrize(("name", "turn"), [(name, turn) for turn, name in enumerate(NAMES)])
 def test_a_killed_service_is_recovered_at_once(ready: Lab, name: str, turn: int) -> None:
     node = ready.nodes[turn % len(ready.nodes)]
-    seen = detection_time.react(ready, target(name), node)
+    seen = detection_time.measure_detection(ready, target(name), node)
     assert seen.begun <= AT_ONCE
     sentinels.await_watching(ready, [node], [name])
 
 
 def test_a_stopped_service_is_recovered_within_seconds(ready: Lab) -> None:
     """SIGSTOP: the processes live and their sockets accept."""
-    seen = detection_time.react(ready, target("keystone"), ready.nodes[1], stop=True)
+    seen = detection_time.measure_detection(ready, target("keystone"), ready.nodes[1], stop=True)
     assert seen.begun <= SOON
 
 
 def test_another_providers_resource_is_recovered_at_once_by_its_pid_file(ready: Lab) -> None:
-    seen = detection_time.react(ready, target(FOREIGN), ready.nodes[2])
+    seen = detection_time.measure_detection(ready, target(FOREIGN), ready.nodes[2])
     assert seen.begun <= AT_ONCE
 
 
@@ -123,7 +125,7 @@ def test_what_is_stopped_and_started_by_plan_is_not_reported(ready: Lab) -> None
     noted, before = Noted(ready), instances(ready)
     # The other provider's resource announces no stop: its permission alone tells a plan from a failure.
     false_positives.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{FOREIGN}-clone", ready.nodes[1])])
-    time.sleep(false_positives.AFTERMATH)
+    time.sleep(false_positives.OBSERVATION_PERIOD)
     now = instances(ready)
     assert {key for key in now if now[key] != before[key]} == {(ready.nodes[0], "nova-api")}
     assert noted.told() == []
@@ -136,7 +138,7 @@ def test_a_killed_sentinel_comes_back_and_no_service_feels_it(ready: Lab) -> Non
     killed = sentinels.kill(ready, node)
     sentinels.await_watching(ready, [node], (*NAMES, FOREIGN))
     assert sentinels.status(ready, node).pid != killed
-    time.sleep(false_positives.AFTERMATH)
+    time.sleep(false_positives.OBSERVATION_PERIOD)
     assert instances(ready) == before
     assert noted.told() == []
 
@@ -147,7 +149,7 @@ def test_while_the_sentinel_is_held_polling_recovers_the_service(ready: Lab) -> 
     pid = sentinels.status(ready, node).pid
     ready.exec(node, ["kill", "-STOP", str(pid)])
     try:
-        seen = detection_time.react(ready, target("dashboard"), node)
+        seen = detection_time.measure_detection(ready, target("dashboard"), node)
     finally:
         ready.exec(node, ["kill", "-CONT", str(pid)], check=False)
     assert seen.begun <= 90
@@ -160,7 +162,7 @@ def test_writers_hardly_wait_for_a_database_that_died(ready: Lab) -> None:
     dies, asked, _ = ready.nodes
     waits: list[float] = []
     with ThreadPoolExecutor(1) as beside, database(ready, asked, password) as link, link.cursor() as cursor:
-        recovery = beside.submit(detection_time.react, ready, target("galera"), dies)
+        recovery = beside.submit(detection_time.measure_detection, ready, target("galera"), dies)
         while not recovery.done():
             begun = time.monotonic()
             cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (asked,))

@@ -53,7 +53,7 @@ def stopped(lab: Lab) -> Iterator[Lab]:
         lab.exec(lab.nodes[0], ["crm_resource", "--clear", "--resource", RESOURCE], timeout=30)
         lab.cleanup()
         lab.wait_healthy(300)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
 
 
 def test_a_broker_that_outlived_the_others_does_not_wait_for_what_they_know(stopped: Lab) -> None:

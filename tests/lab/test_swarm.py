@@ -8,13 +8,15 @@ from quorate.lab.swarm import run
 from quorate.lab.swarm.settings import Settings
 from quorate.lib.admin.rabbitmq.ctl import Ctl
 
-SMALL = Settings(hypervisors=30, kill="n2", interval=2.0, answer=12.0, before=3.0, after=3.0, settle=60.0)
+SMALL = Settings(
+    hypervisors=30, kill="n2", interval=2.0, rpc_timeout=12.0, before=3.0, after=3.0, recovery_timeout=60.0
+)
 
 
 def test_a_small_swarm_answers_before_and_after_a_kill(lab: Lab) -> None:
     report = run.measure(lab, SMALL)
     try:
-        assert report.missing == ()
+        assert report.problems == ()
         assert report.connected is not None
         phases = dict(report.phases)
         # Each has called at least once by then, and nothing has failed.
@@ -29,8 +31,8 @@ def test_a_small_swarm_answers_before_and_after_a_kill(lab: Lab) -> None:
         assert recovery.reconnected is not None
         assert recovery.silent == ()
         assert {one.node for one in report.brokers} == set(lab.nodes)
-        vhosts = [row["name"] for row in Ctl(run.door(lab)).rows("list_vhosts", "name")]
+        vhosts = [row["name"] for row in Ctl(run.command_runner(lab)).rows("list_vhosts", "name")]
         assert run.VHOST not in vhosts
     finally:
         lab.wait_healthy(120)
-        health.wait_whole(lab)
+        health.wait_serving(lab)

@@ -46,7 +46,7 @@ def test_all_start_together_and_nothing_that_the_last_one_confirmed_is_lost(lab:
         # In one change: Pacemaker starts both together.
         lab.exec(LAST, ["cibadmin", "--force", "--delete-all", "--xpath", BANS])
     lab.wait_healthy(180)
-    health.wait_whole(lab)
+    health.wait_serving(lab)
     assert pid_of(lab, "rabbitmq", LAST) == before, "it went on by itself"
     one_broker_cluster(lab)
     assert {node: left(lab, node, QUEUE) for node in lab.nodes} == dict.fromkeys(lab.nodes, 70)

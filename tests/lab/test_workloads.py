@@ -15,11 +15,11 @@ from quorate.lab import services, workloads
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.runner import WARM_UP
 from quorate.lab.chaos.scenario import MIRRORED
-from quorate.lab.checkers.base import INVALID, judge
+from quorate.lab.checkers.base import INVALID, run_checker
 from quorate.lab.cluster import state
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.history import FAULT, OK, TROUBLE, HistoryLog, read_history
-from quorate.lab.workloads.base import Pace, Place, Workload
+from quorate.lab.history import FAULT, HARNESS_ERROR, OK, HistoryLog, read_history
+from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from tests.support.lab.release import HAS_MIRRORS
 
 pytestmark = pytest.mark.usefixtures("alone")
@@ -31,15 +31,15 @@ NAMES = [name for kind in workloads.WORKLOADS if (name := kind().name) not in AB
 @pytest.fixture
 def alone(lab: Lab) -> Iterator[None]:
     """No run is under way on the lab, which would have its tables taken away."""
-    with state.alone(lab.name):
+    with state.exclusive_lock(lab.name):
         yield
 
 
-def places(lab: Lab) -> list[Place]:
-    return [Place(node, lab.address(node)) for node in lab.nodes]
+def places(lab: Lab) -> list[Endpoint]:
+    return [Endpoint(node, lab.address(node)) for node in lab.nodes]
 
 
-def pace(load: Workload) -> Pace:
+def pace(load: Workload) -> LoadProfile:
     """A quarter of its own: all at once are more than any run has, and what they do is asked here, not how fast."""
     return replace(
         load.pace, rate=1 if load.name.startswith("probe-") else min(load.pace.rate, max(1, load.pace.rate / 4))
@@ -60,15 +60,15 @@ def test_every_workload_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
         log.mark(FAULT, fault="none")
         # The first login loads most of the dashboard, which takes long beside all the others on a slow machine.
         until = time.monotonic() + WARM_UP
-        while any(not recorder.good for recorder in recorders) and time.monotonic() < until:
+        while any(not recorder.ok_count for recorder in recorders) and time.monotonic() < until:
             time.sleep(0.2)
         for recorder in recorders:
             recorder.halt()
         for recorder in recorders:
             recorder.stop()
-        unsettled = [recorder.workload.name for recorder in recorders if not recorder.settle(30)]
+        unsettled = [recorder.workload.name for recorder in recorders if not recorder.run_final_reads(30)]
     history = read_history(path)
-    assert history.all(TROUBLE) == ()
+    assert history.all(HARNESS_ERROR) == ()
     assert unsettled == []
     for load in loads:
         ops = history.of(load.name)
@@ -76,8 +76,8 @@ def test_every_workload_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
         # Transactions may collide, and a busy machine may be late; anything else is a misunderstanding.
         bad = [op for op in ops if op.outcome != OK and not re.search("Deadlock|timed out|no answer within", op.error)]
         assert bad == [], load.name
-        verdicts = [judge(checker, history) for checker in load.checkers()]
-        assert [verdict for verdict in verdicts if verdict.value == INVALID or "crash" in verdict.words] == []
+        verdicts = [run_checker(checker, history) for checker in load.checkers()]
+        assert [verdict for verdict in verdicts if verdict.value == INVALID or "crash" in verdict.message] == []
     secrets = lab.secrets.values()
     assert not [secret for secret in secrets if secret in path.read_text()]
 
@@ -102,8 +102,8 @@ def test_frozen_services_hold_no_operation_beyond_its_deadline(maintenance: Lab,
         load.prepare(lab)
     node = lab.nodes[1]
     with HistoryLog(tmp_path / "history.jsonl", {}) as log:
-        short = Pace(rate=4, workers=2, deadline=1.0)
-        recorders = [Recorder(log, load, [Place(node, lab.address(node))], short) for load in loads]
+        short = LoadProfile(rate=4, workers=2, deadline=1.0)
+        recorders = [Recorder(log, load, [Endpoint(node, lab.address(node))], short) for load in loads]
         for recorder in recorders:
             recorder.start()
         time.sleep(1.5)

@@ -51,7 +51,7 @@ def test_a_broker_that_stood_still_yields_to_the_majority(maintenance: Lab) -> N
     full = list(lab.nodes), (2, 2)
     while True:
         new = pid_of(lab, "rabbitmq")
-        if new not in ("", before) and not lab.missing():
+        if new not in ("", before) and not lab.health_problems():
             found = members(lab, "n1", "agreed-on"), mirrors(lab, "n1", "copied") if HAS_MIRRORS else (2, 2)
             if found == full:
                 break

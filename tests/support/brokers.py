@@ -66,19 +66,19 @@ class Ctl:
     """A rabbitmqctl that answers from *said*: by command, or by command and vhost. It keeps what it was asked."""
 
     def __init__(self, said: Mapping[str, Any]) -> None:
-        self.said = dict(said)
-        self.asked: list[list[str]] = []
+        self.responses = dict(said)
+        self.calls: list[list[str]] = []
 
     def __call__(self, argv: Sequence[str], timeout: float) -> Result:
         assert timeout > 0
-        self.asked.append(list(argv))
+        self.calls.append(list(argv))
         if argv[0] != "rabbitmqctl":
-            answer = self.said[argv[0]]
+            answer = self.responses[argv[0]]
         else:
             words = [word for word in argv[1:] if word not in ("--quiet", "--formatter", "json")]
             rest = words[words.index("--timeout") + 2 :]
             vhost = rest[rest.index("--vhost") + 1] if "--vhost" in rest else ""
-            answer = self.said.get(f"{rest[0]} {vhost}", self.said.get(rest[0], []))
+            answer = self.responses.get(f"{rest[0]} {vhost}", self.responses.get(rest[0], []))
         if callable(answer):
             answer = answer(argv)
         return answer if isinstance(answer, Result) else Result(0, json.dumps(answer), "")

@@ -10,7 +10,7 @@ from quorate.lib.ocf.daemon import Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.dispatch import perform
 from quorate.lib.ocf.log import Log
-from quorate.lib.probes.tcp import ProbeError, http_status
+from quorate.lib.probes.tcp import HealthCheckError, http_status
 from quorate.lib.rc import OcfError, Rc
 from quorate.lib.system.deadline import Deadline
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 
-class KeptLog(Log):
+class RecordingLog(Log):
     """Writes nowhere; *lines* is what was logged."""
 
     __slots__ = ("lines",)
@@ -40,7 +40,7 @@ class Service(Daemon):
     parameters = (
         Parameter("binary", default="/usr/bin/served", shortdesc="Program"),
         Parameter("port", "integer", "8080", shortdesc="Port", minimum=1, maximum=65535),
-        Parameter("probe_timeout", "time", "2s", shortdesc="Patience", minimum=1, maximum=60),
+        Parameter("check_timeout", "time", "2s", shortdesc="Patience", minimum=1, maximum=60),
         Parameter("owner", required=True, shortdesc="A required one"),
     )
     actions = (
@@ -60,10 +60,10 @@ class Service(Daemon):
     def listens_on(self) -> tuple[str, int]:
         return ("127.0.0.1", self.params.number("port"))
 
-    def probe_service(self, deadline: Deadline) -> None:
+    def check_health(self, deadline: Deadline) -> None:
         status = http_status(self.host, self.listens_on(), "/", deadline)
         if status >= 500:
-            raise ProbeError(f"answers with HTTP status {status}")
+            raise HealthCheckError(f"answers with HTTP status {status}")
 
 
 def context(
@@ -80,7 +80,7 @@ def context(
 ) -> Context:
     return Context(
         host,
-        log or KeptLog(),
+        log or RecordingLog(),
         instance=instance,
         action=action,
         timeout=timeout,
@@ -91,7 +91,7 @@ def context(
     )
 
 
-def act(
+def run_action(
     agent: type[Agent],
     host: Host,
     action: str,

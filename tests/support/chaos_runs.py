@@ -62,13 +62,13 @@ class Named:
     """A fault that has only its name."""
 
     name: str
-    about: str = "something breaks"
+    description: str = "something breaks"
 
-    def available(self, lab: object) -> str:
+    def unavailable_reason(self, lab: object) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: object, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: object, rng: random.Random) -> Iterator[Injected]:
         yield Injected((), "")
 
 
@@ -78,7 +78,7 @@ class Plan:
     in which requests fail, *events* are (seconds since the fault, kind, node, text)."""
 
     name: str
-    about: str
+    description: str
     injected: str
     silence: Mapping[str, float] = field(default_factory=dict)
     hold: float = 0.0
@@ -134,7 +134,7 @@ POWER = Plan(
 
 def history(plan: Plan, seed: int = 7) -> History:
     """The run of *plan*, the same for the same *seed*."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     fault = 7.2
     end = fault + max(plan.hold, plan.whole if plan.whole is not None else 60.0) + 5.0
     ops: list[Op] = []
@@ -144,16 +144,16 @@ def history(plan: Plan, seed: int = 7) -> History:
         while t < end:
             worker = min(range(6), key=busy.__getitem__)
             began = max(t, busy[worker])
-            took = usual * chance.lognormvariate(0.0, 0.35) * (3 if fault < began < fault + 9 else 1)
+            took = usual * rng.lognormvariate(0.0, 0.35) * (3 if fault < began < fault + 9 else 1)
             outcome, error, node = OK, "", NODES[number % 3]
             if silent[0] < began + took < silent[1]:
-                kind = chance.random()
+                kind = rng.random()
                 if kind < 0.25:
-                    outcome, error, took = FAIL, plan.error, 0.02 + chance.random() / 5
+                    outcome, error, took = FAIL, plan.error, 0.02 + rng.random() / 5
                 elif kind < 0.4:
-                    outcome, error, took = INFO, "OperationalError: (2013, 'Lost connection')", chance.random()
+                    outcome, error, took = INFO, "OperationalError: (2013, 'Lost connection')", rng.random()
                 else:
-                    took = silent[1] - began + chance.random() / 3
+                    took = silent[1] - began + rng.random() / 3
             if began > end:
                 break
             ops.append(
@@ -226,7 +226,7 @@ def outcome(plan: Plan, folder: Path, seed: int = 7, *, subfolder: str = "") -> 
         Verdict("sql-set", VALID, words, {"attempted": acknowledged + 3, "lost": 0, "unexpected": 0, "recovered": 2}),
         Verdict("queue-quorum", VALID, "all 800 messages arrived", {"published": 800, "lost": 0, "duplicated": 1}),
     )
-    scenario = Scenario(plan.name, plan.about, Named(plan.name), tuple(LOADS), plan.hold, expect=plan.expect)  # type: ignore[arg-type]
+    scenario = Scenario(plan.name, plan.description, Named(plan.name), tuple(LOADS), plan.hold, expect=plan.expect)  # type: ignore[arg-type]
     return Outcome(scenario, seed, place, made, verdicts, plan.trouble)
 
 
@@ -256,13 +256,11 @@ def thirty(folder: Path, rate: float = 20.0) -> list[Outcome]:
     made = []
     for number in range(30):
         base = (KILL, POWER)[number % 3 == 1]
-        chance = random.Random(number)
-        silence = {
-            name: value * chance.uniform(0.1, 3) for name, value in base.silence.items() if chance.random() < 0.7
-        }
+        rng = random.Random(number)
+        silence = {name: value * rng.uniform(0.1, 3) for name, value in base.silence.items() if rng.random() < 0.7}
         plan = Plan(
             f"{base.name}-{number:02d}",
-            base.about,
+            base.description,
             base.injected,
             silence,
             base.hold,
@@ -271,7 +269,9 @@ def thirty(folder: Path, rate: float = 20.0) -> list[Outcome]:
             expect=UNKNOWN if number == 11 else VALID,
         )
         if number == 4:
-            plan = Plan("two-nodes-off", plan.about, plan.injected, silence, 20.0, 80.0, base.events, verdicts=(LOST,))
+            plan = Plan(
+                "two-nodes-off", plan.description, plan.injected, silence, 20.0, 80.0, base.events, verdicts=(LOST,)
+            )
         if number == 9:
             plan = Plan(
                 "isolate-one",

@@ -1,6 +1,7 @@
 """A fake machine, and a fake cluster of them: files, processes, a clock, sockets and attributes, all in memory.
 
-Implements the protocols of ``lib/system/host.py``. What a test does not script is refused as the real machine would: no such
+Implements the protocols of ``lib/system/host.py``. What a test does not script is refused as the real machine
+would: no such
 file, connection refused, command not found.
 """
 
@@ -92,7 +93,7 @@ class FakeFiles:
         self.folders = {"/run"}
         # When files were last written; only what a test says.
         self.times: dict[str, float] = {}
-        self.room = 10**9
+        self.free_bytes = 10**9
         self.links: dict[str, str] = {}
         self.users = {"root", "keystone", "nova", "rabbitmq", "mysql", "www-data"}
 
@@ -174,7 +175,7 @@ class FakeFiles:
         return len(self.content.get(path, b""))
 
     def free(self, path: str) -> int:
-        return self.room
+        return self.free_bytes
 
     def newest(self, folder: str) -> float:
         return max((time for path, time in self.times.items() if path.startswith(f"{folder}/")), default=0.0)
@@ -262,11 +263,11 @@ class FakeAttributes:
     def __init__(self, cluster: FakeCluster, name: str) -> None:
         self._cluster = cluster
         self._name = name
-        self.away = False
+        self.unavailable = False
         self.unmanaged = ""
 
     def _check(self) -> None:
-        if self.away:
+        if self.unavailable:
             raise OcfError(ERR_GENERIC, "the cluster does not answer: Connection refused")
 
     def set(self, name: str, value: str) -> None:
@@ -315,7 +316,7 @@ class FakeHost:
         self.ran_as: dict[str, str] = {}
         self.environments: list[Mapping[str, str] | None] = []
         self.spawned: list[list[str]] = []
-        self.behave: Callable[[FakeProcess], object] = lambda process: None
+        self.on_spawn: Callable[[FakeProcess], object] = lambda process: None
         # Accounts that a test does not list here have uid 0, like the processes.
         self.uids: dict[str, int] = {}
         self.file_ids: dict[str, str] = {}
@@ -381,7 +382,7 @@ class FakeHost:
             raise FileNotFoundError(errno.ENOENT, "No such file or directory", argv[0])
         self.spawned.append(list(argv))
         process = self.add(argv[0].rpartition("/")[2][:15], env)
-        self.behave(process)
+        self.on_spawn(process)
         return process.pid
 
     def ended(self, pid: int) -> int | None:

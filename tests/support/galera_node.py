@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.election import WAIT, Position
 from quorate.lib.rc import SUCCESS, Rc
-from tests.support.calling import KeptLog, act
+from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeCluster, FakeHost
 
 PEERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3"}
@@ -22,11 +22,11 @@ class GaleraNode:
     def __init__(self, cluster: FakeCluster, name: str = "n1") -> None:
         self.host = FakeHost(name, cluster)
         self.name = name
-        self.log = KeptLog()
+        self.log = RecordingLog()
         self.host.files.put("/usr/sbin/mariadbd", mode=0o755)
         self.host.files.put("/var/lib/mysql/mysql/db.frm")
         self.host.files.folders |= {"/var/lib", "/var/lib/mysql"}
-        self.host.behave = lambda process: self.answer()
+        self.host.on_spawn = lambda process: self.answer()
 
     def grastate(self, seqno: int, safe: int) -> None:
         text = f"# GALERA saved state\nversion: 2.1\nuuid:    {U}\nseqno:   {seqno}\nsafe_to_bootstrap: {safe}\n"
@@ -65,7 +65,7 @@ class GaleraNode:
     def act(
         self, action: str, *, depth: int = 0, probe: bool = False, timeout: float = 60, **given: str
     ) -> tuple[Rc, str]:
-        return act(
+        return run_action(
             Galera,
             self.host,
             action,

@@ -9,7 +9,7 @@ from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.datadir import DETS_MAGIC
 from quorate.lib.rc import Rc
 from quorate.lib.system.host import Result
-from tests.support.calling import KeptLog, act
+from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import AMQP_START, FakeCluster, FakeHost
 
 PEERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3"}
@@ -25,7 +25,7 @@ class RabbitNode:
         self.host = FakeHost(name, cluster)
         self.name = name
         self.release = release
-        self.log = KeptLog()
+        self.log = RecordingLog()
         self.running = [f"rabbit@{name}"]
         self.members = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
         # What another broker says when it is asked; one that joins is none of them yet.
@@ -40,7 +40,7 @@ class RabbitNode:
         self.host.files.put("/var/lib/rabbitmq/.erlang.cookie", "sesame", 0o400)
         self.host.files.folders.add("/var/lib/rabbitmq")
         self.data = f"/var/lib/rabbitmq/mnesia/rabbit@{name}"
-        self.host.behave = self.come_up
+        self.host.on_spawn = self.come_up
         # The result of evaluating rabbitmq-env.conf.
         self.env = {"host": name, "RABBITMQ_NODENAME": "", "NODENAME": "", "MNESIA_BASE": "", "MNESIA_DIR": ""}
         self.host.commands["/bin/sh"] = lambda argv: Result(0, "\n".join(self.env.values()) + "\n", "")
@@ -244,7 +244,7 @@ class RabbitNode:
     def ctl_environment(self, words: list[str], vhost: str) -> Result:
         return Result(0, json.dumps({"rabbit": {"cluster_partition_handling": self.partition_handling}}), "")
 
-    def asked(self, command: str) -> list[list[str]]:
+    def calls_to(self, command: str) -> list[list[str]]:
         """Each call of *command* of one of the tools: its words."""
         return [argv[5:] for argv in self.host.ran if argv[4:5] == [command]]
 
@@ -258,7 +258,7 @@ class RabbitNode:
         recurring: bool = False,
         **given: str,
     ) -> tuple[Rc, str]:
-        return act(
+        return run_action(
             RabbitMQ,
             self.host,
             action,
@@ -273,7 +273,7 @@ class RabbitNode:
         )
 
 
-def say(cluster: FakeCluster, **words: str) -> None:
+def publish_states(cluster: FakeCluster, **words: str) -> None:
     for name, word in words.items():
         cluster.write(name, "quorate-rabbitmq", word)
 
@@ -281,7 +281,7 @@ def say(cluster: FakeCluster, **words: str) -> None:
 def started(cluster: FakeCluster, release: str = "3.10.8", **given: str) -> RabbitNode:
     """The first of three fresh nodes, which has formed its cluster."""
     node = RabbitNode(cluster, release=release)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     rc, reason = node.act("start", **given)
     assert (int(rc), reason) == (0, "")
     return node

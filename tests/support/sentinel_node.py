@@ -14,11 +14,11 @@ from pathlib import Path
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.probes.tcp import ProbeError, http_status
+from quorate.lib.probes.tcp import HealthCheckError, http_status
 from quorate.lib.sentinel.records import Watched
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
-from quorate.lib.system.process import look
+from quorate.lib.system.process import read_process
 
 ROOT = Path(__file__).parents[2]
 
@@ -29,23 +29,23 @@ class Glanced(Daemon):
     name = "glanced"
     parameters = (
         Parameter("port", "integer", "0", shortdesc="Port"),
-        Parameter("probe_timeout", "time", "2s", shortdesc="Patience"),
+        Parameter("check_timeout", "time", "2s", shortdesc="Patience"),
         Parameter("raises", "boolean", "false", shortdesc="Whether the agent is broken"),
         Parameter("excused", "boolean", "false", shortdesc="Whether silence is the backend's fault"),
     )
 
-    def glance(self, deadline: Deadline) -> str:
-        self._well = False
+    def sentinel_check(self, deadline: Deadline) -> str:
+        self._healthy = False
         if self.params.flag("raises"):
             raise RuntimeError("broken agent")
         if not self.params.number("port"):
             return ""
         try:
             status = http_status(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline)
-        except ProbeError as error:
-            return "" if error.silent and self.params.flag("excused") else error.seen
-        self._well = status == 200
-        return "" if self._well else f"answered {status}"
+        except HealthCheckError as error:
+            return "" if error.timed_out and self.params.flag("excused") else error.detail
+        self._healthy = status == 200
+        return "" if self._healthy else f"answered {status}"
 
 
 def load(name: str) -> type[Agent]:
@@ -185,7 +185,7 @@ class Node:
         return child
 
     def key(self, instance: str, pid: int) -> tuple[str, int, int]:
-        process = look(self.host, pid)
+        process = read_process(self.host, pid)
         assert process is not None
         return instance, pid, process.start
 

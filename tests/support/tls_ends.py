@@ -45,7 +45,7 @@ class TlsSocket:
         self.channel = context.wrap_bio(self.arriving, self.leaving, server_side=True)
         self.answer = answer
         self.clear = list(clear)
-        self.heard: list[bytes] = []
+        self.received: list[bytes] = []
         self.shaken = False
 
     def settimeout(self, value: float | None, /) -> None:
@@ -53,7 +53,7 @@ class TlsSocket:
 
     def sendall(self, data: bytes, /) -> None:
         if self.clear:
-            self.heard.append(data)
+            self.received.append(data)
             self.leaving.write(self.clear.pop(0))
             return
         self.arriving.write(data)
@@ -62,7 +62,7 @@ class TlsSocket:
                 self.channel.do_handshake()
                 self.shaken = True
             if heard := self.channel.read(100):
-                self.heard.append(heard)
+                self.received.append(heard)
                 if self.answer:
                     self.channel.write(self.answer)
                 else:

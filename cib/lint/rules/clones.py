@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import OURS
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.lint.repair import SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
 from quorate.cib.lint.rules.operations import ADDRESSES
@@ -294,7 +294,7 @@ def clone_notify_useless(subject: Subject) -> Iterator[Hit]:
             continue
         agents = [
             subject.agents.find(primitive.standard, primitive.provider, primitive.type)
-            if primitive.provider == OURS
+            if primitive.provider == QUORATE_PROVIDER
             else None
             for primitive in subject.facts.primitives_of(clone.id)
         ]

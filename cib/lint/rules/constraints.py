@@ -11,16 +11,16 @@ from lxml import etree
 from quorate.cib.lint.graph import cycles, longest
 from quorate.cib.lint.repair import Remove
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
-from quorate.cib.query.cluster import Facts
-from quorate.cib.query.constraints import JOINT, Edge, kind_of, mentioned
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.constraints import JOINT, Edge, kind_of, referenced_resources
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.values import INFINITY, boolean, score, shown
+from quorate.cib.query.values import INFINITY, boolean, format_score, score
 from quorate.cib.topology.yaml_source import suggest
 
 _CONSTRAINTS = ("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")
 
 
-def _constraints(facts: Facts) -> Iterator[etree._Element]:
+def _constraints(facts: CibView) -> Iterator[etree._Element]:
     for element in facts.configuration.iterfind("constraints/*"):
         if element.tag in _CONSTRAINTS:
             yield element
@@ -39,7 +39,7 @@ def constraint_unknown_resource(subject: Subject) -> Iterator[Hit]:
     ordered, told = sorted(known), 0
     for constraint in _constraints(facts):
         missing = []
-        for name, element in mentioned(constraint):
+        for name, element in referenced_resources(constraint):
             if name not in known and re.sub(r":\d+$", "", name) not in known:
                 missing.append((name, element))
         for number, (name, element) in enumerate(missing):
@@ -176,7 +176,7 @@ def location_beats_stickiness(subject: Subject) -> Iterator[Hit]:
             continue
         if ordered[0] - ordered[-1] > stickiness > 0:
             element = _strongest(facts, name)
-            text = f"{name} has stickiness {stickiness}, and prefers a node by {shown(ordered[0] - ordered[-1])}"
+            text = f"{name} has stickiness {stickiness}, and prefers a node by {format_score(ordered[0] - ordered[-1])}"
             yield Hit(element, text)
 
 
@@ -197,7 +197,7 @@ def location_tie_without_stickiness(subject: Subject) -> Iterator[Hit]:
             yield Hit(_strongest(facts, name), text)
 
 
-def _preferences(facts: Facts) -> dict[str, dict[str, int]]:
+def _preferences(facts: CibView) -> dict[str, dict[str, int]]:
     """The scores by node of each resource that is no clone and has plain locations only."""
     found: dict[str, dict[str, int]] = defaultdict(dict)
     ruled = set()
@@ -216,7 +216,7 @@ def _preferences(facts: Facts) -> dict[str, dict[str, int]]:
     }
 
 
-def _stickiness(facts: Facts, name: str) -> int | None:
+def _stickiness(facts: CibView, name: str) -> int | None:
     """What keeps *name* where it is: the sum over a group's members. None when a rule decides, or it is unknown."""
     total = 0
     members = list(facts.primitives_of(name))
@@ -228,7 +228,7 @@ def _stickiness(facts: Facts, name: str) -> int | None:
     return min(total, INFINITY) if members else None
 
 
-def _strongest(facts: Facts, name: str) -> etree._Element:
+def _strongest(facts: CibView, name: str) -> etree._Element:
     mine = [location for location in facts.locations if name in location.resources and location.score is not None]
     return max(mine, key=lambda location: location.score or 0).element
 
@@ -386,7 +386,7 @@ def colocation_chain(subject: Subject) -> Iterator[Hit]:
 def constraint_inside_clone(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
     for constraint in _constraints(facts):
-        for name, element in mentioned(constraint):
+        for name, element in referenced_resources(constraint):
             clone = facts.clone_of(name)
             if clone is not None and clone.id != name and clone.kind == "clone":
                 yield Hit(element, f"{constraint.get('id')} names {name}, which is in the clone {clone.id}")
@@ -405,7 +405,7 @@ def constraint_on_group_member(subject: Subject) -> Iterator[Hit]:
     for constraint in _constraints(facts):
         if constraint.tag == "rsc_order":
             continue
-        for name, element in mentioned(constraint):
+        for name, element in referenced_resources(constraint):
             primitive = facts.by_id.get(name)
             if primitive is not None and primitive.containers and facts.clone_of(name) is None:
                 yield Hit(element, f"{constraint.get('id')} names {name}, which is in the group {primitive.top}")
@@ -448,7 +448,7 @@ def rule_date_empty(subject: Subject) -> Iterator[Hit]:
 )
 def ticket_fence_without_fencing(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    for element in facts.configuration.iterfind("constraints/rsc_ticket") if not facts.fencing_on else ():
+    for element in facts.configuration.iterfind("constraints/rsc_ticket") if not facts.fencing_enabled else ():
         if element.get("loss-policy") == "fence":
             yield Hit(element, f"{element.get('id')} has loss-policy=fence, and fencing is off")
 

@@ -38,7 +38,7 @@ def fencing_off(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_no_device(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    if facts.fencing_on and not facts.devices and not facts.watchdog and facts.primitives:
+    if facts.fencing_enabled and not facts.devices and not facts.watchdog and facts.primitives:
         section = facts.configuration.find("resources")
         yield Hit(facts.configuration if section is None else section, "no fencing device is configured")
 
@@ -53,7 +53,7 @@ def fencing_no_device(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_node_unreachable(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    if not facts.fencing_on or not facts.devices or facts.watchdog:
+    if not facts.fencing_enabled or not facts.devices or facts.watchdog:
         return
     if any(device.hosts is None for device in facts.devices):
         return
@@ -166,7 +166,7 @@ def fencing_level_twice(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_devices_without_levels(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    if not facts.fencing_on:
+    if not facts.fencing_enabled:
         return
     general = any(level.target is None for level in facts.levels)
     levelled = {level.target for level in facts.levels}
@@ -186,7 +186,7 @@ def fencing_devices_without_levels(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_on_its_victim(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    if boolean(value(facts.properties, "symmetric-cluster")) is False or not facts.fencing_on:
+    if boolean(value(facts.properties, "symmetric-cluster")) is False or not facts.fencing_enabled:
         return
     ruled = {name for location in facts.locations if location.rules for name in location.resources}
     banned = {
@@ -273,7 +273,7 @@ def fencing_agent_for_tests(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_race(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    if len(facts.members) != 2 or not facts.fencing_on or not facts.devices:
+    if len(facts.members) != 2 or not facts.fencing_enabled or not facts.devices:
         return
     delayed = bool(milliseconds(value(facts.properties, "priority-fencing-delay")))
     for device in facts.devices:
@@ -320,7 +320,7 @@ def fencing_startup_off(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_not_required(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    for primitive in facts.services if facts.fencing_on else ():
+    for primitive in facts.services if facts.fencing_enabled else ():
         pair = primitive.meta.get("requires")
         cloned = any(facts.container_by_id[name].kind != "group" for name in primitive.containers)
         if pair is not None and pair.value.lower() in ("nothing", "quorum") and not cloned:
@@ -336,7 +336,7 @@ def fencing_not_required(subject: Subject) -> Iterator[Hit]:
 )
 def fencing_on_fail_without(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
-    for primitive in () if facts.fencing_on else facts.primitives:
+    for primitive in () if facts.fencing_enabled else facts.primitives:
         for operation in primitive.operations:
             if operation.on_fail == "fence":
                 yield Hit(operation.element, f"{primitive.id}: {operation.name} has on-fail=fence, and fencing is off")

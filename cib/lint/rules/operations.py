@@ -192,13 +192,13 @@ def timeout_below_advice(subject: Subject) -> Iterator[Hit]:
         seen = set()
         for operation in primitive.operations:
             seen.add(operation.name)
-            advised = metadata.advised(operation.name, operation.role)
+            advised = metadata.advised_timeout(operation.name, operation.role)
             if advised is not None and operation.enabled and 0 < operation.timeout < advised:
                 yield Hit(operation.element, _short(primitive, operation.name, operation.timeout, advised))
         default = milliseconds(value(subject.facts.op_defaults, "timeout")) or 20_000
         promotable = any(subject.facts.container_by_id[name].promotable for name in primitive.containers)
         for name in ("start", "stop", *(("promote", "demote") if promotable else ())):
-            advised = metadata.advised(name)
+            advised = metadata.advised_timeout(name)
             if name not in seen and advised is not None and default < advised:
                 yield Hit(primitive.element, _short(primitive, name, default, advised) + ", as nothing is given")
 
@@ -264,7 +264,7 @@ def on_fail_block(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.primitives:
         for operation in primitive.operations:
             # Without fencing that is what a failed stop comes to anyhow.
-            usual = operation.name == "stop" and not subject.facts.fencing_on
+            usual = operation.name == "stop" and not subject.facts.fencing_enabled
             if operation.on_fail == "block" and operation.enabled and not usual:
                 yield Hit(operation.element, f"{primitive.id}: {operation.name} has on-fail=block")
 

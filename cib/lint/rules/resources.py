@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 
 from quorate.agents.registry import BY_NAME
-from quorate.cib.agent_metadata import OURS, AgentParameter
+from quorate.cib.agent_metadata import QUORATE_PROVIDER, AgentParameter
 from quorate.cib.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
 from quorate.cib.lint.rules.operations import ADDRESSES
@@ -114,7 +114,7 @@ def resource_never_promoted(subject: Subject) -> Iterator[Hit]:
 )
 def agent_unknown(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.services:
-        if primitive.standard == "ocf" and primitive.provider == OURS and primitive.type not in BY_NAME:
+        if primitive.standard == "ocf" and primitive.provider == QUORATE_PROVIDER and primitive.type not in BY_NAME:
             yield Hit(
                 primitive.element, f"{primitive.id}: there is no {primitive.agent}{suggest(primitive.type, BY_NAME)}"
             )
@@ -129,7 +129,11 @@ def agent_unknown(subject: Subject) -> Iterator[Hit]:
 )
 def agent_not_installed(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.services:
-        if primitive.standard != "ocf" or primitive.provider == OURS or primitive.agent == "ocf:pacemaker:remote":
+        if (
+            primitive.standard != "ocf"
+            or primitive.provider == QUORATE_PROVIDER
+            or primitive.agent == "ocf:pacemaker:remote"
+        ):
             continue
         found = subject.agents.find(primitive.standard, primitive.provider, primitive.type)
         if found is None and subject.agents.provides(primitive.provider):
@@ -195,7 +199,7 @@ def parameter_missing(subject: Subject) -> Iterator[Hit]:
 )
 def parameter_bad_value(subject: Subject) -> Iterator[Hit]:
     for primitive, known in _known(subject):
-        agent = BY_NAME.get(primitive.type) if primitive.provider == OURS else None
+        agent = BY_NAME.get(primitive.type) if primitive.provider == QUORATE_PROVIDER else None
         declared = {each.name: each for each in agent.parameters} if agent else {}
         for name, pair in primitive.parameters.items():
             if name in declared:

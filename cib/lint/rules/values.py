@@ -19,7 +19,7 @@ _ROLES = one_of("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave
 
 PROPERTIES: Mapping[str, Kind] = {
     **options.CLUSTER,
-    **dict.fromkeys(options.NOT_YOURS, _ANY),
+    **dict.fromkeys(options.RESERVED_PROPERTIES, _ANY),
     "stonith-enabled": FLAG,
     "have-watchdog": FLAG,
     "stonith-action": one_of("reboot", "off", "poweroff"),
@@ -94,7 +94,7 @@ def property_bad_value(subject: Subject) -> Iterator[Hit]:
     for name, pair in _properties(subject):
         kind = PROPERTIES.get(name)
         if kind is not None and not fits(kind, pair.value):
-            yield Hit(pair.element, f"{name}={pair.value} must be {kind.wanted}")
+            yield Hit(pair.element, f"{name}={pair.value} must be {kind.description}")
 
 
 def _properties(subject: Subject) -> Iterator[tuple[str, Pair]]:
@@ -134,7 +134,7 @@ def meta_bad_value(subject: Subject) -> Iterator[Hit]:
     for owner, pair in _metas(subject):
         kind = META.get(pair.name)
         if kind is not None and not fits(kind, pair.value):
-            yield Hit(pair.element, f"{owner}: {pair.name}={pair.value} must be {kind.wanted}")
+            yield Hit(pair.element, f"{owner}: {pair.name}={pair.value} must be {kind.description}")
 
 
 def _metas(subject: Subject) -> Iterator[tuple[str, Pair]]:

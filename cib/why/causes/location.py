@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.query.values import INFINITY, shown
+from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.constraints import Preference, locations, preferences, together
@@ -76,9 +76,11 @@ def outscored(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
         return
     here, there = _points(s, r, node), _points(s, r, best)
     if scores[best] > scores[node]:
-        text = f"{best} has the higher score, {shown(scores[best])} against {shown(scores[node])} of {node}"
+        text = (
+            f"{best} has the higher score, {format_score(scores[best])} against {format_score(scores[node])} of {node}"
+        )
     else:
-        text = f"{best} and {node} have the same score ({shown(scores[node])}), and {best} was chosen"
+        text = f"{best} and {node} have the same score ({format_score(scores[node])}), and {best} was chosen"
     details = [f"{name}: {', '.join(found)}" for name, found in ((best, there), (node, here)) if found]
     elements = [each.id for name in (best, node) for each in preferences(s.facts, r.id, name)]
     stuck = s.facts.meta(r.id, "resource-stickiness")
@@ -98,12 +100,12 @@ def outscored(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
 
 def _points(s: Situation, r: Resource, node: str) -> list[str]:
     """What makes up the score of a node, as far as constraints and stickiness do."""
-    found = [f"{each.id} {shown(each.score)}" for each in preferences(s.facts, r.id, node) if each.score]
+    found = [f"{each.id} {format_score(each.score)}" for each in preferences(s.facts, r.id, node) if each.score]
     stuck = s.facts.meta(r.id, "resource-stickiness")
     if node in s.where(r.id) and stuck and stuck.value != "0":
         found.append(f"stickiness {stuck.value} ({stuck.id})")
     names = set(s.facts.names(r.id))
     for each in together(s.facts):
         if each.rsc in names and node in s.where(each.other) and each.score and not each.group:
-            found.append(f"{each.id} {shown(each.score)}")
+            found.append(f"{each.id} {format_score(each.score)}")
     return found

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.query.values import INFINITY, shown
+from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.causes.clone_limits import clone_node_limit, multiply_active
@@ -81,7 +81,7 @@ def _pulled(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
 def _preferred(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
     for each in preferences(s.facts, r.id, node):
         if each.score > 0:
-            points = shown(each.score)
+            points = format_score(each.score)
             by = f" by its rule {each.rule}" if each.rule else ""
             yield Cause("preference", f"{each.id} prefers {node} with {points}{by}", (each.id,), node)
 

@@ -39,7 +39,7 @@ class Ctl:
         argv = ["rabbitmqctl", "--quiet", *self._node, "--timeout", f"{self._timeout:.0f}", *words]
         result = self._run(argv, self._timeout + 5)
         if result.rc == _MISSING:
-            raise Unavailable(f"rabbitmqctl cannot be run: {result.words()} (--lab, --node and --via say where)")
+            raise Unavailable(f"rabbitmqctl cannot be run: {result.last_line()} (--lab, --node and --via say where)")
         if result.rc:
             raise Failed(f"rabbitmqctl {words[0]}: {_complaint(result)}")
         return result.out
@@ -69,4 +69,4 @@ class Ctl:
 def _complaint(result: Result) -> str:
     """What went wrong: the line that says so, since help on how to call it may follow."""
     lines = [line.strip() for line in (result.err + "\n" + result.out).splitlines()]
-    return next((line for line in lines if line.startswith("Error")), result.words())
+    return next((line for line in lines if line.startswith("Error")), result.last_line())

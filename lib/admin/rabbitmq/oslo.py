@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from quorate.lib.admin.rabbitmq.state import Queue
 from quorate.lib.errors import Problem
-from quorate.lib.version import numbers
+from quorate.lib.version import version_tuple
 
 SECTION = "oslo_messaging_rabbit"
 NEWEST = "17.3"
@@ -50,7 +50,7 @@ class Setting:
 
 def parse_version(text: str) -> tuple[int, ...]:
     """``14.7.0`` as numbers. Raises :class:`Problem` for what is none, and for one that has no quorum queues."""
-    found = numbers(text)
+    found = version_tuple(text)
     if len(found) < 2:
         raise Problem(f"--oslo {text}: a version of oslo.messaging looks like 14.7.0")
     if found < QUORUM_SINCE:

@@ -40,7 +40,7 @@ def ask(run: Run) -> Seen:
     if result.rc == _MISSING:
         raise Unavailable("crm_mon cannot be run here: Pacemaker has to be asked whether the node is down")
     if result.rc:
-        raise Failed(f"Pacemaker does not tell whether the node is down: {result.words()}")
+        raise Failed(f"Pacemaker does not tell whether the node is down: {result.last_line()}")
     return parse(result.out)
 
 

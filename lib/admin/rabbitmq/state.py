@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from quorate.lib.version import numbers
+from quorate.lib.version import version_tuple
 
 Definition = Mapping[str, object]
 """The keys of a policy or the arguments of a queue, as RabbitMQ names them: ``ha-mode``, ``x-expires``."""
@@ -121,7 +121,7 @@ class Members:
     @property
     def version(self) -> tuple[int, ...]:
         """The oldest version that runs, as numbers; empty if none was told."""
-        return min((numbers(text) for text in self.versions.values() if numbers(text)), default=())
+        return min((version_tuple(text) for text in self.versions.values() if version_tuple(text)), default=())
 
 
 @dataclass(frozen=True)

@@ -22,7 +22,7 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import archive
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.process import Signal
-from quorate.lab.workloads.queue import forget_queues
+from quorate.lab.workloads.queue import delete_old_queues
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import without_data
 
@@ -75,7 +75,7 @@ def test_a_broker_that_forgets_its_messages_is_caught(lab: Lab, tmp_path: Path) 
         with broken(lab, "rabbitmq", "forgetful_rabbitmq.py"):
             outcome = run.run(scenario, lab, tmp_path / "out", seed=1)
     finally:
-        forget_queues(lab)
+        delete_old_queues(lab)
     seen = {verdict.checker: verdict for verdict in outcome.verdicts}
     assert outcome.expected, outcome.verdicts
     assert judged(outcome)["recovery"] == VALID, seen["recovery"]

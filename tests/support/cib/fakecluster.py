@@ -10,10 +10,10 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration
-from quorate.cib.plan.apply import Patience
-from quorate.cib.plan.cluster import Ran
+from quorate.cib.plan.apply import SettleTimeout
+from quorate.cib.plan.cluster import CommandResult
 from quorate.cib.scheduler.runner import Injection, parse, running, simulate
-from quorate.cib.scheduler.synthetic_status import pretend_promotable
+from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 
 SMALL = """\
 <cib crm_feature_set="3.16.1" validate-with="pacemaker-3.7" admin_epoch="0" epoch="7" num_updates="3" have-quorum="1">
@@ -74,7 +74,7 @@ class FakeCluster:
         self.commands: list[tuple[str, ...]] = []
         self.files: dict[str, str] = {}
         self.shadows: dict[str, str] = {}
-        self.refusal: Ran | None = None
+        self.refusal: CommandResult | None = None
 
     @property
     def root(self) -> etree._Element:
@@ -87,13 +87,13 @@ class FakeCluster:
         root.set("epoch", str(int(root.get("epoch", "0")) + 1))
         self.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         """Do what the command would."""
         assert timeout > 0
         self.commands.append(tuple(argv))
         match tuple(argv):
             case ("cibadmin", "--query"):
-                return Ran(0, self.file.read_text(), "")
+                return CommandResult(0, self.file.read_text(), "")
             case ("cibadmin", "--patch", *_):
                 self.idle = False
                 self.before_load()
@@ -119,10 +119,10 @@ class FakeCluster:
             case ("rm", "-f", path):
                 self.files.pop(path, None)
             case _:
-                return Ran(127, "", f"{argv[0]}: not found")
-        return Ran(0, "", "")
+                return CommandResult(127, "", f"{argv[0]}: not found")
+        return CommandResult(0, "", "")
 
-    def _patch(self, patch: str) -> Ran:
+    def _patch(self, patch: str) -> CommandResult:
         environment = {**os.environ, "CIB_file": str(self.file), "PCMK_logfile": "none"}
         done = subprocess.run(
             ["cibadmin", "--patch", "--xml-pipe"],
@@ -132,14 +132,14 @@ class FakeCluster:
             env=environment,
             check=False,
         )
-        return Ran(done.returncode, done.stdout, done.stderr)
+        return CommandResult(done.returncode, done.stdout, done.stderr)
 
-    def _delete(self, xpath: str) -> Ran:
+    def _delete(self, xpath: str) -> CommandResult:
         root = self.root
         for element in root.xpath(xpath):
             element.getparent().remove(element)
         self.file.write_text(etree.tostring(root, encoding="unicode"))
-        return Ran(0, "", "")
+        return CommandResult(0, "", "")
 
     def _commit(self, shadow: etree._Element) -> None:
         root = self.root
@@ -147,23 +147,23 @@ class FakeCluster:
         root.set("epoch", str(int(root.get("epoch", "0")) + 1))
         self.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    def _act(self) -> Ran:
+    def _act(self) -> CommandResult:
         if self.waits_in_vain:
-            return Ran(124, "", "Pending actions: start of d")
+            return CommandResult(124, "", "Pending actions: start of d")
         if self.idle:
-            return Ran(0, "", "")
+            return CommandResult(0, "", "")
         self.idle = True
         failing = [each for each in self.failing if f'id="{each.value.split("_")[0]}"' in self.file.read_text()]
         for _ in range(3):
             run = simulate(self.file.read_text(), failing)
             root = parse(run.after)
-            pretend_promotable(root, {(each.resource, each.node) for each in run.active})
+            add_promotion_scores(root, {(each.resource, each.node) for each in run.active})
             self.file.write_text(etree.tostring(root, encoding="unicode"))
             if not run.steps:
                 break
-        return Ran(0, "", "")
+        return CommandResult(0, "", "")
 
-    def _cleanup(self, name: str) -> Ran:
+    def _cleanup(self, name: str) -> CommandResult:
         root = self.root
         for resource in root.iterfind(f"status//lrm_resource[@id='{name}']"):
             for operation in list(resource):
@@ -174,7 +174,7 @@ class FakeCluster:
         self.file.write_text(etree.tostring(root, encoding="unicode"))
         self.failing = ()
         self.idle = False
-        return Ran(0, "", "")
+        return CommandResult(0, "", "")
 
 
 class Clock:
@@ -192,7 +192,7 @@ class Clock:
         self.time += seconds
 
 
-def patient(deadline: float = 30.0) -> Patience:
+def patient(deadline: float = 30.0) -> SettleTimeout:
     """A patience that costs no time."""
     clock = Clock()
-    return Patience(deadline, clock.now, clock.sleep)
+    return SettleTimeout(deadline, clock.now, clock.sleep)

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from quorate.agents.registry import BY_NAME
 from quorate.lab.cluster import health
-from quorate.lab.cluster.crm_mon import under_way
+from quorate.lab.cluster.crm_mon import pending_operations
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.exec import ExecResult
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
@@ -32,7 +32,7 @@ def maintained(lab: Lab) -> Iterator[None]:
         lab.settle()
         lab.exec(first, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
         lab.wait_healthy(240)
-        health.wait_whole(lab)
+        health.wait_serving(lab)
 
 
 def await_rest(lab: Lab, patience: float = 150.0) -> None:
@@ -42,7 +42,7 @@ def await_rest(lab: Lab, patience: float = 150.0) -> None:
     stands still until the operation's timeout and cluster-delay (60 s) are over.
     """
     until = time.monotonic() + patience
-    while busy := under_way(lab.cib()):
+    while busy := pending_operations(lab.cib()):
         assert time.monotonic() < until, f"still under way after {patience:.0f} s of maintenance: {', '.join(busy)}"
         time.sleep(0.5)
 

@@ -8,7 +8,7 @@ import syslog
 import pytest
 
 from quorate.agents.launch import CLASSES, load
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.log import Log
 from quorate.lib.rc import NOT_RUNNING, SUCCESS
@@ -23,7 +23,7 @@ VARIABLES = (INSTANCE, TIMEOUT, "OCF_CHECK_LEVEL", "OCF_RESKEY_CRM_meta_on_node"
 def installed_host(name: str) -> FakeHost:
     """Return a host that passes validation, and on which the service exits as soon as it starts."""
     host = FakeHost()
-    host.files.folders.update((RUN, "/var/lib"))
+    host.files.folders.update((RUN_DIR, "/var/lib"))
     for parameter in load(name).parameters:
         if parameter.name in ("binary", "ctl", "ini", "config", "envvars"):
             host.files.put(parameter.default or "", mode=0o750)
@@ -31,7 +31,7 @@ def installed_host(name: str) -> FakeHost:
             host.files.folders.add(parameter.default or "")
             for entry in ("mysql/db.frm", "mysql.ibd", ".erlang.cookie"):
                 host.files.put(f"{parameter.default}/{entry}")
-    host.behave = lambda process: process.end(1)
+    host.on_spawn = lambda process: process.end(1)
     return host
 
 
@@ -46,7 +46,7 @@ def test_every_action_handles_malformed_values(name: str, monkeypatch: pytest.Mo
         host = installed_host(name)
         if running:
             main = host.add("main")
-            host.files.put(f"{RUN}/{name}.pid", f"{main.pid} {main.start}")
+            host.files.put(f"{RUN_DIR}/{name}.pid", f"{main.pid} {main.start}")
         environ = {"OCF_RESKEY_peers": "n1=127.0.0.1", TIMEOUT: "10000", key: value}
         environ["OCF_RESKEY_CRM_meta_interval"] = "0" if action == "probe" else "10000"
         began = host.clock.now

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.sentinel import Sentinel, parse_watch
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.sentinel.records import FOLDER, SOCKET
-from tests.support.calling import KeptLog, act
+from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeHost, FakeProcess
 
 BINARY = "/usr/sbin/quorate-sentinel"
@@ -18,12 +18,12 @@ BINARY = "/usr/sbin/quorate-sentinel"
 def host() -> FakeHost:
     made = FakeHost()
     made.files.put(BINARY, mode=0o755)
-    made.behave = lambda process: made.clock.at(0.3, lambda: made.serve(SOCKET, b"pong\n", closes=True))
+    made.on_spawn = lambda process: made.clock.at(0.3, lambda: made.serve(SOCKET, b"pong\n", closes=True))
     return made
 
 
-def run(host: FakeHost, action: str, log: KeptLog | None = None, **given: str):  # type: ignore[no-untyped-def]
-    return act(Sentinel, host, action, given, instance="sentinel", log=log)
+def run(host: FakeHost, action: str, log: RecordingLog | None = None, **given: str):  # type: ignore[no-untyped-def]
+    return run_action(Sentinel, host, action, given, instance="sentinel", log=log)
 
 
 def started(host: FakeHost, **given: str) -> FakeProcess:
@@ -97,14 +97,14 @@ def test_the_program_must_be_there(host: FakeHost) -> None:
 
 
 def test_the_daemon_logs_where_the_cluster_does_unless_told(host: FakeHost) -> None:
-    log = KeptLog()
+    log = RecordingLog()
     log.environ = {"PCMK_logfile": "/var/log/pacemaker/pacemaker.log"}
     assert run(host, "start", log=log) == (SUCCESS, "")
     assert list(host.processes.values())[-1].environ["HA_logfile"] == "/var/log/pacemaker/pacemaker.log"
 
 
 def test_a_log_of_its_own(host: FakeHost) -> None:
-    assert act(Sentinel, host, "start", {"log": "/var/log/s.log"}, instance="sentinel") == (SUCCESS, "")
+    assert run_action(Sentinel, host, "start", {"log": "/var/log/s.log"}, instance="sentinel") == (SUCCESS, "")
     assert list(host.processes.values())[-1].environ["HA_logfile"] == "/var/log/s.log"
 
 
@@ -135,14 +135,14 @@ def test_a_daemon_without_its_socket_is_failed(host: FakeHost) -> None:
 
 
 def test_records_belong_to_the_services(host: FakeHost) -> None:
-    host.files.folders |= {RUN, FOLDER}
+    host.files.folders |= {RUN_DIR, FOLDER}
     for name in ("keystone", "sentinel"):
         host.files.write(f"{FOLDER}/{name}", b"{}")
     before = {path: data for path, data in host.files.content.items() if path.startswith(FOLDER)}
     started(host)
     assert run(host, "monitor") == (SUCCESS, "")
-    assert act(Sentinel, host, "monitor", {}, instance="sentinel", probe=True) == (SUCCESS, "")
-    assert run(host, "reload-agent", probe_timeout="7s") == (SUCCESS, "")
+    assert run_action(Sentinel, host, "monitor", {}, instance="sentinel", probe=True) == (SUCCESS, "")
+    assert run(host, "reload-agent", check_timeout="7s") == (SUCCESS, "")
     assert run(host, "stop") == (SUCCESS, "")
     assert {path: data for path, data in host.files.content.items() if path.startswith(FOLDER)} == before
     assert not Sentinel.watched

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.files import write_whole
+from quorate.cib.files import write_atomically
 from quorate.lib.errors import Problem
 
 
 def test_new_file_has_the_mode_that_the_umask_leaves(tmp_path: Path) -> None:
     old = os.umask(0o027)
     try:
-        write_whole(tmp_path / "out", "text\n")
+        write_atomically(tmp_path / "out", "text\n")
     finally:
         os.umask(old)
     assert (tmp_path / "out").read_text() == "text\n"
@@ -27,7 +27,7 @@ def test_existing_file_keeps_its_mode_and_a_link_stays_a_link(tmp_path: Path) ->
     (tmp_path / "real").write_text("old")
     (tmp_path / "real").chmod(0o600)
     (tmp_path / "link").symlink_to("real")
-    write_whole(tmp_path / "link", "new")
+    write_atomically(tmp_path / "link", "new")
     assert (tmp_path / "link").is_symlink()
     assert (tmp_path / "real").read_text() == "new"
     assert stat.S_IMODE((tmp_path / "real").stat().st_mode) == 0o600
@@ -41,16 +41,16 @@ def test_a_failure_leaves_the_old_content_and_nothing_else(tmp_path: Path, monke
 
     monkeypatch.setattr(os, "fsync", full)
     with pytest.raises(Problem, match=r"out: cannot be written: No space left on device$"):
-        write_whole(tmp_path / "out", "new")
+        write_atomically(tmp_path / "out", "new")
     assert (tmp_path / "out").read_text() == "old"
     assert os.listdir(tmp_path) == ["out"]
 
 
 def test_missing_folder_and_folder_as_file(tmp_path: Path) -> None:
     with pytest.raises(Problem, match="cannot be written: No such file or directory"):
-        write_whole(tmp_path / "no" / "out", "x")
+        write_atomically(tmp_path / "no" / "out", "x")
     with pytest.raises(Problem, match="cannot be written: Is a directory"):
-        write_whole(tmp_path, "x")
+        write_atomically(tmp_path, "x")
 
 
 def test_a_pipe_is_written_and_stays_a_pipe(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_a_pipe_is_written_and_stays_a_pipe(tmp_path: Path) -> None:
     os.mkfifo(pipe)
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
     try:
-        write_whole(pipe, "text")
+        write_atomically(pipe, "text")
         assert os.read(reader, 100) == b"text"
     finally:
         os.close(reader)

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from quorate.cib.document import parse_document
 from quorate.cib.lint.run import choose, lint
-from quorate.cib.plan.reloading import of_cluster
+from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import verify
 from quorate.cib.why.changes import set_meta
@@ -75,7 +75,7 @@ def test_entities_are_refused(dtd: str) -> None:
 @pytest.mark.parametrize("agent", ["ocf:heartbeat:../../../../../tmp/x", "ocf:..:x"])
 def test_plan_runs_no_program_outside_the_ocf_directory(agent: str) -> None:
     cluster = Mock()
-    assert of_cluster(cluster)(agent) is None
+    assert read_reloadable_parameters(cluster)(agent) is None
     cluster.run.assert_not_called()
 
 
@@ -86,7 +86,7 @@ def test_proposed_commands_are_quoted_for_the_shell() -> None:
     assert name in shlex.split(change.pcs)
 
 
-@pytest.mark.parametrize(("setting", "findings"), [("probe_timeout=48h", 1), ("port=70000", 1), ("port=3307", 0)])
+@pytest.mark.parametrize(("setting", "findings"), [("check_timeout=48h", 1), ("port=70000", 1), ("port=3307", 0)])
 def test_lint_checks_the_ranges_of_our_parameters(setting: str, findings: int) -> None:
     document = parse_document(f"primitive g ocf:quorate:galera params {setting}", "input")
     assert len(lint(document, choose(["parameter-bad-value"]))) == findings

@@ -110,10 +110,10 @@ def test_run_says_what_is_wrong_with_a_value(capsys: Captured, flags: list[str])
 
 
 def test_run_takes_dashes_and_underscores(capsys: Captured) -> None:
-    for flag in ("--probe-timeout", "--probe_timeout"):
+    for flag in ("--probe-timeout", "--check_timeout"):
         rc, out, _ = quorate(capsys, "run", "keystone", "monitor", nobody(), flag, "soon")
         assert rc == 6
-        assert "parameter probe_timeout must be a time" in out
+        assert "parameter check_timeout must be a time" in out
 
 
 def test_run_as_a_probe_misses_no_parameter(capsys: Captured) -> None:

@@ -112,7 +112,7 @@ def test_a_lab_that_is_there_is_used_as_it_is_unless_told_otherwise(
 ) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     state.write("mine", state.Record(13))
-    state.keep_topology("mine", "nodes: []")
+    state.save_topology("mine", "nodes: []")
     asked: list[tuple[str, int]] = []
 
     def bring_up(name: str, source: Path, subnet: str | None, release: int, progress: object) -> None:

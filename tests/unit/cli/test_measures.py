@@ -15,18 +15,18 @@ from quorate.cli import sentinel as commands
 from quorate.cli.lab import bench
 from quorate.cli.main import quorate_command
 from quorate.lab.bench import detection_time, false_positives, idle_cpu, recovery_time
-from quorate.lab.bench.detection_time import Column, Reaction
+from quorate.lab.bench.detection_time import Column, Detection
 from quorate.lab.cluster import sentinels
 from quorate.lib.errors import Failed, Problem
 
-SEEN = [Reaction("keystone", "n1", 0.03, 0.09, 3.5), Reaction("galera", "n2", None, 7.0, 20.0)]
+SEEN = [Detection("keystone", "n1", 0.03, 0.09, 3.5), Detection("galera", "n2", None, 7.0, 20.0)]
 STATUS = sentinels.Status(
     "n1",
     99,
     1790000000.0,
     1,
     (sentinels.Watch("keystone", "keystone", 7, "alive", 0, "", 0.4, 1),),
-    (sentinels.Told(1790000100.0, "keystone", "the process ended", "told"),),
+    (sentinels.FailureReport(1790000100.0, "keystone", "the process ended", "told"),),
     1,
 )
 
@@ -70,7 +70,7 @@ def test_a_reaction_is_kept_and_put_beside_another(
 ) -> None:
     asked: list[detection_time.Settings] = []
 
-    def measure(opened: Any, settings: detection_time.Settings, progress: Any) -> list[Reaction]:
+    def measure(opened: Any, settings: detection_time.Settings, progress: Any) -> list[Detection]:
         asked.append(settings)
         return SEEN
 

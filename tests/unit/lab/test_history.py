@@ -113,7 +113,7 @@ def test_a_client_that_never_came_back(tmp_path: Path) -> None:
     (op,) = [op for op in history.ops if op.index == gone["i"]]
     assert (op.outcome, op.ended, op.error) == (INFO, told.ops[-1].ended, "did not complete before the run ended")
     # An insert that nobody heard of again is there: neither lost nor unexpected.
-    assert SetChecker(LOAD, "insert", "read").check(history).figures["recovered"] == 1
+    assert SetChecker(LOAD, "insert", "read").check(history).metrics["recovered"] == 1
 
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)

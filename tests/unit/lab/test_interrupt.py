@@ -78,9 +78,9 @@ def test_a_closed_terminal_does_not_stop_the_healing(tmp_path: Path) -> None:
 def test_what_is_held_is_raised_afterwards() -> None:
     healed = False
     with interrupts() as caught:
-        with caught.held():
+        with caught.deferred():
             strike()
-            with caught.held():
+            with caught.deferred():
                 strike(signal.SIGTERM)
             healed = True
         with pytest.raises(Interrupted, match="SIGINT"):

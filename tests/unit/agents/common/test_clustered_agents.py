@@ -17,10 +17,10 @@ from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
-from tests.support.calling import act, context
+from tests.support.calling import context, run_action
 from tests.support.fake_host import AMQP_START, FakeCluster, FakeHost, FakeSocket
 from tests.support.galera_node import PEERS, GaleraNode, U, gvwstate, others_probed, others_say, started
-from tests.support.rabbit_node import RabbitNode, say
+from tests.support.rabbit_node import RabbitNode, publish_states
 
 NAMES = ("n1", "n2", "n3")
 A, B = "aaaaaaaa-aaaa-11f1-8a87-1ad28211fd64", "bbbbbbbb-bbbb-11f1-8a87-1ad28211fd64"
@@ -86,7 +86,7 @@ def test_who_comes_first_enters_first(cluster: FakeCluster, inside_after: float,
     began = cluster.clock.now
     cluster.clock.at(inside_after, lambda: cluster.write("n1", "quorate-galera", f"sync:{U}"))
     spawned: list[float] = []
-    node.host.behave = lambda process: (spawned.append(cluster.clock.now - began), node.answer())
+    node.host.on_spawn = lambda process: (spawned.append(cluster.clock.now - began), node.answer())
     assert node.act("start") == (SUCCESS, "")
     assert spawned == [pytest.approx(spawned_after, abs=0.7)]
 
@@ -102,7 +102,7 @@ def test_a_joiner_says_when_it_is_in_the_component(cluster: FakeCluster) -> None
         cluster.clock.at(1, lambda: node.host.files.put("/var/lib/mysql/gvwstate.dat", view))
         cluster.clock.at(3, node.answer)
 
-    node.host.behave = comes_in  # type: ignore[assignment]
+    node.host.on_spawn = comes_in  # type: ignore[assignment]
     assert node.act("start") == (SUCCESS, "")
     told = [value for _, name, value in cluster.history[1:] if name == "quorate-galera"]
     assert told == [f"wait:{U}:10:0", f"join:{U}", f"sync:{U}", f"run:{U}"]
@@ -211,10 +211,10 @@ def test_stop_withdraws_before_the_server_ends_and_works_without_a_cluster(clust
         signalled(signal)
 
     process.signalled = watched  # type: ignore[method-assign]
-    node.host.attributes.away = False
+    node.host.attributes.unavailable = False
     assert node.act("stop", peers="") == (SUCCESS, "")
     assert said[0] is None
-    node.host.attributes.away = True
+    node.host.attributes.unavailable = True
     assert node.act("stop", peers="garbage") == (SUCCESS, "")
 
 
@@ -252,9 +252,9 @@ def test_outside_the_primary_component_is_said_and_taken_back(cluster: FakeClust
     node.answer(component="non-Primary")
     node.act("monitor")
     node.answer()
-    node.host.attributes.away = True
+    node.host.attributes.unavailable = True
     assert node.act("monitor") == (SUCCESS, "")
-    node.host.attributes.away = False
+    node.host.attributes.unavailable = False
     assert node.said() == f"out:{U}"
     assert node.act("monitor") == (SUCCESS, "")
     assert node.said() == f"run:{U}", "what could not be said is said by the next monitor"
@@ -292,7 +292,7 @@ def test_a_sentinel_s_look_judges_no_state_of_the_component(cluster: FakeCluster
 
     def glance() -> tuple[str, bool]:
         agent = Galera(context(node.host, action="monitor", instance="galera"), Params(Galera.parameters, PEERS))
-        return agent.glance(Deadline(node.host.clock, 1.0)), agent.well()
+        return agent.sentinel_check(Deadline(node.host.clock, 1.0)), agent.is_healthy()
 
     for component, ready in (("Primary", "ON"), ("Primary", "OFF"), ("non-Primary", "OFF")):
         node.answer(component, ready)
@@ -310,7 +310,7 @@ def test_a_server_that_has_left_its_cluster_is_failed_at_once_but_not_on_a_full_
     node = started(cluster)
     others_run(cluster, node)
     node.answer(component="Disconnected", ready="OFF")
-    node.host.files.room = 1024
+    node.host.files.free_bytes = 1024
     rc, reason = node.act("monitor")
     assert (rc, reason) == (DEGRADED, "the node is outside the primary component (Disconnected), and its disk is full")
     node.host.files.put("/var/lib/mysql/ibtmp1", " " * 17 * 2**20)
@@ -330,7 +330,7 @@ def test_no_server_is_started_on_a_full_disk(cluster: FakeCluster, freed: bool) 
     node.grastate(12, 0)
     others_say(cluster, 11)
     files = node.host.files
-    files.room = 1024
+    files.free_bytes = 1024
     if freed:
         cluster.clock.at(2, lambda: setattr(files, "room", 2**30))
         assert node.act("start") == (SUCCESS, "")
@@ -347,7 +347,7 @@ def test_a_node_whose_disk_is_full_lets_another_that_is_as_new_go_first(cluster:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
-    node.host.files.room = 1024
+    node.host.files.free_bytes = 1024
     others_say(cluster, 12)
     cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"boot:{U}:12:0"))
     taken: list[str | None] = []
@@ -362,7 +362,7 @@ def test_data_are_no_torn_copy_because_a_full_disk_keeps_them_from_being_read(cl
     node = GaleraNode(cluster)
     node.host.files.put("/var/lib/mysql/grastate.dat", f"uuid: {NO_UUID}\nseqno: -1\n")
     node.host.commands["/usr/sbin/mariadbd"] = Result(1, "", "No space left on device\n")
-    node.host.files.room = 1024
+    node.host.files.free_bytes = 1024
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "No space left" in reason
@@ -398,7 +398,7 @@ def test_a_log_that_a_full_disk_cut_short_is_out_of_the_next_server_s_way(cluste
 def test_a_cluster_that_is_away_makes_no_failure_of_a_server_outside(cluster: FakeCluster) -> None:
     node = started(cluster)
     node.answer(component="non-Primary")
-    node.host.attributes.away = True
+    node.host.attributes.unavailable = True
     assert node.act("monitor")[0] == DEGRADED
 
 
@@ -464,7 +464,7 @@ def test_a_joiner_whose_peer_is_outside_is_given_up_and_its_position_read_anew(c
         for running in node.host.processes.values():
             running.ignores.add(15)
 
-    node.host.behave = waits_for_a_view
+    node.host.on_spawn = waits_for_a_view
     cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"out:{U}"))
     before = cluster.clock.now
     assert node.act("start", timeout=300)[0] == ERR_GENERIC
@@ -480,7 +480,7 @@ def test_a_server_that_left_without_a_word_stays_away_until_its_peers_have_given
     cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
     joined: list[float] = []
-    node.host.behave = lambda process: (joined.append(cluster.clock.now), node.answer())
+    node.host.on_spawn = lambda process: (joined.append(cluster.clock.now), node.answer())
     assert node.act("start") == (SUCCESS, "")
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
     assert node.act("stop") == (SUCCESS, "")
@@ -675,11 +675,11 @@ def test_who_fails_to_start_is_waited_for_by_nobody(cluster: FakeCluster) -> Non
     database, broker = GaleraNode(cluster), RabbitNode(cluster)
     database.grastate(10, 1)
     others_probed(cluster)
-    database.host.behave = lambda process: process.end(1)  # type: ignore[attr-defined]
+    database.host.on_spawn = lambda process: process.end(1)  # type: ignore[attr-defined]
     assert database.act("start")[0] == ERR_GENERIC
     assert database.said() is None
     broker.host.files.put(f"{broker.data}/cluster_nodes.config", "x")
-    broker.host.behave = lambda process: process.end(1)  # type: ignore[attr-defined]
+    broker.host.on_spawn = lambda process: process.end(1)  # type: ignore[attr-defined]
     assert broker.act("start")[0] == ERR_GENERIC
     assert ("quorate-rabbitmq", "n1") not in cluster.views["n2"]
 
@@ -727,7 +727,7 @@ def test_what_galera_s_validation_refuses(cluster: FakeCluster) -> None:
 
 def test_the_first_of_fresh_nodes_forms_the_cluster(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     assert [value for _, key, value in cluster.history[2:] if key == "quorate-rabbitmq"] == ["fresh", "form", "run"]
     assert any("set_policy" in argv for argv in node.host.ran)
@@ -738,7 +738,7 @@ def test_a_policy_that_is_set_already_is_left(cluster: FakeCluster) -> None:
     pattern = next(p.default for p in RabbitMQ.parameters if p.name == "mirror_pattern") or ""
     definition = json.dumps({"ha-sync-mode": "automatic", "ha-mode": "all"})
     node.policies = [{"name": "quorate-mirror", "priority": PRIORITY, "pattern": pattern, "definition": definition}]
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     node.act("start")
     assert not any("set_policy" in argv for argv in node.host.ran)
 
@@ -746,7 +746,7 @@ def test_a_policy_that_is_set_already_is_left(cluster: FakeCluster) -> None:
 def test_a_fresh_node_joins_who_runs(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.running = ["rabbit@n1", "rabbit@n2"]
-    say(cluster, n2="run")
+    publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     assert node.act("start") == (SUCCESS, "")
     (process,) = node.host.processes.values()
@@ -770,7 +770,7 @@ def test_a_member_whose_join_was_not_seen_to_work_starts_with_its_data(cluster: 
     node.put_database()
     node.host.files.put(f"{node.data}/cluster_nodes.config", f"{{{members},{members}}}.\n")
     node.host.files.put("/var/lib/rabbitmq/quorate-rabbitmq.joining")
-    say(cluster, n2="data", n3="data")
+    publish_states(cluster, n2="data", n3="data")
     assert node.act("start") == (SUCCESS, "")
     (process,) = node.host.processes.values()
     assert "RABBITMQ_SERVER_START_ARGS" not in process.environ
@@ -782,7 +782,7 @@ def test_a_join_that_came_to_nothing_is_done_again(cluster: FakeCluster) -> None
     node.host.files.put(f"{node.data}/cluster_nodes.config", "{[rabbit@n1],[rabbit@n1]}.\n")
     node.host.files.put("/var/lib/rabbitmq/quorate-rabbitmq.joining")
     node.running = ["rabbit@n1", "rabbit@n2"]
-    say(cluster, n2="run")
+    publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     assert node.act("start") == (SUCCESS, "")
     (process,) = node.host.processes.values()
@@ -791,7 +791,7 @@ def test_a_join_that_came_to_nothing_is_done_again(cluster: FakeCluster) -> None
 
 def test_a_policy_that_cannot_be_set_ends_no_broker(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", mirror_pattern="(") == (SUCCESS, "")
     assert cluster.views["n2"]["quorate-rabbitmq", "n1"] == "run"
     assert any("invalid regular expression" in line for line in node.log.lines)
@@ -817,8 +817,8 @@ def test_a_broker_that_waits_for_a_peer_that_nobody_starts_is_given_up(
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
     log = "/var/log/rabbitmq/rabbit@n1.log"
-    node.host.behave = lambda process: cluster.clock.at(5, lambda: node.host.files.put(log, WAITING))
-    say(cluster, **others)
+    node.host.on_spawn = lambda process: cluster.clock.at(5, lambda: node.host.files.put(log, WAITING))
+    publish_states(cluster, **others)
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=240)
     assert rc == ERR_GENERIC
@@ -831,11 +831,11 @@ def test_a_broker_that_will_come_up_is_waited_for(cluster: FakeCluster, why: str
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
     line = "[info] Starting RabbitMQ 3.10.8\n" if why == "it boots slowly" else WAITING
-    node.host.behave = lambda process: node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", line)
+    node.host.on_spawn = lambda process: node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", line)
     if why == "all are starting":
-        say(cluster, n2="data", n3="data")
+        publish_states(cluster, n2="data", n3="data")
     if why == "a peer runs":
-        say(cluster, n2="run")
+        publish_states(cluster, n2="run")
         node.host.serve(("10.0.0.2", 5672), AMQP_START)
     cluster.clock.at(50, lambda: node.come_up(None))
     assert node.act("start", timeout=240) == (SUCCESS, "")
@@ -844,7 +844,7 @@ def test_a_broker_that_will_come_up_is_waited_for(cluster: FakeCluster, why: str
 def test_a_broker_that_logs_elsewhere_is_not_waited_for_longer(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
-    node.host.behave = lambda process: None
+    node.host.on_spawn = lambda process: None
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=240)
     assert rc == ERR_GENERIC
@@ -858,26 +858,26 @@ def test_a_sentinel_leaves_a_broker_that_pauses_itself_to_its_monitor(cluster: F
     agent = RabbitMQ(context(node.host, action="monitor", instance="rabbitmq"), Params(RabbitMQ.parameters, PEERS))
 
     def glance() -> str:
-        return agent.glance(Deadline(node.host.clock, 1.0))
+        return agent.sentinel_check(Deadline(node.host.clock, 1.0))
 
     assert "refused" in glance()
     node.host.serve(("127.0.0.1", 25672))
-    assert (glance(), agent.well()) == ("", False)
+    assert (glance(), agent.is_healthy()) == ("", False)
     node.host.serve(("127.0.0.1", 5672), AMQP_START)
-    assert (glance(), agent.well()) == ("", True)
+    assert (glance(), agent.is_healthy()) == ("", True)
     # Its monitor has yet to tell the peers that it is back.
     node.host.files.put("/run/quorate/rabbitmq.outside", "1")
-    assert (glance(), agent.well()) == ("", False)
+    assert (glance(), agent.is_healthy()) == ("", False)
     # It accepts, and does not speak.
     node.host.serve(("127.0.0.1", 5672))
-    seen = [glance() for _ in range(RabbitMQ.exchange_every)]
+    seen = [glance() for _ in range(RabbitMQ.full_check_every)]
     assert "did not answer" in seen[-1]
 
 
 def paused(cluster: FakeCluster) -> RabbitNode:
     """n1, whose broker no longer sees the others."""
     node = RabbitNode(cluster)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     del node.host.sockets["127.0.0.1", 5672]
     node.host.serve(("127.0.0.1", 25672))
@@ -946,8 +946,8 @@ def test_a_start_waits_for_a_broker_that_is_about_to_go_on(cluster: FakeCluster,
     """It goes on because this one boots; to fail soon would take that away again."""
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
-    node.host.behave = lambda process: node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", WAITING)
-    say(cluster, n2="run", **others)
+    node.host.on_spawn = lambda process: node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", WAITING)
+    publish_states(cluster, n2="run", **others)
     node.host.serve(("10.0.0.2", 25672))
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=240)
@@ -962,7 +962,7 @@ def test_a_fresh_node_founds_nothing_beside_a_broker_that_has_paused(
 ) -> None:
     """That one goes on only if somebody boots with data; else it has to be started anew, for which this start ends."""
     node = RabbitNode(cluster)
-    say(cluster, n2="run", n3=other)
+    publish_states(cluster, n2="run", n3=other)
     node.host.serve(("10.0.0.2", 25672))
     before = cluster.clock.now
     assert node.act("start", timeout=240)[0] == ERR_GENERIC
@@ -976,16 +976,16 @@ def test_nobody_is_given_up_while_a_broker_has_paused(cluster: FakeCluster) -> N
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
     node.host.files.put("/run/quorate/rabbitmq.absent", f"{cluster.clock.now:.3f}\nn3 0.000\n")
     cluster.partition(["n1", "n2"], ["n3"])
-    say(cluster, n2="run")
+    publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 25672))
     node.act("start", patience="1s")
-    assert not node.asked("forget_cluster_node")
+    assert not node.calls_to("forget_cluster_node")
     assert "form" not in [value for _, _, value in cluster.history]
 
 
 def test_a_fresh_node_does_not_wait_for_a_peer_that_nobody_starts(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    say(cluster, n2="fresh")
+    publish_states(cluster, n2="fresh")
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=240)
     assert rc == ERR_GENERIC
@@ -995,7 +995,7 @@ def test_a_fresh_node_does_not_wait_for_a_peer_that_nobody_starts(cluster: FakeC
 
 def test_a_broker_that_came_up_alone_is_set_aside_and_nothing_is_deleted(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    say(cluster, n2="run")
+    publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
 
     def second_time(process: object) -> None:
@@ -1003,7 +1003,7 @@ def test_a_broker_that_came_up_alone_is_set_aside_and_nothing_is_deleted(cluster
         if len(node.host.spawned) == 2:
             node.running = ["rabbit@n1", "rabbit@n2"]
 
-    node.host.behave = second_time
+    node.host.on_spawn = second_time
     assert node.act("start") == (SUCCESS, "")
     first, second = node.host.processes.values()
     assert first.gone
@@ -1015,7 +1015,7 @@ def test_a_broker_that_came_up_alone_is_set_aside_and_nothing_is_deleted(cluster
 
 def test_what_a_deep_monitor_reports(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     node.act("start")
     assert node.act("monitor", depth=10) == (SUCCESS, "")
     status = {"running_nodes": ["rabbit@n1"], "disk_nodes": ["rabbit@n1", "rabbit@n2"], "alarms": ["disk"]}
@@ -1034,7 +1034,7 @@ def test_a_missing_user_is_not_installed(cluster: FakeCluster, agent: str) -> No
         for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
             host.files.put(path, mode=0o755)
         host.files.users = {"root"}
-        rc, _ = act(Dashboard, host, "start", {})
+        rc, _ = run_action(Dashboard, host, "start", {})
     else:
         node = GaleraNode(cluster) if agent == "galera" else RabbitNode(cluster)
         node.host.files.users = {"root"}

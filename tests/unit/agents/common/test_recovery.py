@@ -135,10 +135,10 @@ def test_an_interrupted_ist_past_the_fork_is_not_divergence(cluster: FakeCluster
         node.grastate(55, 0)
         process.end(1)
 
-    node.host.behave = die_during_ist
+    node.host.on_spawn = die_during_ist
     assert node.act("start")[0] == ERR_GENERIC
     node.act("stop")
-    node.host.behave = lambda process: node.answer()
+    node.host.on_spawn = lambda process: node.answer()
     assert node.act("start") == (SUCCESS, "")
 
 

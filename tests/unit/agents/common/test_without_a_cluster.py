@@ -6,8 +6,8 @@ import pytest
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
-from quorate.lib.system.standalone import Alone
-from tests.support.calling import act
+from quorate.lib.system.standalone import StandaloneAttributes
+from tests.support.calling import run_action
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode
 
@@ -17,14 +17,14 @@ from tests.support.rabbit_node import RabbitNode
 )
 def test_only_a_service_without_peers_starts_without_a_cluster(peers: str, rc: int) -> None:
     node = RabbitNode(FakeCluster(["n1"]))
-    node.host.attributes.away = True
+    node.host.attributes.unavailable = True
     # Pacemaker would say which node this is.
-    seen, reason = act(RabbitMQ, node.host, "start", {"peers": peers}, instance="rabbitmq", timeout=60)
+    seen, reason = run_action(RabbitMQ, node.host, "start", {"peers": peers}, instance="rabbitmq", timeout=60)
     assert seen == rc, reason
 
 
 def test_one_node_alone_hears_itself_and_has_the_majority() -> None:
-    cluster = Alone("n1")
+    cluster = StandaloneAttributes("n1")
     cluster.set("word", "run")
     assert cluster.all("word") == {"n1": "run"}
     cluster.clear("word")

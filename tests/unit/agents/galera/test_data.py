@@ -11,7 +11,7 @@ from quorate.agents.galera.start import Start
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
 from quorate.lib.system.host import Result
-from tests.support.calling import KeptLog, context
+from tests.support.calling import RecordingLog, context
 from tests.support.fake_host import FakeCluster, FakeHost
 
 FOLDER = "/var/lib/mysql"
@@ -47,7 +47,7 @@ def data(host: FakeHost) -> Data:
 
 
 def agent(host: FakeHost) -> Galera:
-    called = context(host, "start", instance="galera", timeout=60, log=KeptLog(), node="n1")
+    called = context(host, "start", instance="galera", timeout=60, log=RecordingLog(), node="n1")
     return Galera(called, Params(Galera.parameters, PARAMETERS))
 
 
@@ -107,15 +107,15 @@ def test_a_server_killed_as_it_founds_a_component_keeps_its_position(host: FakeH
 def test_only_what_is_out_of_the_cluster_for_long_enough_is_given_up(host: FakeHost) -> None:
     host.cluster.partition(["n1", "n2"], ["n3"])
     absent = agent(host).absent()
-    assert absent.lost(["n2", "n3"]) == frozenset()
+    assert absent.timed_out(["n2", "n3"]) == frozenset()
     host.clock.sleep(50)
-    assert absent.lost(["n2", "n3"]) == frozenset()
+    assert absent.timed_out(["n2", "n3"]) == frozenset()
     host.clock.sleep(11)
-    assert absent.lost(["n2", "n3"]) == {"n3"}, "n2 says nothing either, but its node is there"
-    assert absent.lost([]) == frozenset()
-    assert absent.lost(["n3"]) == frozenset(), "it has been heard of: its absence begins anew"
+    assert absent.timed_out(["n2", "n3"]) == {"n3"}, "n2 says nothing either, but its node is there"
+    assert absent.timed_out([]) == frozenset()
+    assert absent.timed_out(["n3"]) == frozenset(), "it has been heard of: its absence begins anew"
     host.clock.sleep(400)
-    assert absent.lost(["n3"]) == frozenset(), "nobody has looked for minutes: it may have been back"
+    assert absent.timed_out(["n3"]) == frozenset(), "nobody has looked for minutes: it may have been back"
 
 
 def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, data: Data) -> None:

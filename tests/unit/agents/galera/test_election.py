@@ -38,7 +38,7 @@ from quorate.agents.galera.start import Start
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
 from quorate.lib.system.host import Result
-from tests.support.calling import KeptLog, context
+from tests.support.calling import RecordingLog, context
 from tests.support.damage import DAMAGES
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.galera_node import gvwstate
@@ -673,7 +673,7 @@ def agent_on(host: FakeHost, timeout: float = 60) -> Galera:
     host.files.put("/usr/sbin/mariadbd", mode=0o755)
     host.files.put("/var/lib/mysql/grastate.dat", f"# GALERA\nuuid:    {U}\nseqno:   10\nsafe_to_bootstrap: 0\n")
     host.files.folders |= {"/run/quorate", "/var/lib", "/var/lib/mysql"}
-    called = context(host, "start", instance="g", timeout=timeout, log=KeptLog(), node="n1")
+    called = context(host, "start", instance="g", timeout=timeout, log=RecordingLog(), node="n1")
     return Galera(called, Params(Galera.parameters, GALERA))
 
 
@@ -729,7 +729,7 @@ def test_a_joiner_takes_back_what_it_said_of_its_data() -> None:
     cluster.write("n2", ATTRIBUTE, RUNS.encode())
     host.serve(("10.0.0.2", 4567))
     said: list[str | None] = []
-    host.behave = lambda process: said.append(cluster.views["n2"].get((ATTRIBUTE, "n1")))
+    host.on_spawn = lambda process: said.append(cluster.views["n2"].get((ATTRIBUTE, "n1")))
     with pytest.raises(OcfError, match="waited"):
         Start(agent).join(wait(10), U)
     assert len(host.spawned) == 1

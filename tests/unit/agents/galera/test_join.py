@@ -25,7 +25,7 @@ def joining(*components: str) -> GaleraNode:
         component = left.pop(0)
         node.answer(component, "ON" if component == "Primary" else "OFF")
 
-    node.host.behave = behave
+    node.host.on_spawn = behave
     return node
 
 

@@ -14,7 +14,7 @@ from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, Rc
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
-from tests.support.calling import KeptLog, act, context
+from tests.support.calling import RecordingLog, context, run_action
 from tests.support.fake_host import FakeCluster, FakeHost, FakeProcess, FakeSocket
 from tests.support.ndb_files import sysfile
 
@@ -44,7 +44,7 @@ class Site:
         host.files.folders.add("/var/lib/mysql-cluster")
         for address in ADDRESSES.values():
             host.sockets[address, 1186] = lambda: Management(self)
-        host.behave = lambda process: self.data_node_begins(name, process)
+        host.on_spawn = lambda process: self.data_node_begins(name, process)
         return host
 
     def data_node_begins(self, name: str, process: FakeProcess) -> None:
@@ -62,8 +62,8 @@ class Site:
     def act(
         self, agent: type[Agent], action: str, name: str = "n1", *, depth: int = 0, timeout: float = 100, **given: str
     ) -> tuple[Rc, str]:
-        self.log = KeptLog()
-        return act(
+        self.log = RecordingLog()
+        return run_action(
             agent,
             self.hosts[name],
             action,
@@ -118,7 +118,7 @@ def test_the_management_node_writes_the_same_configuration_everywhere(site: Site
     for name in NAMES:
         host = site.hosts[name]
         del host.sockets[ADDRESSES[name], 1186]
-        host.behave = lambda process, host=host, name=name: host.sockets.update(  # type: ignore[misc]
+        host.on_spawn = lambda process, host=host, name=name: host.sockets.update(  # type: ignore[misc]
             {(ADDRESSES[name], 1186): lambda: Management(site)}
         )
         assert site.act(NdbMgmd, "start", name, data_memory="1G") == (SUCCESS, "")
@@ -149,7 +149,7 @@ def test_a_configuration_that_cannot_be_is_refused(site: Site, given: dict[str, 
 def test_a_server_that_wants_a_certificate_gains_nothing_by_a_restart(site: Site) -> None:
     host, own = site.hosts["n1"], (ADDRESSES["n1"], 1186)
     management = host.sockets.pop(own)
-    host.behave = lambda process: host.sockets.update({own: management})
+    host.on_spawn = lambda process: host.sockets.update({own: management})
     assert site.act(NdbMgmd, "start") == (SUCCESS, "")
     host.serve(own, b"Authorization failed\nError: Requires TLS\n\n")
     rc, reason = site.act(NdbMgmd, "monitor")
@@ -271,7 +271,7 @@ def test_a_data_node_that_waits_in_vain_is_ended_and_asks_again(site: Site) -> N
     site.says("n2", "wait:1:90::")
     site.says("n3", "wait:1:90::")
     host = site.hosts["n1"]
-    host.behave = lambda process: None
+    host.on_spawn = lambda process: None
     site.cluster.clock.at(3, lambda: site.says("n3", None))
     rc, reason = site.act(NdbData, "start")
     assert (rc, "n3 may have newer data" in reason) == (ERR_GENERIC, True)
@@ -307,7 +307,7 @@ def test_to_a_sentinel_a_node_that_nobody_sees_is_silent(site: Site) -> None:
     site.states[11] = "NO_CONTACT"
     agent = NdbData(context(host, action="monitor", instance="ndb-data"), Params(NdbData.parameters, PEERS))
     deadline = Deadline(host.clock, 0.2)
-    assert "no management node sees" in agent.glance(deadline)
+    assert "no management node sees" in agent.sentinel_check(deadline)
     assert deadline.passed()
 
 
@@ -336,7 +336,7 @@ def test_a_stop_asks_the_cluster_first_and_the_last_one_stops_the_system(site: S
 def test_a_stop_needs_neither_parameters_nor_a_cluster(site: Site) -> None:
     host = up(site)
     host.sockets.clear()
-    host.attributes.away = True
+    host.attributes.unavailable = True
     assert site.act(NdbData, "stop", peers="garbage") == (SUCCESS, "")
     assert all(process.gone for process in host.processes.values())
 
@@ -374,7 +374,7 @@ def test_the_turn_passes_on_when_the_first_has_the_new_configuration(site: Site,
         # Before it has started.
         site.cluster.clock.at(19, lambda: setattr(site.hosts["n1"].attributes, "away", True))
     assert site.act(NdbData, "start", "n1") == (SUCCESS, "")
-    site.hosts["n1"].attributes.away = False
+    site.hosts["n1"].attributes.unavailable = False
     if not told:
         assert site.act(NdbData, "monitor", "n2", depth=10) == (SUCCESS, "")
     assert site.act(NdbData, "monitor", "n1") == (SUCCESS, "")
@@ -399,7 +399,7 @@ def test_other_options_of_the_program_are_taken_in_turn_too(site: Site) -> None:
 def test_a_cluster_that_does_not_answer_is_no_reason_to_restart_with_a_changed_configuration(site: Site) -> None:
     host = up(site)
     site.config = "DataMemory=2"
-    host.attributes.away = True
+    host.attributes.unavailable = True
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
 
 
@@ -408,8 +408,8 @@ def test_a_node_whose_every_start_fails_is_given_up_by_the_others(site: Site) ->
     site.holds("n1", 50)
     site.holds("n2", 50)
     host = site.hosts["n1"]
-    site.hosts["n2"].behave = lambda process: process.end(1)
-    host.behave = lambda process: None if "--nowait-nodes=12" not in host.spawned[-1] else begins(process)
+    site.hosts["n2"].on_spawn = lambda process: process.end(1)
+    host.on_spawn = lambda process: None if "--nowait-nodes=12" not in host.spawned[-1] else begins(process)
     site.says("n3", "wait:1:50::")
     began = site.cluster.clock.now
 
@@ -440,7 +440,7 @@ def test_a_diverged_data_node_neither_starts_nor_joins_until_it_is_discarded(sit
     host = site.hosts["n1"]
     site.holds("n1", 200, n2=90, n3=90)
     site.hosts["n2"].files.put(f"{DATA}.timeline", "[1@90@n1]")
-    act(NdbData, site.hosts["n2"], "monitor", PEERS, instance="ndb-data", probe=True, node="n2")
+    run_action(NdbData, site.hosts["n2"], "monitor", PEERS, instance="ndb-data", probe=True, node="n2")
     assert site.act(NdbData, "start")[1].endswith("Run: quorate-recover ndb-data")
     site.states[12] = "STARTED"
     site.says("n2", "run:1")
@@ -483,7 +483,7 @@ def sql_answers(host: FakeHost, ready: str) -> None:
 
 def test_a_server_that_lost_its_cluster_is_failed_only_when_a_restart_can_help(site: Site) -> None:
     host = site.hosts["n1"]
-    host.behave = lambda process: sql_answers(host, "3")
+    host.on_spawn = lambda process: sql_answers(host, "3")
     assert site.act(NdbSql, "start") == (SUCCESS, "")
     assert site.act(NdbSql, "monitor") == (SUCCESS, "")
     sql_answers(host, "0")
@@ -503,13 +503,13 @@ def test_a_server_that_lost_its_cluster_is_failed_only_when_a_restart_can_help(s
 
 def test_a_sentinel_s_look_leaves_a_lost_cluster_to_the_monitor(site: Site) -> None:
     host = site.hosts["n1"]
-    host.behave = lambda process: sql_answers(host, "3")
+    host.on_spawn = lambda process: sql_answers(host, "3")
     site.act(NdbSql, "start")
     agent = NdbSql(context(host, action="monitor", instance="ndb-sql"), Params(NdbSql.parameters, PEERS))
     sql_answers(host, "0")
-    assert agent.glance(Deadline(host.clock, 1.0)) == ""
+    assert agent.sentinel_check(Deadline(host.clock, 1.0)) == ""
     host.serve("/run/mysqld/mysqld.sock")
-    assert "did not answer" in agent.glance(Deadline(host.clock, 1.0))
+    assert "did not answer" in agent.sentinel_check(Deadline(host.clock, 1.0))
 
 
 def test_a_directory_that_was_never_initialised_is_named(site: Site) -> None:
@@ -519,6 +519,6 @@ def test_a_directory_that_was_never_initialised_is_named(site: Site) -> None:
 
 def test_a_server_without_the_engine_is_no_sql_node(site: Site) -> None:
     host = site.hosts["n1"]
-    host.behave = lambda process: sql_answers(host, "")
+    host.on_spawn = lambda process: sql_answers(host, "")
     rc, reason = site.act(NdbSql, "start", timeout=10)
     assert (rc, "without the storage engine" in reason) == (ERR_GENERIC, True)

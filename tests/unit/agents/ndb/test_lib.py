@@ -11,7 +11,7 @@ from quorate.agents.ndb import mgm_client
 from quorate.agents.ndb import sysfile as ndb_sysfile
 from quorate.agents.ndb.config import Settings, config, connectstring, copies, groups, node_id
 from quorate.agents.ndb.mgm_client import STARTED
-from quorate.lib.probes.tcp import ProbeError, Untrusted
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.deadline import Deadline
 from tests.support.fake_host import FakeHost
 from tests.support.tls_ends import TlsSocket, issue, server
@@ -115,7 +115,7 @@ def test_states_are_read_as_the_server_writes_them() -> None:
 def test_another_service_is_no_management_node(answer: bytes) -> None:
     host = FakeHost()
     host.serve(("h", 1186), answer)
-    with pytest.raises(ProbeError, match="not as a management node"):
+    with pytest.raises(HealthCheckError, match="not as a management node"):
         mgm_client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1))
 
 
@@ -135,11 +135,11 @@ def test_a_certificate_is_shown_where_one_is_required(tmp_path: Path, shown: str
     host.sockets["h", 1186] = lambda: other_end
     shown = {"own": own, "stranger": stranger, "lost": f"{tmp_path}/lost", "": ""}[shown]
     if reason:
-        with pytest.raises(Untrusted, match=reason):
+        with pytest.raises(TlsVerificationError, match=reason):
             mgm_client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1), shown)
         return
     assert mgm_client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1), shown)[11].status == STARTED
-    assert other_end.heard == [b"get status\ntypes: NDB\n\n", b"start tls\n\n", b"get status\ntypes: NDB\n\n"]
+    assert other_end.received == [b"get status\ntypes: NDB\n\n", b"start tls\n\n", b"get status\ntypes: NDB\n\n"]
 
 
 def test_an_orderly_end_of_tls_is_no_answer(tmp_path: Path) -> None:
@@ -147,7 +147,7 @@ def test_an_orderly_end_of_tls_is_no_answer(tmp_path: Path) -> None:
     other_end = TlsSocket(server(own), b"", clear=(REFUSAL, CONSENT))
     host = FakeHost()
     host.sockets["h", 1186] = lambda: other_end
-    with pytest.raises(ProbeError, match="closed the connection without an answer"):
+    with pytest.raises(HealthCheckError, match="closed the connection without an answer"):
         mgm_client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1), own)
 
 

@@ -427,28 +427,28 @@ TestEveryOrderOfEvents = Restarts.TestCase
 
 def walk(seed: int) -> None:
     """Forty events in a random order that outages are frequent in."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     machine = Restarts()
-    machine.begin(chance.random() < 0.5)
+    machine.begin(rng.random() < 0.5)
     for _ in range(40):
-        some = chance.choices(NODES, k=chance.randint(1, 4))
-        event = chance.choice("hhgggggcCkrxd")
+        some = rng.choices(NODES, k=rng.randint(1, 4))
+        event = rng.choice("hhgggggcCkrxd")
         if event == "h":
-            machine.hear(some[0], len(some), chance.random() < 0.5)
+            machine.hear(some[0], len(some), rng.random() < 0.5)
         elif event == "g":
-            machine.go_on(some, chance.random() < 0.7)
+            machine.go_on(some, rng.random() < 0.7)
         elif event == "c":
             machine.commit()
         elif event == "C":
             machine.checkpoints()
         elif event == "k":
-            machine.copied(some[0], chance.random() < 0.5)
+            machine.copied(some[0], rng.random() < 0.5)
         elif event == "d":
-            machine.crash_and_damage_system_file(some[0], chance.choice(sorted(DAMAGES)))
+            machine.crash_and_damage_system_file(some[0], rng.choice(sorted(DAMAGES)))
         elif event == "x":
             machine.give_up(some[0])
         else:
-            machine.crash(list(dict.fromkeys(some)), chance.random() < 0.5)
+            machine.crash(list(dict.fromkeys(some)), rng.random() < 0.5)
         machine.one_cluster()
     machine.teardown()
 

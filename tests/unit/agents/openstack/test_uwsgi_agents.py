@@ -9,7 +9,7 @@ from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.openstack.uwsgi import UwsgiApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
-from tests.support.calling import act
+from tests.support.calling import run_action
 from tests.support.fake_host import HTTP_OK, SIGSTOP, FakeHost
 
 DATABASE = ("127.0.0.1", 3306)
@@ -31,10 +31,10 @@ class Machine:
         self.host.files.put("/usr/bin/uwsgi_python3", mode=0o755)
         self.host.files.put(default["ini"])
         self.host.files.put(self.config, CONF, 0o640)
-        self.host.behave = lambda process: self.host.serve(self.port, HTTP_OK)
+        self.host.on_spawn = lambda process: self.host.serve(self.port, HTTP_OK)
 
     def act(self, action: str, depth: int = 0, **given: str):  # type: ignore[no-untyped-def]
-        return act(self.agent, self.host, action, given, depth=depth, timeout=30)
+        return run_action(self.agent, self.host, action, given, depth=depth, timeout=30)
 
 
 @pytest.fixture(params=[Keystone, NovaApi], ids=lambda a: a.name)
@@ -132,7 +132,7 @@ def test_what_validation_refuses(machine: Machine) -> None:
 
 def test_a_start_while_the_database_is_gone_is_a_start() -> None:
     machine = Machine(Keystone)
-    machine.host.behave = lambda process: machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n")
+    machine.host.on_spawn = lambda process: machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n")
     assert machine.act("start") == (SUCCESS, "")
 
 
@@ -141,7 +141,7 @@ def test_the_dashboard_must_show_its_login_page(status: int, rc: int) -> None:
     host = FakeHost()
     for path, mode in (("/usr/sbin/apache2", 0o755), ("/etc/apache2/apache2.conf", 0), ("/etc/apache2/envvars", 0)):
         host.files.put(path, mode=mode)
-    host.behave = lambda process: host.serve(("127.0.0.1", 80), HTTP_OK)
-    assert act(Dashboard, host, "start", {}) == (SUCCESS, "")
+    host.on_spawn = lambda process: host.serve(("127.0.0.1", 80), HTTP_OK)
+    assert run_action(Dashboard, host, "start", {}) == (SUCCESS, "")
     host.serve(("127.0.0.1", 80), b"HTTP/1.1 %d x\r\n\r\n" % status)
-    assert act(Dashboard, host, "monitor", {})[0] == rc
+    assert run_action(Dashboard, host, "monitor", {})[0] == rc

@@ -12,7 +12,7 @@ from quorate.agents.rabbitmq.in_doubt import Standstill
 from quorate.agents.rabbitmq.membership import Membership
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from tests.support.fake_host import AMQP_START, FakeCluster
-from tests.support.rabbit_node import RabbitNode, say
+from tests.support.rabbit_node import RabbitNode, publish_states
 
 PEERS = ("n1", "n2", "n3")
 GONE = frozenset({"n3"})
@@ -157,20 +157,20 @@ def dead(cluster: FakeCluster, written: float) -> RabbitNode:
     node.host.files.times[f"{node.data}/queue"] = written
 
     def boots(process: object) -> None:
-        if node.asked("forget_cluster_node"):
+        if node.calls_to("forget_cluster_node"):
             node.come_up(process)
         else:
             node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] Waiting for Mnesia tables for 30000 ms\n")
             # A broker that waits writes, too.
             node.host.files.times[f"{node.data}/queue"] = cluster.clock.time()
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     return node
 
 
 def test_a_node_that_stays_away_is_given_up_and_forgotten(cluster: FakeCluster) -> None:
     node = dead(cluster, written=1000.0)
-    say(cluster, n2="data")
+    publish_states(cluster, n2="data")
     began = cluster.clock.now
     while cluster.clock.now - began < 60:
         rc, reason = node.act("start", timeout=240, patience="60s")
@@ -178,9 +178,9 @@ def test_a_node_that_stays_away_is_given_up_and_forgotten(cluster: FakeCluster) 
         assert "nobody has started n3" in reason
         assert node.act("stop") == (SUCCESS, "")
     assert node.act("start", timeout=240, patience="60s")[0] == ERR_GENERIC, "n2 still waits for it"
-    say(cluster, n2=claim(999.0))
+    publish_states(cluster, n2=claim(999.0))
     assert node.act("start", timeout=240, patience="60s") == (SUCCESS, "")
-    assert node.asked("forget_cluster_node") == [["--offline", "rabbit@n3"]]
+    assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
     assert removed(node, "n3")
     assert any("n3 is forgotten as a member" in line for line in node.log.lines)
     # Another life of the data has begun.
@@ -191,7 +191,7 @@ def outlasted(cluster: FakeCluster, running: str) -> RabbitNode:
     """A node with data, whose broker saw *running* when it ended, and which comes up when it is started."""
     cluster.partition(PEERS)
     node = dead(cluster, written=1000.0)
-    node.host.behave = node.come_up
+    node.host.on_spawn = node.come_up
     node.host.files.put(f"{node.data}/nodes_running_at_shutdown", f"[{running}].\n")
     return node
 
@@ -204,8 +204,8 @@ def test_after_a_planned_stop_of_all_the_last_has_its_tables_before_the_others_b
     node = outlasted(cluster, "rabbit@n1,'rabbit@n2',rabbit@n3")
     began = cluster.clock.now
     # The others are heard a moment later.
-    cluster.clock.at(1, lambda: say(cluster, n2=ended("n1 n3"), n3=ended("n1")))
-    cluster.clock.at(8, lambda: say(cluster, n2=DATA))
+    cluster.clock.at(1, lambda: publish_states(cluster, n2=ended("n1 n3"), n3=ended("n1")))
+    cluster.clock.at(8, lambda: publish_states(cluster, n2=DATA))
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert 8 <= cluster.clock.now - began < 10
     assert said_by(cluster, "n1") == [ended(written=1000.0), RUN]
@@ -240,7 +240,7 @@ def test_nobody_wakes_a_broker_that_the_others_went_on_without() -> None:
 def beside_paused(cluster: FakeCluster, running: str) -> RabbitNode:
     """As :func:`outlasted`; n2's broker has paused, and n3 is about to start, too."""
     node = outlasted(cluster, running)
-    say(cluster, n2="run", n3=ended("n1"))
+    publish_states(cluster, n2="run", n3=ended("n1"))
     node.host.serve(("10.0.0.2", 25672))
     return node
 
@@ -256,10 +256,10 @@ def test_the_first_to_end_starts_beside_a_broker_that_has_paused(cluster: FakeCl
 def test_the_other_one_starts_when_a_broker_runs(cluster: FakeCluster) -> None:
     """With all three booting at once, Mnesia would take the tables of n1, which ended before n2 went on alone."""
     node = beside_paused(cluster, "rabbit@n1,rabbit@n2")
-    say(cluster, n3=ended())
-    cluster.clock.at(1, lambda: say(cluster, n3=FORM))
+    publish_states(cluster, n3=ended())
+    cluster.clock.at(1, lambda: publish_states(cluster, n3=FORM))
     cluster.clock.at(8, lambda: node.host.serve(("10.0.0.2", 5672), AMQP_START))
-    cluster.clock.at(9, lambda: say(cluster, n3=DATA))
+    cluster.clock.at(9, lambda: publish_states(cluster, n3=DATA))
     began = cluster.clock.now
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert 9 <= cluster.clock.now - began < 11
@@ -269,12 +269,12 @@ def test_the_other_one_starts_when_a_broker_runs(cluster: FakeCluster) -> None:
 def beside_failed(cluster: FakeCluster) -> RabbitNode:
     """As :func:`outlasted`, but its broker gets no tables; n2's runs, and n3's will have failed after 4 s."""
     node = outlasted(cluster, "rabbit@n1,rabbit@n2,rabbit@n3")
-    say(cluster, n2=RUN, n3=RUN)
+    publish_states(cluster, n2=RUN, n3=RUN)
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     node.host.serve(("10.0.0.2", 25672))
     node.host.serve(("10.0.0.3", 5672))
-    node.host.behave = lambda process: node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] boots\n")
-    cluster.clock.at(4, lambda: say(cluster, n3=FAILED))
+    node.host.on_spawn = lambda process: node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] boots\n")
+    cluster.clock.at(4, lambda: publish_states(cluster, n3=FAILED))
     return node
 
 
@@ -296,7 +296,7 @@ def test_beside_a_peer_that_nobody_ends_a_start_ends_only_when_the_last_one_has_
     node = beside_failed(cluster)
     assert node.act("start", timeout=240)[0] == ERR_GENERIC
     assert node.act("stop") == (SUCCESS, "")
-    say(cluster, n3=word)
+    publish_states(cluster, n3=word)
 
     def pause() -> None:
         del node.host.sockets["10.0.0.2", 5672]
@@ -314,7 +314,7 @@ def test_a_broker_that_serves_makes_room_anew(cluster: FakeCluster) -> None:
     assert node.act("start", timeout=240)[0] == ERR_GENERIC
     assert node.host.files.exists("/var/lib/rabbitmq/quorate-rabbitmq.room")
     assert node.act("stop") == (SUCCESS, "")
-    node.host.behave = node.come_up
+    node.host.on_spawn = node.come_up
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert not node.host.files.exists("/var/lib/rabbitmq/quorate-rabbitmq.room")
 
@@ -324,18 +324,18 @@ def test_a_broker_that_boots_lets_go_when_the_last_one_pauses(cluster: FakeClust
     node = beside_paused(cluster, "rabbit@n1,rabbit@n2")
     log = "/var/log/rabbitmq/rabbit@n1.log"
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
-    say(cluster, n3=ended())
-    boots = node.host.behave
-    node.host.behave = lambda process: node.host.files.put(log, "[info] Waiting for Mnesia tables for 30000 ms\n")
+    publish_states(cluster, n3=ended())
+    boots = node.host.on_spawn
+    node.host.on_spawn = lambda process: node.host.files.put(log, "[info] Waiting for Mnesia tables for 30000 ms\n")
 
     def pause() -> None:
         del node.host.sockets["10.0.0.2", 5672]
-        node.host.behave = boots
+        node.host.on_spawn = boots
 
     cluster.clock.at(2, pause)
-    cluster.clock.at(4, lambda: say(cluster, n3=FORM))
+    cluster.clock.at(4, lambda: publish_states(cluster, n3=FORM))
     cluster.clock.at(9, lambda: node.host.serve(("10.0.0.2", 5672), AMQP_START))
-    cluster.clock.at(9, lambda: say(cluster, n3=DATA))
+    cluster.clock.at(9, lambda: publish_states(cluster, n3=DATA))
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert len(node.host.spawned) == 2
     assert any("begins anew: wait: n2 has paused" in line for line in node.log.lines)
@@ -346,13 +346,13 @@ def test_the_last_waits_for_nobody_s_broker_and_says_when_the_others_can_begin(
     cluster: FakeCluster, others: dict[str, str], seconds: float
 ) -> None:
     node = outlasted(cluster, "rabbit@n1")
-    say(cluster, **others)
+    publish_states(cluster, **others)
 
     def boots(process: object) -> None:
         node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] Successfully synced tables from a peer\n")
         cluster.clock.at(5, lambda: node.come_up(process))
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     began = cluster.clock.now
     assert node.act("start", timeout=240) == (SUCCESS, "")
     # But for a word of the others, who are here: for a while, if none comes.
@@ -368,8 +368,8 @@ def test_a_first_broker_that_stands_still_has_the_others_start_beside_it() -> No
     cluster = FakeCluster([*PEERS, "n4"])
     node = outlasted(cluster, "rabbit@n1,rabbit@n2,rabbit@n3")
     cluster.partition([*PEERS, "n4"])
-    say(cluster, n2=ended("n4", 999.0), n3=ended("n4", 998.0), n4=ended())
-    node.host.behave = lambda process: node.host.files.put(LOG, "[info] Feature flags\n")
+    publish_states(cluster, n2=ended("n4", 999.0), n3=ended("n4", 998.0), n4=ended())
+    node.host.on_spawn = lambda process: node.host.files.put(LOG, "[info] Feature flags\n")
     publish = cluster.write
 
     def write(name: str, attribute: str, value: str) -> None:
@@ -388,8 +388,8 @@ def test_a_first_broker_that_stands_still_has_the_others_start_beside_it() -> No
 
 def test_who_is_asked_by_the_first_broker_starts_and_the_others_wait(cluster: FakeCluster) -> None:
     node = outlasted(cluster, "rabbit@n1,rabbit@n2")
-    say(cluster, n2=f"{FORM}:n3", n3=ended())
-    cluster.clock.at(5, lambda: say(cluster, n2=f"{FORM}:n3,n1"))
+    publish_states(cluster, n2=f"{FORM}:n3", n3=ended())
+    cluster.clock.at(5, lambda: publish_states(cluster, n2=f"{FORM}:n3,n1"))
     began = cluster.clock.now
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert 5 <= cluster.clock.now - began < 7
@@ -397,7 +397,7 @@ def test_who_is_asked_by_the_first_broker_starts_and_the_others_wait(cluster: Fa
 
 def test_a_broker_that_outlived_all_others_does_not_wait_for_what_they_know(cluster: FakeCluster) -> None:
     node = outlasted(cluster, "rabbit@n1")
-    say(cluster, n2=ended("n3"), n3=ended())
+    publish_states(cluster, n2=ended("n3"), n3=ended())
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert node.host.spawned[0][-3:] == ["-mnesia", "max_wait_for_decision", "1000"]
 
@@ -417,9 +417,9 @@ def test_a_broker_that_logs_is_not_standing_still_and_one_that_would_not_wait_is
 def test_a_broker_that_others_outlived_gives_its_tables_to_nobody(cluster: FakeCluster) -> None:
     """n3 had stopped; n1 and n2 lost their power together, and each would wait for the other's tables."""
     node = outlasted(cluster, "rabbit@n1,rabbit@n2")
-    say(cluster, n2=ended("n3", 999.0), n3=ended())
+    publish_states(cluster, n2=ended("n3", 999.0), n3=ended())
     assert node.act("start", timeout=240) == (SUCCESS, "")
-    assert len(node.asked("force_boot")) == 1
+    assert len(node.calls_to("force_boot")) == 1
     assert said_by(cluster, "n1")[:2] == [ended("n3", 1000.0), FORM]
 
 
@@ -427,19 +427,19 @@ def test_what_a_broker_outlived_is_read_before_the_first_start_that_fails(cluste
     """One that boots takes over what a peer says that boots: as if n3 had left before the outage."""
     node = outlasted(cluster, "rabbit@n1,rabbit@n2,rabbit@n3")
     cluster.partition(["n1", "n2"], ["n3"])
-    say(cluster, n2=ended())
+    publish_states(cluster, n2=ended())
 
     def boots(process: object) -> None:
         node.host.files.put(f"{node.data}/nodes_running_at_shutdown", "[rabbit@n2].\n")
         node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] Waiting for Mnesia tables for 30000 ms\n")
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     for _ in range(2):
         assert "nobody has started n3" in node.act("start", timeout=240)[1]
         assert node.act("stop") == (SUCCESS, "")
-    assert not node.asked("force_boot")
+    assert not node.calls_to("force_boot")
     assert set(said_by(cluster, "n1")) == {ended(written=1000.0), None}
-    node.host.behave = node.come_up
+    node.host.on_spawn = node.come_up
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert not node.host.files.exists("/var/lib/rabbitmq/quorate-rabbitmq.outlived")
 
@@ -447,8 +447,8 @@ def test_what_a_broker_outlived_is_read_before_the_first_start_that_fails(cluste
 def test_who_ran_longer_and_tries_again_is_waited_for(cluster: FakeCluster) -> None:
     """n1 was cut off, and thinks that it has outlived the others; n2 went on without it, and waits for n3 in vain."""
     node = outlasted(cluster, "rabbit@n1")
-    say(cluster, n2=ended("n1", 2000.0))
-    cluster.clock.at(5, lambda: say(cluster, n2=None))
+    publish_states(cluster, n2=ended("n1", 2000.0))
+    cluster.clock.at(5, lambda: publish_states(cluster, n2=None))
     cluster.partition(["n1", "n2"], ["n3"])
     rc, reason = node.act("start", timeout=240)
     assert (rc, node.host.spawned) == (ERR_GENERIC, [])
@@ -459,8 +459,8 @@ def test_a_broker_that_was_cut_off_remembers_who_ran_longer(cluster: FakeCluster
     """Both starts fail for want of n3, and n1 begins anew while n2 still ends."""
     node = outlasted(cluster, "rabbit@n1")
     cluster.partition(["n1", "n2"], ["n3"])
-    say(cluster, n2=ended("n1", 2000.0))
-    cluster.clock.at(1, lambda: say(cluster, n2=None))
+    publish_states(cluster, n2=ended("n1", 2000.0))
+    cluster.clock.at(1, lambda: publish_states(cluster, n2=None))
     for _ in range(3):
         rc, reason = node.act("start", timeout=240)
         assert (rc, node.host.spawned) == (ERR_GENERIC, [])
@@ -469,7 +469,7 @@ def test_a_broker_that_was_cut_off_remembers_who_ran_longer(cluster: FakeCluster
     node.host.files.remove("/var/lib/rabbitmq/quorate-rabbitmq.claims")
     # What it has not heard of, it waits for, as long as that can come.
     began = cluster.clock.now
-    cluster.clock.at(8, lambda: say(cluster, n2=ended("n1", 2000.0)))
+    cluster.clock.at(8, lambda: publish_states(cluster, n2=ended("n1", 2000.0)))
     assert node.act("start", timeout=240)[0] == ERR_GENERIC
     assert cluster.clock.now - began > 8
     assert node.host.spawned == []
@@ -480,7 +480,7 @@ def test_without_quorum_nobody_is_made_to_boot_first(cluster: FakeCluster) -> No
     node = outlasted(cluster, "rabbit@n1")
     cluster.partition(["n1"], ["n2"], ["n3"])
     assert node.act("start", timeout=60) == (SUCCESS, "")
-    assert not node.asked("force_boot")
+    assert not node.calls_to("force_boot")
 
 
 @pytest.mark.parametrize("theirs", [{"n2": ended("n1 n3"), "n3": ended("n1")}, {"n2": FORM, "n3": ended()}])
@@ -497,11 +497,11 @@ def test_a_broker_without_tables_is_not_there_when_another_one_leads(
             node.come_up(process)
         node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] Waiting for Mnesia tables for 30000 ms\n")
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     began = cluster.clock.now
     # Past the time in which a start waits for a word of the others.
-    cluster.clock.at(10, lambda: say(cluster, **theirs))
-    cluster.clock.at(20, lambda: say(cluster, n2=DATA))
+    cluster.clock.at(10, lambda: publish_states(cluster, **theirs))
+    cluster.clock.at(20, lambda: publish_states(cluster, n2=DATA))
     assert node.act("start", timeout=240) == (SUCCESS, "")
     first, second = booted
     assert first - began < 5
@@ -514,31 +514,31 @@ def test_data_of_a_broker_that_went_over_to_khepri_are_data(cluster: FakeCluster
     node = RabbitNode(cluster)
     cluster.partition(PEERS)
     node.host.files.put(f"{node.data}/coordination", "")
-    say(cluster, n2=ended(), n3=ended())
+    publish_states(cluster, n2=ended(), n3=ended())
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert FRESH not in said_by(cluster, "n1")
 
 
 def test_whose_data_are_older_lets_the_other_one_go_first(cluster: FakeCluster) -> None:
     node = dead(cluster, written=1000.0)
-    say(cluster, n2=claim(1001.0))
+    publish_states(cluster, n2=claim(1001.0))
     node.act("start", timeout=240, patience="1s")
     node.act("stop")
 
     def comes_up() -> None:
-        say(cluster, n2="run")
+        publish_states(cluster, n2="run")
         node.host.serve(("10.0.0.2", 5672), AMQP_START)
-        node.host.behave = node.come_up
+        node.host.on_spawn = node.come_up
 
     cluster.clock.at(8, comes_up)
     assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
-    assert not node.asked("forget_cluster_node")
+    assert not node.calls_to("forget_cluster_node")
 
 
 def test_two_that_go_first_at_once_look_again(cluster: FakeCluster) -> None:
     """The other one's word comes after this node has decided: whoever reads both lets go."""
     node = dead(cluster, written=1000.0)
-    say(cluster, n2=claim(999.0))
+    publish_states(cluster, n2=claim(999.0))
     node.act("start", timeout=240, patience="1s")
     node.act("stop")
     publish = cluster.write
@@ -553,7 +553,7 @@ def test_two_that_go_first_at_once_look_again(cluster: FakeCluster) -> None:
     began = cluster.clock.now
     node.act("start", timeout=15, patience="1s")
     assert cluster.clock.now - began >= 10
-    assert not node.asked("forget_cluster_node")
+    assert not node.calls_to("forget_cluster_node")
     assert any("not going first after all: n2 is forming the cluster" in line for line in node.log.lines)
 
 
@@ -561,11 +561,11 @@ def test_one_that_was_forgotten_while_it_waited_does_not_start_with_its_data(clu
     cluster.partition(PEERS)
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
-    say(cluster, n2=FORM)
+    publish_states(cluster, n2=FORM)
 
     def forgotten() -> None:
         cluster.write("n2", MARK, "rabbit@n2/n1:1")
-        say(cluster, n2="run")
+        publish_states(cluster, n2="run")
         node.host.serve(("10.0.0.2", 5672), AMQP_START)
 
     cluster.clock.at(5, forgotten)
@@ -584,27 +584,27 @@ def test_a_forgotten_node_keeps_nobody_from_going_on(cluster: FakeCluster) -> No
     assert forgotten.act("start", timeout=20)[0] == ERR_GENERIC
     assert {word for name, key, word in cluster.history if key != MARK and name == "n2"} == {LEFT, None}
     node = dead(cluster, written=1000.0)
-    say(cluster, n2=LEFT)
+    publish_states(cluster, n2=LEFT)
     node.act("start", timeout=240, patience="1s")
     node.act("stop")
     assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
-    assert node.asked("forget_cluster_node") == [["--offline", "rabbit@n3"]]
+    assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
 
 
 def test_a_node_is_forgotten_once_though_the_start_that_did_it_got_no_further(cluster: FakeCluster) -> None:
     node = dead(cluster, written=1000.0)
-    say(cluster, n2=claim(999.0))
+    publish_states(cluster, n2=claim(999.0))
     node.act("start", timeout=240, patience="1s")
     node.act("stop")
     node.members.remove("rabbit@n3")
     assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
-    assert len(node.asked("force_boot")) == 1
+    assert len(node.calls_to("force_boot")) == 1
     assert removed(node, "n3")
 
 
 def test_without_patience_s_end_or_quorum_nobody_is_forgotten(cluster: FakeCluster) -> None:
     node = dead(cluster, written=1000.0)
-    say(cluster, n2=claim(999.0))
+    publish_states(cluster, n2=claim(999.0))
     for _ in range(30):
         node.act("start", timeout=240, patience="0")
         node.act("stop")
@@ -612,7 +612,7 @@ def test_without_patience_s_end_or_quorum_nobody_is_forgotten(cluster: FakeClust
     for _ in range(30):
         node.act("start", timeout=240, patience="60s")
         node.act("stop")
-    assert not node.asked("forget_cluster_node")
+    assert not node.calls_to("forget_cluster_node")
 
 
 def test_a_forgotten_node_joins_anew_and_keeps_its_old_data(cluster: FakeCluster) -> None:
@@ -620,18 +620,18 @@ def test_a_forgotten_node_joins_anew_and_keeps_its_old_data(cluster: FakeCluster
     node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
     cluster.write("n2", MARK, "rabbit@n2/n1:1")
     cluster.partition(PEERS)
-    say(cluster, n2="run")
+    publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "joins them when most of them run" in reason
     assert node.host.spawned == []
-    say(cluster, n3="run")
+    publish_states(cluster, n3="run")
     node.host.serve(("10.0.0.3", 5672), AMQP_START)
     node.running = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
     assert node.act("start") == (SUCCESS, "")
-    assert node.asked("shrink") == [["rabbit@n1", "--errors-only", "--node", "rabbit@n2", "--formatter", "json"]]
-    assert node.asked("grow") == [["rabbit@n1", "all"]]
+    assert node.calls_to("shrink") == [["rabbit@n1", "--errors-only", "--node", "rabbit@n2", "--formatter", "json"]]
+    assert node.calls_to("grow") == [["rabbit@n1", "all"]]
     (aside,) = [path for path, content in node.host.files.content.items() if content == b"old"]
     assert ".set-aside-" in aside
     assert not removed(node, "n1")
@@ -639,7 +639,7 @@ def test_a_forgotten_node_joins_anew_and_keeps_its_old_data(cluster: FakeCluster
     assert node.act("stop") == (SUCCESS, "")
     del node.host.sockets["127.0.0.1", 5672]
     assert node.act("start") == (SUCCESS, "")
-    assert len(node.asked("shrink")) == 1
+    assert len(node.calls_to("shrink")) == 1
 
 
 def running(cluster: FakeCluster, release: str = "3.10.8") -> RabbitNode:
@@ -647,7 +647,7 @@ def running(cluster: FakeCluster, release: str = "3.10.8") -> RabbitNode:
     cluster.partition(PEERS)
     node = RabbitNode(cluster, release=release)
     node.running = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
-    say(cluster, n2="run", n3="run")
+    publish_states(cluster, n2="run", n3="run")
     for address in ("10.0.0.2", "10.0.0.3"):
         node.host.serve((address, 5672), AMQP_START)
     return node
@@ -662,15 +662,15 @@ def test_a_member_with_a_new_disk_gets_its_copies_anew(cluster: FakeCluster, rel
     commands = [argv[4] for argv in node.host.ran if argv[4:] and "rabbit" in argv[0]]
     steps = [command for command in commands if command in ("shrink", "forget_cluster_node", "grow")]
     assert steps == ["shrink", *(["forget_cluster_node"] if forgotten else []), "grow"]
-    assert node.asked("forget_cluster_node") == [["rabbit@n1", "--node", "rabbit@n2"]] * forgotten
+    assert node.calls_to("forget_cluster_node") == [["rabbit@n1", "--node", "rabbit@n2"]] * forgotten
     assert not removed(node, "n1")
 
 
 def test_a_node_that_was_never_a_member_just_joins(cluster: FakeCluster) -> None:
     node = running(cluster)
     assert node.act("start") == (SUCCESS, "")
-    assert not node.asked("shrink")
-    assert not node.asked("grow")
+    assert not node.calls_to("shrink")
+    assert not node.calls_to("grow")
 
 
 def disowned(node: RabbitNode) -> None:
@@ -679,13 +679,13 @@ def disowned(node: RabbitNode) -> None:
     node.host.files.put(f"{node.data}/rabbit_user.DCD", "old")
 
     def boots(process: object) -> None:
-        if not node.asked("shrink"):
+        if not node.calls_to("shrink"):
             node.host.files.put(LOG, "[error] node rabbit@n1 thinks it's clustered with rabbit@n2, which disagrees\n")
             node.host.processes[max(node.host.processes)].gone = True
         else:
             node.come_up(process)
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
 
 
 def test_a_member_that_was_forgotten_by_hand_joins_anew(cluster: FakeCluster) -> None:
@@ -694,7 +694,7 @@ def test_a_member_that_was_forgotten_by_hand_joins_anew(cluster: FakeCluster) ->
     assert node.act("start") == (SUCCESS, "")
     assert any("is none any more: it joins as a new one" in line for line in node.log.lines)
     assert len([path for path in node.host.files.content if ".set-aside-" in path and "schema" in path]) == 1
-    assert node.asked("grow") == [["rabbit@n1", "all"]]
+    assert node.calls_to("grow") == [["rabbit@n1", "all"]]
 
 
 def test_who_still_is_a_member_keeps_its_data_whatever_its_log_says(cluster: FakeCluster) -> None:
@@ -704,7 +704,7 @@ def test_who_still_is_a_member_keeps_its_data_whatever_its_log_says(cluster: Fak
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "the service ended while starting" in reason
-    assert not node.asked("shrink")
+    assert not node.calls_to("shrink")
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
 
 
@@ -713,7 +713,7 @@ def test_a_broker_that_was_reset_by_hand_disowns_nobody(cluster: FakeCluster) ->
     node = running(cluster)
     disowned(node)
     node.running = node.theirs = ["rabbit@n2"]
-    say(cluster, n3=None)
+    publish_states(cluster, n3=None)
     assert node.act("start")[0] == ERR_GENERIC
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
     assert not removed(node, "n1")
@@ -747,26 +747,26 @@ def with_khepri(cluster: FakeCluster) -> RabbitNode:
 
 def test_with_khepri_nobody_goes_first(cluster: FakeCluster) -> None:
     node = with_khepri(cluster)
-    say(cluster, n2=DATA, n3=DATA)
+    publish_states(cluster, n2=DATA, n3=DATA)
     began = cluster.clock.now
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert cluster.clock.now - began < 1
     assert said_by(cluster, "n1") == [DATA, RUN]
-    assert not node.asked("force_boot")
+    assert not node.calls_to("force_boot")
 
 
 @pytest.mark.parametrize(("here", "comes_up"), [({"n2": DATA}, True), ({"n2": FRESH}, False), ({}, False)])
 def test_with_khepri_most_of_the_members_suffice(cluster: FakeCluster, here: dict[str, str], comes_up: bool) -> None:
     """The third one may be away for as long as it likes."""
     node = with_khepri(cluster)
-    say(cluster, **here)
+    publish_states(cluster, **here)
 
     def boots(process: object) -> None:
         node.host.files.put(LOG, "[info] Feature flags: list of feature flags found\n")
         if comes_up:
             cluster.clock.at(25, lambda: node.come_up(process))
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     rc, reason = node.act("start", timeout=240)
     assert rc == (SUCCESS if comes_up else ERR_GENERIC)
     assert comes_up or "nobody has started " in reason
@@ -777,7 +777,7 @@ def test_a_quorum_queue_that_keeps_a_lost_member_keeps_it_out(cluster: FakeClust
     node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
     cluster.write("n2", MARK, "rabbit@n2/n1:1")
     cluster.partition(PEERS)
-    say(cluster, n2="run", n3="run")
+    publish_states(cluster, n2="run", n3="run")
     for address in ("10.0.0.2", "10.0.0.3"):
         node.host.serve((address, 5672), AMQP_START)
     node.shrunk = [{"name": "orders", "result": "error: the operation timed out"}]
@@ -804,7 +804,7 @@ def boots_twice(node: RabbitNode, line: str, *, ends: bool) -> float:
         else:
             node.come_up(process)
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     assert node.act("start") == (SUCCESS, "")
     assert sum("and Mnesia crashed over it" in line for line in node.log.lines) == 1
     first, second = began
@@ -820,7 +820,7 @@ def test_a_broker_that_another_one_kept_from_booting_boots_again(cluster: FakeCl
 def test_two_that_boot_again_do_so_one_after_the_other() -> None:
     cluster = FakeCluster(("n1", "n2", "n3"))
     node = RabbitNode(cluster, "n3")
-    say(cluster, n1="data", n2="run")
+    publish_states(cluster, n1="data", n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     assert 2 <= boots_twice(node, CRASHED, ends=False) < 4
 
@@ -835,7 +835,7 @@ def test_a_mnesia_that_crashes_again_has_another_reason(cluster: FakeCluster) ->
         node.host.files.put(LOG, f"{CRASHED}\n" * len(began))
         node.host.processes[max(node.host.processes)].gone = True
 
-    node.host.behave = boots
+    node.host.on_spawn = boots
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "mnesia_monitor crashed" in reason

@@ -9,7 +9,7 @@ import pytest
 from quorate.agents.rabbitmq.definitions import superseded
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_PERM, SUCCESS
 from tests.support.fake_host import AMQP_START, FakeCluster
-from tests.support.rabbit_node import RabbitNode, say, started
+from tests.support.rabbit_node import RabbitNode, publish_states, started
 
 PATH = "/etc/quorate/definitions.json"
 USERS = [{"name": "nova", "password_hash": "sesame", "tags": []}, {"name": "root", "tags": ["administrator"]}]
@@ -24,13 +24,13 @@ def cluster() -> FakeCluster:
 def formed(cluster: FakeCluster, text: str = TEXT, **given: str) -> RabbitNode:
     node = RabbitNode(cluster)
     node.host.files.put(PATH, text, 0o600)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", definitions=PATH, **given) == (SUCCESS, "")
     return node
 
 
 def imports(node: RabbitNode) -> int:
-    return len(node.asked("import_definitions"))
+    return len(node.calls_to("import_definitions"))
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_what_was_imported_survives_a_restart_and_not_a_new_data_directory(clust
     assert imports(node) == 1
     node.host.files.rename(node.data, "/var/lib/rabbitmq/away")
     node.running = ["rabbit@n1", "rabbit@n2"]
-    say(cluster, n2="run")
+    publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     restart()
     assert imports(node) == 2
@@ -103,7 +103,7 @@ def test_without_a_usable_file_no_cluster_is_founded(
     node = RabbitNode(cluster)
     if text is not None:
         node.host.files.put(PATH, text, mode)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     for action in ("start", "validate-all"):
         got, reason = node.act(action, definitions=PATH)
         assert got == rc
@@ -135,7 +135,7 @@ def test_definitions_that_the_broker_refuses_are_said_without_content_and_tried_
     node = RabbitNode(cluster)
     node.refuses_definitions = True
     node.host.files.put(PATH, TEXT, 0o600)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", definitions=PATH) == (SUCCESS, "")
     got, reason = node.act("monitor", depth=20, definitions=PATH)
     assert (got, imports(node)) == (DEGRADED, 2)
@@ -155,4 +155,4 @@ def test_the_content_is_no_argument(cluster: FakeCluster) -> None:
 def test_without_the_parameter_users_are_left(cluster: FakeCluster) -> None:
     node = started(cluster)
     assert node.users == {"guest"}
-    assert not node.asked("list_users")
+    assert not node.calls_to("list_users")

@@ -13,12 +13,12 @@ import pytest
 from quorate.agents.rabbitmq import amqp_check as probe
 from quorate.agents.rabbitmq.election import DATA, RUN
 from quorate.agents.rabbitmq.status_cache import links
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeClock, FakeCluster, FakeHost
-from tests.support.rabbit_node import RabbitNode, say, started
+from tests.support.rabbit_node import RabbitNode, publish_states, started
 from tests.support.tls_ends import TlsSocket, issue, server
 
 LOGIN = "/etc/quorate/probe.login"
@@ -77,11 +77,11 @@ def test_a_broker_fails_when_twice_in_a_row_no_message_comes_back(cluster: FakeC
     def monitor() -> tuple[int, str]:
         return node.act("monitor", depth=10, credentials_file=LOGIN)
 
-    answers.error = ProbeError("a message was not taken and given back within 10 s")
+    answers.error = HealthCheckError("a message was not taken and given back within 10 s")
     assert monitor() == (DEGRADED, "a message was not taken and given back within 10 s")
     answers.error = None
     assert monitor() == (SUCCESS, "")
-    answers.error = ProbeError("a message was not taken and given back within 10 s")
+    answers.error = HealthCheckError("a message was not taken and given back within 10 s")
     assert monitor()[0] == DEGRADED
     assert monitor() == (ERR_GENERIC, "a message was not taken and given back within 10 s, for the second time")
     node.act("stop")
@@ -89,7 +89,7 @@ def test_a_broker_fails_when_twice_in_a_row_no_message_comes_back(cluster: FakeC
     cluster.write("n1", "quorate-rabbitmq", None)
     node.host.sockets.clear()
     assert node.act("start") == (SUCCESS, "")
-    answers.error = ProbeError("again")
+    answers.error = HealthCheckError("again")
     assert monitor()[0] == DEGRADED
 
 
@@ -131,14 +131,14 @@ def test_a_broker_that_is_late_because_it_has_much_to_do_is_not_restarted(
         work.share = share
         return node.act("monitor", depth=10, credentials_file=LOGIN)
 
-    answers.error = ProbeError("no message came back")
+    answers.error = HealthCheckError("no message came back")
     assert monitor(1.5) == (DEGRADED, "no message came back")
     for _ in range(9):
         assert monitor(1.5) == (DEGRADED, "no message came back, but the broker has work for 1.5 processors")
     assert monitor(1.5) == (ERR_GENERIC, "no message came back, for the second time"), "ten minutes are too long"
     answers.error = None
     assert monitor(0) == (SUCCESS, "")
-    answers.error = ProbeError("no message came back")
+    answers.error = HealthCheckError("no message came back")
     assert monitor(1.5)[0] == DEGRADED
     assert monitor(0.4)[0] == ERR_GENERIC, "one that has little to do stands still"
 
@@ -149,7 +149,7 @@ def test_ten_minutes_are_ten_minutes_whichever_level_looks(
     node = started(cluster)
     node.host.files.put(LOGIN, "username = probe\npassword = x\n", 0o600)
     Work(node, monkeypatch).share = 2
-    answers.error = ProbeError("no message came back")
+    answers.error = HealthCheckError("no message came back")
     results = []
     for depth in (10, 10, 20, 10, 10, 20, 10, 10):
         node.host.clock.sleep(100)
@@ -197,7 +197,7 @@ def test_monitors_of_two_levels_are_not_twice_in_a_row(cluster: FakeCluster, ans
     """They may look within a second of each other."""
     node = started(cluster)
     node.host.files.put(LOGIN, "username = probe\npassword = x\n", 0o600)
-    answers.error = ProbeError("a message was not taken and given back within 10 s")
+    answers.error = HealthCheckError("a message was not taken and given back within 10 s")
     levels = (10, 20, 10, 10)
     results = [node.act("monitor", depth=depth, credentials_file=LOGIN)[0] for depth in levels]
     assert results == [DEGRADED, DEGRADED, DEGRADED, ERR_GENERIC]
@@ -311,7 +311,7 @@ def test_a_broker_that_is_connected_and_does_not_run_yet_will_change_things(aske
 def test_a_machine_with_too_much_to_do_makes_no_message_late(asked: Asking, answers: Answers) -> None:
     asked.connect(TO_N2, FROM_N3)
     assert (asked(), asked()) == (STATUS, [])
-    answers.error = ProbeError("a message was not taken and given back within 10 s")
+    answers.error = HealthCheckError("a message was not taken and given back within 10 s")
     tools, asked.node.host.commands["/usr/sbin/rabbitmqctl"] = asked.node.ctl, lambda argv: Result(124, "", "")
     assert asked(rc=DEGRADED) == STATUS
     asked.node.host.commands["/usr/sbin/rabbitmqctl"] = tools
@@ -323,7 +323,7 @@ def test_a_late_message_is_judged_with_the_tools_the_second_time(asked: Asking, 
     """On a machine with too much to do they do not even begin, and then nothing has failed."""
     asked.connect(TO_N2, FROM_N3)
     assert (asked(), asked()) == (STATUS, [])
-    answers.error = ProbeError("a message was not taken and given back within 10 s")
+    answers.error = HealthCheckError("a message was not taken and given back within 10 s")
     assert asked(rc=DEGRADED) == STATUS
     tools, asked.node.host.commands["/usr/sbin/rabbitmqctl"] = asked.node.ctl, lambda argv: Result(124, "", "")
     assert asked(rc=DEGRADED) == STATUS
@@ -452,20 +452,20 @@ def test_the_queue_ends_with_the_connection_and_the_message_is_confirmed() -> No
 
 @pytest.mark.parametrize("channel", [Channel(got=b"another"), Channel(lost=True)])
 def test_a_message_that_does_not_come_back_is_an_error(channel: Channel) -> None:
-    with pytest.raises(ProbeError, match="not in the queue"):
+    with pytest.raises(HealthCheckError, match="not in the queue"):
         probe.round_trip(channel, "q", b"token")
 
 
 def test_a_broker_that_accepts_and_says_nothing_is_given_up() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(ProbeError) as caught:
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(HealthCheckError) as caught:
         probe.publish_and_get(silent.getsockname()[1], probe.Login("a", "b", "/"), "q", 0.05)
-    assert caught.value.silent
+    assert caught.value.timed_out
 
 
 def test_a_port_that_nobody_listens_on_is_a_failure_and_no_refused_login() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-    with pytest.raises(ProbeError, match="could not be sent"):
+    with pytest.raises(HealthCheckError, match="could not be sent"):
         probe.publish_and_get(port, probe.Login("a", "b", "/"), "q", 5)
 
 
@@ -487,7 +487,7 @@ def test_a_greeting_over_tls(
     if not words:
         probe.tls_greeting(host, 5671, deadline)
         return
-    with pytest.raises(ProbeError, match=words):
+    with pytest.raises(HealthCheckError, match=words):
         probe.tls_greeting(host, 5671, deadline)
 
 
@@ -523,7 +523,7 @@ def test_the_logs_of_quorum_queues_are_named_right(cluster: FakeCluster, release
     node.misnamed = 1
     node.host.ran.clear()
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert len([words for words in node.asked("eval") if "ra_directory" in words[0]]) == asked
+    assert len([words for words in node.calls_to("eval") if "ra_directory" in words[0]]) == asked
     assert any("would not have found are named again: 1" in line for line in node.log.lines) == bool(asked)
 
 
@@ -534,16 +534,16 @@ def test_mirrors_that_rabbitmq_forgot_are_made_by_a_policy_that_changes_for_a_mo
     before = list(node.policies)
     node.host.ran.clear()
     # RabbitMQ lists a broker as running before it has begun with its queues.
-    say(cluster, n2=RUN, n3=DATA)
+    publish_states(cluster, n2=RUN, n3=DATA)
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    say(cluster, n3=RUN)
+    publish_states(cluster, n3=RUN)
     assert node.act("monitor", depth=20) == (DEGRADED, "queues that lack a mirror: q")
-    assert ["ha-sync-batch-size" in words[-1] for words in node.asked("set_policy")] == [True, False]
+    assert ["ha-sync-batch-size" in words[-1] for words in node.calls_to("set_policy")] == [True, False]
     assert node.policies == before
     node.queues = [mirrored("q", slave_pids=["a"], synchronised_slave_pids=["a"], policy="by-hand")]
     node.host.ran.clear()
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert node.asked("set_policy") == []
+    assert node.calls_to("set_policy") == []
 
 
 def test_queues_that_wait_for_a_mirror_for_ever_are_freed(cluster: FakeCluster) -> None:
@@ -553,7 +553,7 @@ def test_queues_that_wait_for_a_mirror_for_ever_are_freed(cluster: FakeCluster) 
     node.stuck = 1
     node.host.ran.clear()
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert len(node.asked("eval")) == 1
+    assert len(node.calls_to("eval")) == 1
     assert any("go on without: 1" in line for line in node.log.lines)
     # One that waits for something else is told of.
     node.stuck, node.frees = 1, False
@@ -567,11 +567,11 @@ def test_a_broker_that_goes_on_after_a_pause_sees_to_the_mirrors(cluster: FakeCl
     node.running = THREE
     node.queues = [mirrored("q", slave_pids=["a"], synchronised_slave_pids=["a"])]
     node.host.files.put("/run/quorate/rabbitmq.outside", f"{cluster.clock.time():.3f}")
-    say(cluster, n2=RUN, n3=RUN)
+    publish_states(cluster, n2=RUN, n3=RUN)
     node.host.ran.clear()
     assert node.act("monitor") == (SUCCESS, "")
-    assert len(node.asked("eval")) == 2
-    assert len(node.asked("set_policy")) == 2
+    assert len(node.calls_to("eval")) == 2
+    assert len(node.calls_to("set_policy")) == 2
     node.host.ran.clear()
     assert node.act("monitor") == (SUCCESS, "")
     assert node.host.ran == []
@@ -588,7 +588,7 @@ def test_a_member_that_its_broker_could_not_start_is_replaced(cluster: FakeClust
     rc, reason = node.act("monitor", depth=20)
     assert (rc, reason) == (DEGRADED, "queues that stop when one more node is lost: r and 1 more")
     member = ["--vhost", "/", "q", "rabbit@n1"]
-    assert (node.asked("delete_member"), node.asked("add_member")) == ([member], [member])
+    assert (node.calls_to("delete_member"), node.calls_to("add_member")) == ([member], [member])
 
 
 def test_a_queue_that_is_just_declared_keeps_its_members(cluster: FakeCluster) -> None:
@@ -603,7 +603,7 @@ def test_a_queue_that_is_just_declared_keeps_its_members(cluster: FakeCluster) -
 
     node.ctl_list_queues = listed  # type: ignore[method-assign]
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert not node.asked("delete_member")
+    assert not node.calls_to("delete_member")
 
 
 def test_queues_of_every_virtual_host_are_judged(cluster: FakeCluster) -> None:
@@ -626,7 +626,7 @@ def test_a_mirror_that_rabbitmq_forgot_is_synchronised(cluster: FakeCluster) -> 
     node.vhosts["/nova"] = "undefined"
     node.queues = [mirrored("q"), mirrored("r", vhost="/nova")]
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert node.asked("sync_queue") == [["--vhost", "/", "q"], ["--vhost", "/nova", "r"]]
+    assert node.calls_to("sync_queue") == [["--vhost", "/", "q"], ["--vhost", "/nova", "r"]]
 
 
 def test_only_what_is_left_lying_and_ours_is_synchronised(cluster: FakeCluster) -> None:
@@ -635,7 +635,7 @@ def test_only_what_is_left_lying_and_ours_is_synchronised(cluster: FakeCluster) 
     assert node.act("monitor", depth=20)[1] == "queues with a mirror that is not synchronised: busy and 1 more"
     node.queues = [mirrored("q")]
     assert node.act("monitor", depth=20, mirror_sync="manual")[0] == DEGRADED
-    assert node.asked("sync_queue") == []
+    assert node.calls_to("sync_queue") == []
 
 
 def test_a_queue_that_takes_longer_to_synchronise_is_still_told(cluster: FakeCluster) -> None:
@@ -665,7 +665,7 @@ def test_a_dead_queue_that_the_list_shows_whole_is_found(cluster: FakeCluster) -
     rc, reason = node.act("monitor", depth=20)
     assert rc == DEGRADED
     assert reason.startswith("queue q is dead: its members rabbit@n1, rabbit@n2, rabbit@n3 have never held anything")
-    assert {words[2] for words in node.asked("quorum_status")} == {"q"}
+    assert {words[2] for words in node.calls_to("quorum_status")} == {"q"}
 
 
 def test_a_queue_that_has_elected_another_leader_is_left_in_peace(cluster: FakeCluster) -> None:
@@ -696,7 +696,7 @@ def test_a_release_without_mirrors_is_not_asked_for_them(cluster: FakeCluster) -
     node.queues = [queue("q")]
     node.log.lines.clear()
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert not node.asked("list_policies")[1:]
+    assert not node.calls_to("list_policies")[1:]
     assert not [line for line in node.log.lines if "WARNING" in line]
 
 
@@ -715,7 +715,7 @@ def test_certificates_are_looked_at_only_with_a_tls_port(cluster: FakeCluster, m
     assert node.act("monitor", depth=20) == (SUCCESS, "")
     rc, reason = node.act("monitor", depth=20, tls_port="5671", certificate_days="30")
     assert (rc, reason) == (DEGRADED, "the certificate /etc/c.pem expires on 2026-12-03 18:34:02")
-    assert "30" in node.asked("check_certificate_expiration")[0]
+    assert "30" in node.calls_to("check_certificate_expiration")[0]
 
 
 def test_a_configuration_that_says_otherwise_is_said(cluster: FakeCluster) -> None:

@@ -9,7 +9,7 @@ from quorate.agents.rabbitmq.stop import MIRRORS, QUORUM, critical, questions
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import AMQP_START, SIGCONT, SIGKILL, SIGSTOP, FakeCluster
-from tests.support.rabbit_node import RabbitNode, say, started
+from tests.support.rabbit_node import RabbitNode, publish_states, started
 
 
 @pytest.fixture
@@ -21,7 +21,7 @@ def among(cluster: FakeCluster, *others: str, **given: str) -> RabbitNode:
     """A broker that runs beside those of *others*."""
     node = started(cluster, **given)
     for name in others:
-        say(cluster, **{name: "run"})
+        publish_states(cluster, **{name: "run"})
         node.host.serve((f"10.0.0.{name[1]}", 5672), AMQP_START)
     for name in {"n2", "n3"} - set(others):
         cluster.write(name, "quorate-rabbitmq", None)
@@ -100,7 +100,7 @@ def test_a_stop_that_waits_in_vain_ends_in_time_and_says_so(
 def test_a_stop_waits_for_a_mirror_on_a_broker_that_boots(cluster: FakeCluster) -> None:
     """It gets its copy from this one, which may be the only one that has the last messages."""
     node = among(cluster)
-    say(cluster, n2="data:12.000:n3")
+    publish_states(cluster, n2="data:12.000:n3")
     node.host.serve(("10.0.0.2", 25672))
     node.needed = {"mirrors": ["q"], "quorum": ["never asked for"]}
     cluster.clock.at(7, node.needed.clear)
@@ -127,7 +127,7 @@ def test_what_waits_for_nothing(cluster: FakeCluster, why: str) -> None:
     if why == "mute":
         node.host.serve(("127.0.0.1", 5672))
     if why == "no cluster":
-        node.host.attributes.away = True
+        node.host.attributes.unavailable = True
     if why == "yields":
         # What it confirms while it waits would be lost.
         node.running, node.status = ["rabbit@n1"], {"partitions": {"rabbit@n1": ["rabbit@n2", "rabbit@n3"]}}
@@ -168,10 +168,10 @@ def test_the_others_are_told_of_a_broker_that_has_failed_and_lives(cluster: Fake
     assert node.act("monitor", recurring=True)[0] == ERR_GENERIC
     assert node.act("monitor")[0] == ERR_GENERIC
     assert cluster.history[-1] == ("n1", "quorate-rabbitmq", FAILED), "whoever asks by hand takes nothing back"
-    node.host.attributes.away = True
+    node.host.attributes.unavailable = True
     broker.signalled(SIGCONT)
     assert node.act("monitor") == (SUCCESS, "")
-    node.host.attributes.away = False
+    node.host.attributes.unavailable = False
     assert node.act("monitor") == (SUCCESS, "")
     assert cluster.history[-1] == ("n1", "quorate-rabbitmq", RUN)
 

@@ -19,7 +19,7 @@ from quorate.agents.rabbitmq.policies import (
 )
 from quorate.lib.rc import ERR_CONFIGURED, SUCCESS
 from tests.support.fake_host import FakeCluster
-from tests.support.rabbit_node import PATTERN, RabbitNode, say, started
+from tests.support.rabbit_node import PATTERN, RabbitNode, publish_states, started
 
 
 @pytest.fixture
@@ -95,7 +95,7 @@ def test_a_changed_parameter_is_applied_by_a_reload_and_what_is_so_already_is_le
     node = started(cluster)
     assert [(row["pattern"], json.loads(str(row["definition"]))) for row in node.policies] == [(PATTERN, ALL)]
     assert node.act("reload-agent") == (SUCCESS, "")
-    assert len(node.asked("set_policy")) == 1
+    assert len(node.calls_to("set_policy")) == 1
     assert node.act("reload-agent", mirror="exactly", mirror_count="3", mirror_sync="manual") == (SUCCESS, "")
     assert json.loads(str(node.policies[0]["definition"])) == {
         "ha-mode": "exactly",
@@ -109,7 +109,7 @@ def test_a_changed_parameter_is_applied_by_a_reload_and_what_is_so_already_is_le
 def test_the_policy_is_set_in_every_virtual_host_that_is_named_and_a_missing_one_is_told(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.vhosts = {"/": "undefined", "/nova": "undefined", "other": "undefined"}
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", vhosts="/ /nova cell1") == (SUCCESS, "")
     assert [row["vhost"] for row in node.policies] == ["/", "/nova"]
     assert any("there is no virtual host 'cell1'" in line for line in node.log.lines)
@@ -119,7 +119,7 @@ def test_an_operator_s_policy_is_told_and_left(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     theirs: dict[str, object] = {"name": "theirs", "pattern": "^x", "apply-to": "all", "priority": 5}
     node.policies = [theirs]
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     assert node.policies[0] == theirs
     assert any(line.startswith("WARNING") and "theirs" in line for line in node.log.lines)
@@ -143,7 +143,7 @@ def test_the_default_queue_type_where_the_release_has_it(cluster: FakeCluster) -
     node = started(cluster, release="3.13.7", default_queue_type="quorum")
     assert node.vhosts == {"/": "quorum"}
     assert node.act("reload-agent", default_queue_type="quorum") == (SUCCESS, "")
-    assert len(node.asked("update_vhost_metadata")) == 1
+    assert len(node.calls_to("update_vhost_metadata")) == 1
 
 
 def test_the_default_queue_type_where_the_release_cannot_change_it(cluster: FakeCluster) -> None:
@@ -154,12 +154,12 @@ def test_the_default_queue_type_where_the_release_cannot_change_it(cluster: Fake
 
 def test_classic_is_what_a_virtual_host_has_that_was_never_told(cluster: FakeCluster) -> None:
     node = started(cluster, default_queue_type="classic")
-    assert not node.asked("update_vhost_metadata")
+    assert not node.calls_to("update_vhost_metadata")
     assert not [line for line in node.log.lines if "WARNING" in line]
 
 
 def test_without_the_parameters_nobody_is_asked_for_types(cluster: FakeCluster) -> None:
-    assert not started(cluster).asked("list_vhosts")
+    assert not started(cluster).calls_to("list_vhosts")
 
 
 def test_partition_handling_is_given_to_the_broker_and_words_are_checked(cluster: FakeCluster) -> None:

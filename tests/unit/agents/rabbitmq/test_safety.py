@@ -13,7 +13,7 @@ from quorate.agents.rabbitmq.environment import SCRIPT
 from quorate.agents.rabbitmq.policies import PRIORITY
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
 from tests.support.fake_host import FakeCluster
-from tests.support.rabbit_node import RabbitNode, say, started
+from tests.support.rabbit_node import RabbitNode, publish_states, started
 from tests.unit.agents.rabbitmq.test_absent import MARK, PEERS, removed, running, said_by
 from tests.unit.agents.rabbitmq.test_deaf import Node
 
@@ -51,7 +51,7 @@ def test_existing_database_is_used(cluster: FakeCluster, env: dict[str, str], di
     node.env |= env
     node.data = directory
     node.put_database(name)
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     assert "fresh" not in said_by(cluster, "n1")
     assert set(node.host.ran_as.values()) == {"rabbitmq"}
@@ -81,7 +81,7 @@ def test_peers_with_unknown_names_do_not_count_as_stopped_earlier(cluster: FakeC
     node = RabbitNode(cluster)
     node.put_database("rabbit@n1,rabbit@c2-int,rabbit@c3-int")
     node.act("start")
-    assert not node.asked("force_boot")
+    assert not node.calls_to("force_boot")
 
 
 @given(
@@ -95,12 +95,12 @@ def test_damaged_state_files_never_make_a_node_empty(damage: dict[str, bytes | N
         node.host.files.remove(path)
         if content is not None:
             node.host.files.content[path] = content
-    say(cluster, n2="fresh", n3="fresh")
+    publish_states(cluster, n2="fresh", n3="fresh")
     bootable = f"{DATA}/schema.DAT" not in damage
     assert node.act("start")[0] == (SUCCESS if bootable else ERR_GENERIC)
     assert bool(node.host.spawned) == bootable
     assert "fresh" not in said_by(cluster, "n1")
-    assert not node.asked("force_boot")
+    assert not node.calls_to("force_boot")
     assert node.host.files.exists(f"{DATA}/msg_stores")
     assert node.act("stop") == (SUCCESS, "")
 
@@ -137,7 +137,7 @@ def test_manual_removal_survives_a_cluster_restart_but_a_reset_is_no_removal(
 def test_members_written_by_a_booting_broker_remove_nobody(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.put_database()
-    node.host.behave = lambda process: node.put_database("rabbit@n1,rabbit@n2")
+    node.host.on_spawn = lambda process: node.put_database("rabbit@n1,rabbit@n2")
     assert node.act("start")[0] == ERR_GENERIC
     node.act("stop", timeout=120)
     assert not removed(node, "n3")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.document import parse_document
 from quorate.cib.generate.build import build
 from quorate.cib.generate.crm import render_crm
@@ -288,31 +288,31 @@ DIFFERENT = [
 
 @pytest.mark.parametrize(("one", "other"), ALIKE)
 def test_what_means_nothing_is_left_out(one: str, other: str) -> None:
-    assert meaning(one) == meaning(other)
+    assert normalize(one) == normalize(other)
 
 
 @pytest.mark.parametrize(("one", "other"), DIFFERENT)
 def test_what_means_something_is_kept(one: str, other: str) -> None:
-    assert meaning(one) != meaning(other)
-    assert meaning(one) == meaning(one)
+    assert normalize(one) != normalize(other)
+    assert normalize(one) == normalize(one)
 
 
 def test_xml_and_crmsh_text_of_one_topology_mean_the_same() -> None:
     text = parse_document(render_crm(build(TOPOLOGY)), "x.crm")
-    assert meaning(text.root) == meaning(GENERATED)
-    assert len(meaning(GENERATED).facts) > 100
+    assert normalize(text.root) == normalize(GENERATED)
+    assert len(normalize(GENERATED).facts) > 100
 
 
 def test_every_resource_parameter_and_constraint_of_a_topology_is_a_fact() -> None:
-    facts = meaning(GENERATED).facts
+    facts = normalize(GENERATED).facts
     assert facts["resource", "vip", "parameter", "ip"] == "172.30.77.10"
     assert facts["resource", "galera-clone", "of"] == "galera"
     assert facts["constraint", "colocation vip with keystone-clone (score=INFINITY)"] == ""
     assert facts["constraint", "location vip on n1 (score=10)"] == ""
-    assert meaning(GENERATED).names["constraint", "location vip on n1 (score=10)"] == "vip-prefers-n1"
+    assert normalize(GENERATED).names["constraint", "location vip on n1 (score=10)"] == "vip-prefers-n1"
 
 
 @pytest.mark.parametrize(("text", "words"), [("<cib>", "not well-formed"), ("<x/>", "is not a CIB")])
 def test_what_is_no_cib_is_refused(text: str, words: str) -> None:
     with pytest.raises(Problem, match=words):
-        meaning(text)
+        normalize(text)

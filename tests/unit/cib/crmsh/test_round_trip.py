@@ -12,7 +12,7 @@ import shutil
 import pytest
 from lxml import etree
 
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.parser import read_crm
 from quorate.cib.document import load_document
 from quorate.cib.generate.crm import crm_text
@@ -36,7 +36,7 @@ def test_the_scheduler_sees_no_difference(portion: int) -> None:
 def test_crmsh_text_says_the_same(portion: int) -> None:
     for path in sample(10 * SAMPLE, portion):
         root = load_document(str(path)).root
-        assert meaning(through_crmsh_text(root)) == meaning(root), path.name
+        assert normalize(through_crmsh_text(root)) == normalize(root), path.name
 
 
 def through_crmsh_text(root: etree._Element) -> etree._Element:
@@ -78,6 +78,6 @@ def named(lines: tuple[object, ...]) -> list[str]:
 def test_what_each_command_alone_would_not_show(inside: str) -> None:
     root = etree.fromstring(f"<cib><configuration><crm_config/><nodes/><resources/>{inside}</configuration></cib>")
     again = through_crmsh_text(root)
-    assert meaning(again) == meaning(root)
+    assert normalize(again) == normalize(root)
     ids = {each.get("id") for each in again.iter()}
     assert {each.get("id-ref") for each in again.iter()} - {None} <= ids

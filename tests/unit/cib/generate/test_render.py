@@ -229,20 +229,20 @@ def test_only_keeps_extras_that_still_have_their_service() -> None:
         topology.only(["galeria"])
 
 
-def shuffled(value: object, chance: random.Random) -> object:
+def shuffled(value: object, rng: random.Random) -> object:
     """The same document with every mapping's keys in another order; lists keep theirs."""
     if isinstance(value, dict):
         keys = list(value)
-        chance.shuffle(keys)
-        return {key: shuffled(value[key], chance) for key in keys}
+        rng.shuffle(keys)
+        return {key: shuffled(value[key], rng) for key in keys}
     if isinstance(value, list):
-        return [shuffled(item, chance) for item in value]
+        return [shuffled(item, rng) for item in value]
     return value
 
 
 @settings(max_examples=40, deadline=None)
 @given(st.randoms(use_true_random=False))
-def test_the_order_of_keys_does_not_matter(chance: random.Random) -> None:
+def test_the_order_of_keys_does_not_matter(rng: random.Random) -> None:
     rich = LAB.replace("dc-deadtime: 2s", "dc-deadtime: 2s, cluster-delay: 70s, batch-limit: 5").replace(
         "galera: {}",
         "galera: {meta: {priority: 5, is-managed: yes}, operations: {start: {timeout: 900, on-fail: stop},"
@@ -250,7 +250,7 @@ def test_the_order_of_keys_does_not_matter(chance: random.Random) -> None:
     )
     document = yaml.safe_load(rich + VIP)
     reference = build(parse_topology(yaml.safe_dump(document, sort_keys=False)))
-    other = build(parse_topology(yaml.safe_dump(shuffled(copy.deepcopy(document), chance), sort_keys=False)))
+    other = build(parse_topology(yaml.safe_dump(shuffled(copy.deepcopy(document), rng), sort_keys=False)))
     assert render_cib(other) == render_cib(reference)
     assert render_crm(other) == render_crm(reference)
 
@@ -263,7 +263,8 @@ def test_the_order_of_nodes_does_matter() -> None:
 
 def test_bytes_do_not_depend_on_the_process() -> None:
     program = (
-        "import sys; from quorate.cib.topology.reader import parse_topology; from quorate.cib.generate.build import build;"
+        "import sys; from quorate.cib.topology.reader import parse_topology; from quorate.cib.generate.build
+        import build;"
         "from quorate.cib.generate.xml import render_cib; from quorate.cib.generate.crm import render_crm;"
         "c = build(parse_topology(sys.stdin.read())); print(render_cib(c) + render_crm(c))"
     )

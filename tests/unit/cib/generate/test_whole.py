@@ -213,7 +213,7 @@ def test_pcs_commands_are_a_script_that_names_everything(cib: Cib, root: etree._
 
 
 def test_promises_are_carried(topology: Topology) -> None:
-    promises = topology.promises
+    promises = topology.invariants
     assert (promises.default, promises.active) == (1, (("galera", 2),))
     assert (promises.undisturbed, promises.back, promises.even_split) == (True, True, False)
 

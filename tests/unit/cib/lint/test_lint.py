@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cib.agent_metadata import Installed
+from quorate.cib.agent_metadata import InstalledCatalogue
 from quorate.cib.canonical.exact import difference
 from quorate.cib.document import parse_document
 from quorate.cib.duration import milliseconds
@@ -19,7 +19,7 @@ from quorate.cib.lint.graph import cycles, longest
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.lint.run import choose, lint
-from quorate.cib.query.cluster import facts_of
+from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import score
 from quorate.cib.topology.starter import starter
@@ -305,7 +305,7 @@ echo '</parameters><actions><action name="start" timeout="90"/></actions></resou
     agent.chmod(0o755)
     (folder / "broken").write_text("#!/bin/sh\necho nonsense\n")
     (folder / "broken").chmod(0o755)
-    agents = Installed(tmp_path)
+    agents = InstalledCatalogue(tmp_path)
     text = "primitive a ocf:test:one\nprimitive b ocf:test:one\nprimitive c ocf:test:broken\nprimitive d ocf:gone:x\n"
     rules = choose(only=["parameter-missing", "timeout-below-advice", "agent-not-installed"])
     findings = lint(parse_document(text, "c"), rules, agents)
@@ -342,7 +342,7 @@ def test_the_higher_score_wins_and_rules_stand_aside() -> None:
     document = parse_document(
         "primitive a Dummy params 1: x=low params 5: x=high params rule #uname eq n1 x=there y=there", "c"
     )
-    (primitive,) = facts_of(document.root).primitives
+    (primitive,) = read_cib(document.root).primitives
     assert value(primitive.parameters, "x") == "high"
     assert (value(primitive.parameters, "y"), "y" in primitive.parameters) == (None, True)
 

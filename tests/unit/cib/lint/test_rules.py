@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.agent_metadata import Declared, Metadata, parse_metadata
+from quorate.cib.agent_metadata import BuiltinCatalogue, Metadata, parse_metadata
 from quorate.cib.document import document_of_text, parse_document
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import BY_ID, RULES, THEMES
@@ -27,7 +27,7 @@ _PARAMETERS = """
 """
 
 
-class Known(Declared):
+class Known(BuiltinCatalogue):
     """Our own agents, and two of the provider test."""
 
     def provides(self, provider: str) -> bool:

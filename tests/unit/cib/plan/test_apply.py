@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan.apply import apply, roll_back
-from quorate.cib.plan.cluster import Ran
-from quorate.cib.plan.errors import ChangedSince, RolledBack
-from quorate.cib.plan.history_workarounds import probed
+from quorate.cib.plan.cluster import CommandResult
+from quorate.cib.plan.errors import RolledBack, StalePlan
+from quorate.cib.plan.history_workarounds import resources_with_probe_records
 from quorate.cib.plan.merge import digest, merged, newer_schema, version
 from quorate.cib.plan.plan import Plan, load, make_plan, save
 from quorate.cib.plan.predict import Instance, predict
@@ -155,7 +155,7 @@ def test_what_was_probed_since_its_start_is_reloaded_all_the_same(held: etree._E
     assert [risk.code for risk in plan.risks] == ["reload-by-apply"]
     cluster = FakeCluster(etree.tostring(real, encoding="unicode"), tmp_path)
     seen: list[int] = []
-    cluster.before_load = lambda: seen.append(len(probed(cluster.root)))
+    cluster.before_load = lambda: seen.append(len(resources_with_probe_records(cluster.root)))
     assert apply(plan, cluster, patience=patient(), where=tmp_path).differences == ()
     assert seen == [0]
     assert make_plan(held, parse(changed(PARAMETER))).risks[0].code == "restart-only"
@@ -224,12 +224,12 @@ def test_a_degraded_first_monitor_is_not_waited_for(
 
     waited = cluster.run
 
-    def run(argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         done = waited(argv, timeout=timeout, stdin=stdin)
         if argv[1] == "--wait" and done.rc == 0:
             if 'rc-code="193"' not in cluster.file.read_text():
                 seems_under_way()
-            return Ran(124, "", "Timeout occurred")
+            return CommandResult(124, "", "Timeout occurred")
         return done
 
     cluster.run = run  # type: ignore[method-assign]
@@ -314,7 +314,7 @@ def test_it_does_what_was_planned(how: str, move: Plan, cluster: FakeCluster, tm
     before = cluster.file.read_text()
     done = apply(move, cluster, how=how, patience=patient(), where=tmp_path / "copies")
     assert done.differences == ()
-    assert meaning(cluster.root) == meaning(changed(BAN, PARAMETER))
+    assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
     assert done.copy is not None
     assert done.copy.read_text() == before
     assert [stat.S_IMODE(path.stat().st_mode) for path in (done.copy, done.copy.parent)] == [0o600, 0o700]
@@ -336,10 +336,10 @@ def test_a_cluster_that_changed_since_is_refused(
         cluster.another_hand()
     else:
         cluster.before_load = cluster.another_hand
-    with pytest.raises(ChangedSince, match="changed") as refusal:
+    with pytest.raises(StalePlan, match="changed") as refusal:
         apply(move, cluster, how=how, patience=patient(), where=tmp_path / "copies")
     assert refusal.value.exit_code == 4
-    assert meaning(cluster.root) == meaning(SMALL)
+    assert normalize(cluster.root) == normalize(SMALL)
     assert (cluster.files, cluster.shadows) == ({}, {})
 
 
@@ -354,7 +354,7 @@ def test_another_content_under_the_same_epoch_and_another_cluster_are_refused(
     move: Plan, rest: str, tmp_path: Path
 ) -> None:
     other = FakeCluster(rest.replace('value="one"', 'value="else"', 1), tmp_path)
-    with pytest.raises(ChangedSince, match="is not the one"):
+    with pytest.raises(StalePlan, match="is not the one"):
         apply(move, other, patience=patient(), where=tmp_path)
     stranger = FakeCluster(rest.replace('value="small"', 'value="big"'), tmp_path)
     with pytest.raises(Problem, match="'big', and the plan was made for 'small'") as refusal:
@@ -364,10 +364,10 @@ def test_another_content_under_the_same_epoch_and_another_cluster_are_refused(
 
 @pytest.mark.parametrize("how", ["crm", "cibadmin"])
 def test_a_refused_load_changes_nothing(how: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
-    cluster.refusal = Ran(78, "", "Update does not conform to the configured schema")
+    cluster.refusal = CommandResult(78, "", "Update does not conform to the configured schema")
     with pytest.raises(Failed, match=r"nothing was changed: .* Update does not conform"):
         apply(move, cluster, how=how, rollback=True, patience=patient(), where=tmp_path)
-    assert meaning(cluster.root) == meaning(SMALL)
+    assert normalize(cluster.root) == normalize(SMALL)
 
 
 class Mute(FakeCluster):
@@ -375,14 +375,14 @@ class Mute(FakeCluster):
 
     later = False
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         loaded = ("crm_resource", "--wait") in {command[:2] for command in self.commands}
         ran = super().run(argv, timeout=timeout, stdin=stdin)
         if not self.later and (argv[:2] == ["cibadmin", "--patch"] or argv[:4] == ["crm", "-F", "cib", "commit"]):
-            return Ran(124, "", "Call cib_apply_diff failed (-62): Timer expired")
+            return CommandResult(124, "", "Call cib_apply_diff failed (-62): Timer expired")
         if self.later and loaded and argv == ["cibadmin", "--query"]:
             self.later = False
-            return Ran(102, "", "Could not connect to the CIB API: Transport endpoint is not connected")
+            return CommandResult(102, "", "Could not connect to the CIB API: Transport endpoint is not connected")
         return ran
 
 
@@ -393,7 +393,7 @@ def test_a_lost_answer_ends_nothing(how: str, later: bool, move: Plan, rest: str
     cluster.later = later
     done = apply(move, cluster, how=how, rollback=True, patience=patient(), where=tmp_path / "copies")
     assert done.differences == ()
-    assert meaning(cluster.root) == meaning(changed(BAN, PARAMETER))
+    assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
 
 
 def test_crm_cannot_raise_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
@@ -423,7 +423,7 @@ def test_a_failure_is_taken_back_on_demand(how: str, addition: Plan, rest: str, 
     with pytest.raises(RolledBack, match=r"e on n\d has failed; .*is in force again") as end:
         apply(addition, cluster, how=how, rollback=True, patience=patient(), where=tmp_path / "copies")
     assert end.value.exit_code == 5
-    assert meaning(cluster.root) == meaning(SMALL)
+    assert normalize(cluster.root) == normalize(SMALL)
 
 
 class Busy(FakeCluster):
@@ -431,7 +431,7 @@ class Busy(FakeCluster):
 
     section, addition = "constraints", '<rsc_location id="cli-ban" rsc="web-clone" node="n2" score="-INFINITY"/>'
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> Ran:
+    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         if argv[:2] == ["crm_resource", "--wait"] and self.addition:
             self.another_hand()
             root = self.root
@@ -488,7 +488,7 @@ def test_failures_that_the_change_brought_are_forgotten_with_it(
         apply(plan, cluster, how="cibadmin", rollback=True, patience=patient(), where=tmp_path / "copies")
     assert ("crm_resource", "--cleanup", "--resource", "d") in cluster.commands
     assert not [command for command in cluster.commands if "--cleanup" in command and "web" in command]
-    assert meaning(cluster.root) == meaning(SMALL)
+    assert normalize(cluster.root) == normalize(SMALL)
 
 
 def test_a_probe_that_found_it_running_is_no_failure_that_was_there_before(
@@ -523,9 +523,9 @@ def test_a_copy_is_rolled_back_to(move: Plan, cluster: FakeCluster, rest: str, t
     apply(move, cluster, how="cibadmin", patience=patient(), where=tmp_path)
     done = roll_back(rest, cluster, patience=patient(), where=tmp_path / "again")
     assert done.differences == ()
-    assert meaning(cluster.root) == meaning(SMALL)
+    assert normalize(cluster.root) == normalize(SMALL)
     assert done.copy is not None
-    assert meaning(done.copy.read_text()) == meaning(changed(BAN, PARAMETER))
+    assert normalize(done.copy.read_text()) == normalize(changed(BAN, PARAMETER))
     with pytest.raises(Problem, match="the copy is of 'big'"):
         roll_back(rest.replace('value="small"', 'value="big"'), cluster)
 

@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from quorate.cib.generate.build import build
 from quorate.cib.generate.crm import render_crm
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.plan.errors import ChangedSince
+from quorate.cib.plan.errors import StalePlan
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib import plan
 from quorate.cli.cib.generate import cib
@@ -102,7 +102,7 @@ def test_plan_apply_and_rollback(files: dict[str, str], live: FakeCluster) -> No
     assert applied.exit_code == 0, applied.output
     assert applied.output.startswith("applied: all is as planned (0 s)\nthe former CIB: ")
     copy = applied.output.rpartition("the former CIB: ")[2].strip()
-    assert isinstance(run("apply", files["plan"]).exception, ChangedSince)
+    assert isinstance(run("apply", files["plan"]).exception, StalePlan)
     back = run("rollback", copy, "--json")
     assert back.exit_code == 0, back.output
     assert json.loads(back.output)["differences"] == []

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from quorate.cib.canonical.normalize import meaning
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, differences, leftovers
 from quorate.cib.plan.predict import Effect, Instance, Prediction
 from quorate.cib.plan.reloading import annotated, declared, parse_metadata
@@ -27,7 +27,7 @@ def after(extra: str) -> tuple[str, str]:
 
 
 def diff(*pairs: tuple[str, str]) -> tuple[Change, ...]:
-    return differences(meaning(SMALL), meaning(changed(*pairs)))
+    return differences(normalize(SMALL), normalize(changed(*pairs)))
 
 
 def standby(value: str) -> tuple[str, str]:
@@ -98,7 +98,7 @@ def test_each_kind_of_change(pair: tuple[str, str], wanted: Change) -> None:
     assert diff(pair) == (wanted,)
     told = json.loads(json.dumps(wanted.as_json()))
     assert told["place"] == wanted.place
-    back = differences(meaning(changed(pair)), meaning(SMALL))
+    back = differences(normalize(changed(pair)), normalize(SMALL))
     assert [(each.subject, each.old, each.new) for each in back] == [(wanted.subject, wanted.new, wanted.old)]
 
 
@@ -112,21 +112,21 @@ def test_a_resource_comes_and_goes_as_a_whole() -> None:
 
 def test_a_constraint_with_another_score_is_one_change_and_a_renamed_one_is_none() -> None:
     one, other = (changed((NONE, BAN.format(name=name))) for name in ("x", "y"))
-    assert differences(meaning(one), meaning(other)) == ()
-    stronger = meaning(one.replace("-INFINITY", "-5"))
+    assert differences(normalize(one), normalize(other)) == ()
+    stronger = normalize(one.replace("-INFINITY", "-5"))
     change = Change(
         "constraint", CHANGED, "x", old="location d on n1 (score=-INFINITY)", new="location d on n1 (score=-5)"
     )
-    assert differences(meaning(one), stronger) == (change,)
+    assert differences(normalize(one), stronger) == (change,)
 
 
 def test_leftovers_are_named_on_the_cluster_s_side_only() -> None:
-    drifted = meaning(changed((NONE, BAN.format(name="cli-ban-d-on-n1")), standby("on")))
-    found = leftovers(differences(meaning(SMALL), drifted), "new")
+    drifted = normalize(changed((NONE, BAN.format(name="cli-ban-d-on-n1")), standby("on")))
+    found = leftovers(differences(normalize(SMALL), drifted), "new")
     assert ["crm resource ban" in found[0].note, "crm node standby" in found[1].note] == [True, True]
-    back = leftovers(differences(drifted, meaning(SMALL)), "old")
+    back = leftovers(differences(drifted, normalize(SMALL)), "old")
     assert all(each.note for each in back)
-    assert not any(each.note for each in leftovers(differences(meaning(SMALL), drifted), "old"))
+    assert not any(each.note for each in leftovers(differences(normalize(SMALL), drifted), "old"))
 
 
 @pytest.mark.parametrize(
@@ -161,7 +161,7 @@ def test_a_secret_is_never_told(pair: tuple[str, str]) -> None:
 
 def test_a_changed_secret_is_a_change() -> None:
     one, other = (
-        meaning(changed(('id="d-fake" name="fake" value="one"', f'id="d-fake" name="password" value="{value}"')))
+        normalize(changed(('id="d-fake" name="fake" value="one"', f'id="d-fake" name="password" value="{value}"')))
         for value in ("a", "b")
     )
     assert differences(one, other) == (Change("parameter", CHANGED, "d", "password", REDACTED, REDACTED),)
@@ -190,7 +190,7 @@ def test_ours_are_known_from_their_declarations() -> None:
 @pytest.mark.parametrize(("known", "words"), [({"fake"}, "can reload"), (set(), "needs a restart"), (None, "")])
 def test_a_changed_parameter_says_whether_it_is_reloadable(known: set[str] | None, words: str) -> None:
     pair = CASES["parameter"][0]
-    old, new = meaning(SMALL), meaning(changed(pair))
+    old, new = normalize(SMALL), normalize(changed(pair))
     told = annotated(diff(pair), old, new, lambda agent: None if known is None else frozenset(known))
     assert [words in change.note for change in told] == [True]
     assert bool(told[0].note) is bool(words)
@@ -205,7 +205,7 @@ WEB = tuple(Instance("web", node, "Started") for node in NODES)
 def codes(
     old: str, new: str, *effects: Effect, before: tuple[Instance, ...] = WEB, left: tuple[Instance, ...] = WEB
 ) -> list[str]:
-    first, then = meaning(old), meaning(new)
+    first, then = normalize(old), normalize(new)
     found = risks(differences(first, then), Prediction(effects, before, left), first, then)
     return [risk.code for risk in found]
 

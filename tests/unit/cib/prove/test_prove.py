@@ -16,8 +16,8 @@ from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.prove import engine, report, symmetry
 from quorate.cib.prove import html as page
-from quorate.cib.prove.cases import Case, FailedStart, Failure, Loss, Split
-from quorate.cib.prove.engine import Options, expected, prove
+from quorate.cib.prove.cases import Case, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.engine import Options, predict_event, prove
 from quorate.cib.prove.invariants import NAMES, Promises, of_topology
 from quorate.cib.prove.inventory import read_inventory
 from quorate.cib.prove.proof import Proof
@@ -54,7 +54,9 @@ def broken(xml: str, only: str, promises: Promises | None = None) -> dict[str, s
     """Promise → words of its counterexamples with their reasons, for the cases of the pattern *only*."""
     found = prove(parse(xml), promises or Promises(), Options(samples=0, only=only, jobs=1))
     return {
-        example.breach.promise: " | ".join([example.breach.words, str(example.case), *example.because, *example.scores])
+        example.breach.invariant: " | ".join(
+            [example.breach.message, str(example.case), *example.because, *example.scores]
+        )
         for example in found.broken
     }
 
@@ -72,7 +74,7 @@ def test_a_good_cib_is_proven(proof: Proof) -> None:
 
 
 def test_two_of_three_lost_leave_exactly_nothing(proof: Proof) -> None:
-    (result,) = [result for result in proof.results if result.case == Case((Loss(("n2", "n3")),))]
+    (result,) = [result for result in proof.results if result.case == Case((NodeLoss(("n2", "n3")),))]
     assert (result.verdict, result.active, result.fenced) == ("remains", {}, ())
     assert result.back == proof.rest
 
@@ -103,7 +105,7 @@ def test_the_lab_is_proven(name: str) -> None:
 
 def test_promotable_services_count_what_is_promoted() -> None:
     root = parse(render_cib(build(read_topology(Path("lab/topologies/heartbeat.yaml")))))
-    result = expected(root, [Loss(("n2",))])
+    result = predict_event(root, [NodeLoss(("n2",))])
     assert result.promoted == {"galera": ("n1", "n3")}
     assert result.counts["galera-clone"] == 2
 
@@ -195,9 +197,9 @@ def test_a_colocation_chain_drags_the_healthy(small: str) -> None:
 
 
 def test_an_address_follows_its_server(small: str) -> None:
-    result = expected(parse(small), [FailedStart("keystone", "n1", 10000)])
+    result = predict_event(parse(small), [FailedStart("keystone", "n1", 10000)])
     assert result.active["vip"] == ("n2",)
-    assert result.breaches == ()
+    assert result.violations == ()
 
 
 def test_a_preference_that_outweighs_stickiness_moves_what_is_healthy(small: str) -> None:
@@ -205,7 +207,7 @@ def test_a_preference_that_outweighs_stickiness_moves_what_is_healthy(small: str
     found = prove(parse(worse), Promises(), Options(samples=0, only="loss of n1", depth=1))
     (example,) = found.broken
     assert example.healing
-    assert re.search("move vip from n[23] to n1", example.breach.words)
+    assert re.search("move vip from n[23] to n1", example.breach.message)
     assert "location vip-prefers-n1 draws vip to n1 (1000)" in example.because
 
 
@@ -247,7 +249,7 @@ def test_the_cut_loses_nothing(xml: str, only: str) -> None:
     def tally(proof: Proof) -> dict[tuple[object, ...], int]:
         found: dict[tuple[object, ...], int] = {}
         for result in proof.results:
-            promises = tuple(sorted({breach.promise for breach in result.breaches}))
+            promises = tuple(sorted({breach.invariant for breach in result.violations}))
             key = (result.case.kind, result.verdict, promises, tuple(sorted(result.counts.items())))
             found[key] = found.get(key, 0) + result.weight
         return found
@@ -310,9 +312,9 @@ def test_too_many_splits_are_drawn_by_lot() -> None:
 def test_an_even_split_is_by_promise() -> None:
     text = LAB.replace("  - {name: n3, address: 172.30.77.13}\n", "").replace("n1, n2, n3", "n1, n2")
     root = parse(cib_of(text, "galera"))
-    gone = expected(root, [Split(("n1",), ("n2",), False)], Promises(even_split="stop"))
+    gone = predict_event(root, [Split(("n1",), ("n2",), False)], Promises(even_split="stop"))
     assert (gone.verdict, gone.active, gone.back["galera"]) == ("remains", {}, ("n1", "n2"))
-    one = expected(root, [Loss(("n2",))])
+    one = predict_event(root, [NodeLoss(("n2",))])
     assert (one.verdict, one.active["galera"], one.fenced) == ("held", ("n1",), ("n2",))
     assert Promises().half_goes_on(2)
     assert not Promises().half_goes_on(4)
@@ -346,7 +348,7 @@ def test_what_cannot_be_asked_is_bad_input(small: str) -> None:
 
 def test_a_topology_declares_its_promises(tmp_path: Path) -> None:
     declared = LAB + "promises: {active: {default: 2, galera: 3}, undisturbed: false, even_split: true}\n"
-    promises = of_topology(parse_topology(declared).promises)
+    promises = of_topology(parse_topology(declared).invariants)
     assert (promises.k("galera-clone", ("galera",)), promises.k("keystone-clone", ("keystone",))) == (3, 2)
     assert [name for name in NAMES if promises.asks(name)] == ["active", "fencing", "unique", "back"]
     assert promises.half_goes_on(4)

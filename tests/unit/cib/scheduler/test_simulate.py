@@ -14,7 +14,7 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import as_score
 from quorate.cib.scheduler.runner import op_failed, parse, simulate
 from quorate.cib.scheduler.runner import running as at_rest
-from quorate.cib.scheduler.synthetic_status import FEATURES, forgive, pretend_running
+from quorate.cib.scheduler.synthetic_status import FEATURES, forgive, set_running_status
 from quorate.cib.topology.reader import parse_topology
 from tests.support.cib.topologies import LAB, SERVICES, Simulation, actions, started
 
@@ -133,7 +133,7 @@ def _one_node(attributes: str, operations: str, constraints: str) -> etree._Elem
         '</node></nodes><resources><primitive id="r" class="ocf" provider="pacemaker" type="Dummy">'
         f"{operations}</primitive></resources><constraints>{constraints}</constraints></configuration><status/></cib>"
     )
-    pretend_running(root)
+    set_running_status(root)
     return root
 
 

@@ -54,7 +54,7 @@ def test_an_audit_that_crashes_has_seen_nothing() -> None:
         raise ZeroDivisionError("by zero")
 
     found = runner._judge(Audit("broken", crash), Evidence(NODES))
-    assert (found.value, found.seen) == ("unknown", "the audit crashed: ZeroDivisionError: by zero")
+    assert (found.value, found.detail) == ("unknown", "the audit crashed: ZeroDivisionError: by zero")
 
 
 @pytest.mark.parametrize(("patience", "looks"), [(10.0, 2), (0.0, 1)])

@@ -221,7 +221,7 @@ def test_what_is_stopped_together_shares_neither_a_clone_nor_a_node() -> None:
 
 @pytest.mark.parametrize("sentinel", [True, False])
 def test_without_a_sentinel_there_is_none_to_kill(monkeypatch: pytest.MonkeyPatch, sentinel: bool) -> None:
-    monkeypatch.setattr(sentinels, "runs_in", lambda lab: sentinel)
+    monkeypatch.setattr(sentinels, "is_configured", lambda lab: sentinel)
     monkeypatch.setattr(
         false_positives, "_measure", lambda lab, phase, settings, progress, watched: replace(RESULT, phase=phase.name)
     )

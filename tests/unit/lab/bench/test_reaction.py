@@ -14,20 +14,20 @@ import pytest
 
 from quorate.lab import markdown
 from quorate.lab.bench import detection_time
-from quorate.lab.bench.detection_time import Column, Reaction, Settings, Target
+from quorate.lab.bench.detection_time import Column, Detection, Settings, Target
 from quorate.lab.cluster import sentinels
-from quorate.lab.faults.process import Processes, Strike
+from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.logs import actions
-from quorate.lab.logs.actions import Acts
+from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.logs.events import Event
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 
 SEEN = (
-    Reaction("keystone", "n1", 0.03, 0.09, 3.5),
-    Reaction("keystone", "n2", 0.04, 0.11, 3.1, 0.25),
-    Reaction("keystone", "n3", None, 6.5, 9.9, 6.75),
-    Reaction("galera", "n1", 0.02, 0.08, 12.0),
+    Detection("keystone", "n1", 0.03, 0.09, 3.5),
+    Detection("keystone", "n2", 0.04, 0.11, 3.1, 0.25),
+    Detection("keystone", "n3", None, 6.5, 9.9, 6.75),
+    Detection("galera", "n1", 0.02, 0.08, 12.0),
 )
 
 
@@ -87,8 +87,8 @@ def test_what_is_no_measurement_is_refused_with_its_file(tmp_path: Path, text: s
 
 
 def test_healthy_is_when_it_is_started_and_answers() -> None:
-    seen = Acts(100.02, 100.07, 103.0, 100.2)
-    assert detection_time.reckon("keystone", "n1", seen, 100.0, 102.5) == Reaction(
+    seen = RecoveryTimes(100.02, 100.07, 103.0, 100.2)
+    assert detection_time.reckon("keystone", "n1", seen, 100.0, 102.5) == Detection(
         "keystone", "n1", 0.02, 0.07, 3.0, 0.2
     )
     assert detection_time.reckon("keystone", "n1", seen, 100.0, 103.25).healthy == 3.25
@@ -96,13 +96,13 @@ def test_healthy_is_when_it_is_started_and_answers() -> None:
 
 
 def test_who_acts_before_the_last_process_is_seen_gone_took_no_time() -> None:
-    assert detection_time.reckon("galera", "n1", Acts(99.9, 99.95, 104.0), 100.0, 104.0) == Reaction(
+    assert detection_time.reckon("galera", "n1", RecoveryTimes(99.9, 99.95, 104.0), 100.0, 104.0) == Detection(
         "galera", "n1", 0.0, 0.0, 4.0
     )
 
 
 def test_who_is_told_after_the_recovery_began_did_not_begin_it() -> None:
-    assert detection_time.reckon("galera", "n1", Acts(101.0, 100.5, 104.0), 100.0, 104.0).told is None
+    assert detection_time.reckon("galera", "n1", RecoveryTimes(101.0, 100.5, 104.0), 100.0, 104.0).told is None
 
 
 def test_deaths_are_spaced_so_that_they_are_no_crash_loop() -> None:
@@ -164,17 +164,17 @@ def scene(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """What the nodes would say: *events* of the log; and what was done to the processes."""
     said: dict[str, Any] = {"events": [], "done": [], "watching": []}
 
-    def strike(processes: Processes, lab: Any, node: str, signal: str, *, again: float) -> Strike:
+    def strike(processes: Processes, lab: Any, node: str, signal: str, *, again: float) -> SignalResult:
         said["done"].append(signal)
         said["sent"] = time.time()
         for event in said["plan"]:
             said["events"].append(replace(event, wall=said["sent"] + event.wall, node=node))
-        return Strike(((7, 7),), said["sent"], said["sent"] + 0.05)
+        return SignalResult(((7, 7),), said["sent"], said["sent"] + 0.05)
 
-    monkeypatch.setattr(Processes, "strike", strike)
-    monkeypatch.setattr(Processes, "let_go", lambda processes, lab, node: said["done"].append("CONT"))
-    monkeypatch.setattr(actions, "note", lambda lab, node: {})
-    monkeypatch.setattr(actions, "since", lambda lab, node, noted, wall: list(said["events"]))
+    monkeypatch.setattr(Processes, "send_signal", strike)
+    monkeypatch.setattr(Processes, "resume", lambda processes, lab, node: said["done"].append("CONT"))
+    monkeypatch.setattr(actions, "log_position", lambda lab, node: {})
+    monkeypatch.setattr(actions, "events_since", lambda lab, node, noted, wall: list(said["events"]))
     monkeypatch.setattr(detection_time, "_LOOK", 0.01)
     monkeypatch.setattr(detection_time.whole, "wait_whole", lambda lab: None)
     monkeypatch.setattr(sentinels, "await_watching", lambda lab, nodes, names, patience: said["watching"].append(nodes))
@@ -192,7 +192,7 @@ RECOVERED = (
 def test_a_death_is_followed_to_its_end(scene: dict[str, Any], door: Service) -> None:
     scene["plan"] = RECOVERED
     target = Target("keystone", "keystone", ("uwsgi",), door)
-    seen = detection_time.react(Double(), target, "n2")  # type: ignore[arg-type]
+    seen = detection_time.measure_detection(Double(), target, "n2")  # type: ignore[arg-type]
     assert (seen.service, seen.node) == ("keystone", "n2")
     assert (seen.told, seen.begun) == (pytest.approx(0.0), pytest.approx(0.07, abs=0.002))
     assert 0.84 <= seen.healthy < 5
@@ -202,7 +202,7 @@ def test_a_death_is_followed_to_its_end(scene: dict[str, Any], door: Service) ->
 def test_a_stopped_service_counts_from_the_signal_and_is_let_go(scene: dict[str, Any], door: Service) -> None:
     scene["plan"] = RECOVERED
     target = Target("keystone", "keystone", ("uwsgi",), door)
-    seen = detection_time.react(Double(), target, "n1", stop=True)  # type: ignore[arg-type]
+    seen = detection_time.measure_detection(Double(), target, "n1", stop=True)  # type: ignore[arg-type]
     assert seen.begun == pytest.approx(0.12, abs=0.002)
     assert scene["done"] == ["STOP", "CONT"]
 
@@ -214,7 +214,7 @@ def test_a_death_that_nobody_notices_is_void(
     monkeypatch.setattr(detection_time, "NOTICED", 0.1)
     target = Target("keystone", "keystone", ("uwsgi",), door)
     with pytest.raises(Failed, match=r"keystone on n3: Pacemaker did nothing about SIGKILL .* void"):
-        detection_time.react(Double(), target, "n3")  # type: ignore[arg-type]
+        detection_time.measure_detection(Double(), target, "n3")  # type: ignore[arg-type]
 
 
 def test_a_service_that_does_not_answer_is_not_healthy(
@@ -226,17 +226,17 @@ def test_a_service_that_does_not_answer_is_not_healthy(
     monkeypatch.setattr(Double, "address", lambda lab, node: "127.0.0.99")
     target = Target("keystone", "keystone", ("uwsgi",), door)
     with pytest.raises(Failed, match=r"keystone on n1: not healthy .* it does not answer"):
-        detection_time.react(Double(), target, "n1")  # type: ignore[arg-type]
+        detection_time.measure_detection(Double(), target, "n1")  # type: ignore[arg-type]
 
 
 def test_services_die_in_turn_on_nodes_in_turn(scene: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     died: list[tuple[str, str]] = []
 
-    def react(lab: Any, target: Target, node: str, *, stop: bool) -> Reaction:
+    def react(lab: Any, target: Target, node: str, *, stop: bool) -> Detection:
         died.append((target.name, node))
-        return Reaction(target.name, node, None, 1.0, 2.0)
+        return Detection(target.name, node, None, 1.0, 2.0)
 
-    monkeypatch.setattr(detection_time, "react", react)
+    monkeypatch.setattr(detection_time, "measure_detection", react)
     lab = Double()
     detection_time.measure(lab, Settings(2, services=("keystone", "galera"), spread=0.0))  # type: ignore[arg-type]
     assert died == [("keystone", "n1"), ("galera", "n2"), ("keystone", "n2"), ("galera", "n3")]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab.chaos.cpu_load import ROOM, Ticks, bearable, parse_ticks, ticks
+from quorate.lab.chaos.cpu_load import ROOM, Ticks, parse_ticks, sustainable_rate, ticks
 
 
 def test_the_line_of_all_processors() -> None:
@@ -34,5 +34,5 @@ def test_the_pace(busy: tuple[float, ...], wanted: float, tried: int) -> None:
         asked.append(pace)
         return busy[len(asked) - 1]
 
-    assert bearable((4.0, 8.0, 20.0), busy_at) == wanted
+    assert sustainable_rate((4.0, 8.0, 20.0), busy_at) == wanted
     assert asked == [4.0, 8.0, 20.0][:tried]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, judge
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.tokens import TokenChecker
 from tests.support.histories import LOAD, Told
@@ -13,7 +13,7 @@ from tests.unit.lab.checkers.test_checkers import kinds
 
 class TestTokens:
     def check(self, told: Told, **more: Any) -> Verdict:
-        return judge(TokenChecker(LOAD, **more), told.history)
+        return run_checker(TokenChecker(LOAD, **more), told.history)
 
     def told(self) -> Told:
         return Told().warm().ok("issue", 1).fault().ok("validate", 1, "valid", node="n2")
@@ -21,7 +21,7 @@ class TestTokens:
     def test_valid_until_revoked(self) -> None:
         verdict = self.check(self.told().ok("revoke", 1).ok("validate", 1, "gone"))
         assert (verdict.value, verdict.offending) == (VALID, ())
-        assert (verdict.figures["accepted"], verdict.figures["refused"], verdict.figures["revoked"]) == (1, 1, 1)
+        assert (verdict.metrics["accepted"], verdict.metrics["refused"], verdict.metrics["revoked"]) == (1, 1, 1)
 
     def test_lost(self) -> None:
         verdict = self.check(self.told().ok("validate", 1, "gone", node="n3"))
@@ -46,8 +46,8 @@ class TestTokens:
     def test_a_cache_may_be_wrong_for_a_while(self) -> None:
         run = self.told().ok("revoke", 1).wait(34).ok("validate", 1, "valid")
         verdict = self.check(run)
-        assert (verdict.value, verdict.figures["accepted after revocation"]) == (VALID, 1)
-        assert 34 < verdict.figures["longest acceptance (s)"] < 34.1
+        assert (verdict.value, verdict.metrics["accepted after revocation"]) == (VALID, 1)
+        assert 34 < verdict.metrics["longest acceptance (s)"] < 34.1
         verdict = self.check(run, lag=30.0)
         assert (verdict.value, kinds(verdict)) == (INVALID, {"stale"})
         run.wait(2).ok("validate", 1, "valid")
@@ -71,7 +71,7 @@ class TestTokens:
     def test_one_whose_issue_was_given_up(self) -> None:
         for run in (self.told().info("issue", 2), self.told().fail("issue", 2)):
             verdict = self.check(run.ok("validate", 2, "valid"))
-            assert (verdict.value, verdict.figures["recovered"]) == (VALID, 1)
+            assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
 
     def test_a_validation_that_failed_says_nothing(self) -> None:
         run = self.told().op("fail", "validate", 1, "gone")
@@ -89,7 +89,7 @@ class TestTokens:
 
 class TestCatalogue:
     def check(self, told: Told, **more: Any) -> Verdict:
-        return judge(CatalogueChecker(LOAD, **more), told.history)
+        return run_checker(CatalogueChecker(LOAD, **more), told.history)
 
     def told(self) -> Told:
         return Told().warm().ok("create-keypair", "k1").ok("create-flavor", "f1").fault()
@@ -101,14 +101,14 @@ class TestCatalogue:
         run = self.list(self.told(), ["k1"]).ok("delete-keypair", "k1").ok("create-keypair", "k2")
         verdict = self.check(self.list(run, ["k2"]))
         assert (verdict.value, verdict.offending) == (VALID, ())
-        assert (verdict.figures["created"], verdict.figures["deleted"], verdict.figures["lists"]) == (3, 1, 4)
+        assert (verdict.metrics["created"], verdict.metrics["deleted"], verdict.metrics["lists"]) == (3, 1, 4)
 
     def test_lost(self) -> None:
         verdict = self.check(self.list(self.told(), []))
         assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
         assert "k1" in verdict.offending[0]
         verdict = self.check(self.list(self.told(), ["k1"], ()))
-        assert (verdict.value, verdict.figures["lost"]) == (INVALID, 1)
+        assert (verdict.value, verdict.metrics["lost"]) == (INVALID, 1)
 
     def test_lost_from_one_list_only(self) -> None:
         verdict = self.check(self.list(self.list(self.list(self.told(), ["k1"]), []), ["k1"]))
@@ -116,7 +116,7 @@ class TestCatalogue:
 
     def test_what_is_lost_for_good_is_lost_once(self) -> None:
         verdict = self.check(self.list(self.list(self.list(self.told(), []), []), []))
-        assert verdict.figures["lost"] == 1
+        assert verdict.metrics["lost"] == 1
 
     def test_kinds_are_kept_apart(self) -> None:
         for keypairs, value in (([], INVALID), (["k1"], VALID)):
@@ -157,7 +157,7 @@ class TestCatalogue:
             run = self.told().ok("delete-keypair", "k1", at=5.0, took=1.0)
             run.ok("list-keypairs", None, ["k1"], at=6.0 + after, took=0.1).wait(9)
             verdict = self.check(self.list(run, []), lag=1.0)
-            assert (verdict.value, verdict.figures["stale"]) == (value, stale)
+            assert (verdict.value, verdict.metrics["stale"]) == (value, stale)
         for after, value in ((0.3, VALID), (1.2, INVALID)):
             run = self.told().ok("create-keypair", "k2", at=5.0, took=1.0)
             run.ok("list-keypairs", None, ["k1"], at=6.0 + after, took=0.1).wait(9)
@@ -177,7 +177,7 @@ class TestCatalogue:
         run = self.told().info("create-keypair", "k2")
         assert self.check(self.list(run, ["k1"])).value == VALID
         verdict = self.check(self.list(run, ["k1", "k2"]))
-        assert (verdict.value, verdict.figures["recovered"]) == (VALID, 1)
+        assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
         assert kinds(self.check(self.list(run, ["k1"]))) == {"lost"}
 
     def test_a_stranger(self) -> None:

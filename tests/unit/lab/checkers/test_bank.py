@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from quorate.lab.checkers import subset
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, judge
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
 from quorate.lab.checkers.finding import SETTLE
 from quorate.lab.checkers.subset import MOST_MOVES, explain
 from tests.support.histories import LOAD, NODES, Told
@@ -19,7 +19,7 @@ from tests.unit.lab.checkers.test_checkers import kinds
 
 
 def check(told: Told, **more: Any) -> Verdict:
-    return judge(BankChecker(LOAD, 30, 3, **more), told.history)
+    return run_checker(BankChecker(LOAD, 30, 3, **more), told.history)
 
 
 def told() -> Told:
@@ -40,8 +40,8 @@ def read_all(run: Told, *balances: int) -> Told:
 def test_all_is_there() -> None:
     verdict = check(read_all(read(told(), 10, 10, 10, final=False), 7, 11, 12))
     assert (verdict.value, verdict.offending) == (VALID, ())
-    assert verdict.figures["transfers"] == 2
-    assert verdict.figures["reads"] == 4
+    assert verdict.metrics["transfers"] == 2
+    assert verdict.metrics["reads"] == 4
 
 
 def test_money_from_nowhere_at_any_moment() -> None:
@@ -53,12 +53,12 @@ def test_an_account_too_few_or_too_many_or_another_one() -> None:
     for balances in ({"0": 10, "1": 20}, {"0": 10, "1": 10, "2": 5, "3": 5}, {"0": 10, "1": 10, "9": 10}):
         run = read_all(told().ok("read", None, balances), 7, 11, 12)
         verdict = check(run)
-        assert (verdict.value, verdict.figures["accounts"]) == (INVALID, 1)
+        assert (verdict.value, verdict.metrics["accounts"]) == (INVALID, 1)
 
 
 def test_the_same_account_is_missing_in_every_read() -> None:
     verdict = check(read_all(told(), 10, 20))
-    assert (verdict.value, verdict.figures["accounts"]) == (INVALID, 3)
+    assert (verdict.value, verdict.metrics["accounts"]) == (INVALID, 3)
 
 
 def test_below_nought() -> None:
@@ -69,7 +69,7 @@ def test_below_nought() -> None:
 
 def test_a_transfer_that_vanished() -> None:
     verdict = check(read_all(told(), 10, 8, 12))
-    assert (verdict.value, verdict.figures["unexplained"]) == (INVALID, 1)
+    assert (verdict.value, verdict.metrics["unexplained"]) == (INVALID, 1)
 
 
 def test_a_transfer_that_failed_and_was_done() -> None:
@@ -123,12 +123,12 @@ def test_more_doubt_than_can_be_decided() -> None:
     for _ in range(MOST_MOVES + 1):
         run.info("transfer", [0, 1, 1])
     verdict = check(read_all(run, 6, 12, 12))
-    assert (verdict.value, "cannot be decided" in verdict.words) == (UNKNOWN, True)
+    assert (verdict.value, "cannot be decided" in verdict.message) == (UNKNOWN, True)
 
 
 def test_a_node_that_was_not_read_and_nothing_done() -> None:
     verdict = check(read(read(told(), 7, 11, 12), 7, 11, 12, node="n2"))
-    assert (verdict.value, verdict.words) == (UNKNOWN, "not read at the end: n3")
+    assert (verdict.value, verdict.message) == (UNKNOWN, "not read at the end: n3")
     assert check(told()).value == UNKNOWN
     assert check(read_all(Told().warm().fault(), 10, 10, 10)).value == UNKNOWN
     assert check(read_all(Told().fault().ok("transfer", [0, 1, 3]), 7, 13, 10)).value == UNKNOWN
@@ -142,8 +142,8 @@ def test_a_read_under_load_settles_nothing() -> None:
 
 
 def test_shares_that_are_not_equal_are_a_mistake() -> None:
-    verdict = judge(BankChecker(LOAD, 31, 3), read_all(told(), 7, 11, 12).history)
-    assert (verdict.value, "crashed" in verdict.words) == (UNKNOWN, True)
+    verdict = run_checker(BankChecker(LOAD, 31, 3), read_all(told(), 7, 11, 12).history)
+    assert (verdict.value, "crashed" in verdict.message) == (UNKNOWN, True)
 
 
 MOVES = st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from("abc"), st.integers(1, 4)), max_size=7)

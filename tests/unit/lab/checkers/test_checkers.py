@@ -9,7 +9,7 @@ import pytest
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.checkers.base import INVALID, SHOWN, UNKNOWN, VALID, Checker, Verdict, judge, quote, worst
+from quorate.lab.checkers.base import INVALID, SHOWN, UNKNOWN, VALID, Checker, Verdict, quote, run_checker, worst
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.finding import ENOUGH, Offences, conclude, once, too_little
 from quorate.lab.checkers.queue import QueueChecker
@@ -70,13 +70,13 @@ class Broken:
 
 
 def test_a_checker_that_crashes_knows_nothing() -> None:
-    verdict = judge(Broken(), Told().history)
-    assert (verdict.value, verdict.words) == (UNKNOWN, "the checker crashed: KeyError: 'f'")
+    verdict = run_checker(Broken(), Told().history)
+    assert (verdict.value, verdict.message) == (UNKNOWN, "the checker crashed: KeyError: 'f'")
 
 
 def test_a_result_of_another_shape_is_no_success() -> None:
     told = Told().warm().ok("insert", 1).fault().ok("read", [0, 5], None, final=True)
-    assert judge(SetChecker(LOAD, "insert", "read"), told.history).value == UNKNOWN
+    assert run_checker(SetChecker(LOAD, "insert", "read"), told.history).value == UNKNOWN
 
 
 def test_what_was_measured_before_the_fault() -> None:
@@ -91,11 +91,11 @@ def test_what_was_measured_before_the_fault() -> None:
 def test_broken_promises_come_before_doubts_and_doubts_before_good_news() -> None:
     bad = Offences({"lost": "are lost", "stale": "are stale"})
     good = conclude("c", bad, ["", ""], "all is well", {"n": 1})
-    assert (good.value, good.words, good.figures) == (VALID, "all is well", {"n": 1, "lost": 0, "stale": 0})
+    assert (good.value, good.message, good.metrics) == (VALID, "all is well", {"n": 1, "lost": 0, "stale": 0})
     assert conclude("c", bad, ["", "nobody looked"], "all is well", {}).value == UNKNOWN
     bad.add("stale", "it is old", *Told().ok("read", 1).ops)
     verdict = conclude("c", bad, ["nobody looked"], "all is well", {})
-    assert (verdict.value, verdict.words) == (INVALID, "1 are stale; nobody looked")
+    assert (verdict.value, verdict.message) == (INVALID, "1 are stale; nobody looked")
     assert verdict.offending == ("stale: it is old: #1 load read 1 at n1, 0.000-0.010 s: ok",)
 
 
@@ -108,7 +108,7 @@ def test_many_of_one_kind_hide_none_of_another() -> None:
     verdict = conclude("c", bad, [], "", {})
     assert kinds(verdict) == {"lost", "stale"}
     assert len(verdict.offending) == SHOWN
-    assert verdict.figures == {"lost": 1000, "stale": 1}
+    assert verdict.metrics == {"lost": 1000, "stale": 1}
 
 
 def test_a_quotation_is_short_and_says_where() -> None:
@@ -123,7 +123,7 @@ def test_a_value_that_is_used_twice_can_be_told_nothing_about() -> None:
 
 
 def test_audits() -> None:
-    assert Audits().check(Told().history).words == "the cluster was not audited"
+    assert Audits().check(Told().history).message == "the cluster was not audited"
     told = Told().mark(AUDIT, name="galera", value=VALID, seen="one primary component")
     assert Audits().check(told.history).value == VALID
     told.mark(AUDIT, name="rabbitmq", value=UNKNOWN, seen="n2 did not answer")

@@ -39,8 +39,8 @@ Effect = Callable[[], tuple[str, Any]]
 class Model:
     """Collects operations with the moment of their effect, and lets them happen in that order."""
 
-    def __init__(self, chance: Random, *, lossy: bool = True) -> None:
-        self.chance = chance
+    def __init__(self, rng: Random, *, lossy: bool = True) -> None:
+        self.rng = rng
         self.lossy = lossy
         self.told = Told().warm().fault()
         self.free = [self.told.now] * CLIENTS
@@ -50,18 +50,18 @@ class Model:
     def load(self, f: str, value: Any, effect: Effect, *, pure: bool = False) -> None:
         """One client, the one that is free first, asks for *f*."""
         client = min(range(CLIENTS), key=self.free.__getitem__)
-        began = self.free[client] + self.chance.random() * 0.1
-        took = self.chance.random() * 0.3
-        fate = self.chance.random() if self.lossy else 1.0
+        began = self.free[client] + self.rng.random() * 0.1
+        took = self.rng.random() * 0.3
+        fate = self.rng.random() if self.lossy else 1.0
         if fate < 0.1:
-            self.told.op(FAIL, f, value, at=began, took=took, node=self.chance.choice(NODES))
+            self.told.op(FAIL, f, value, at=began, took=took, node=self.rng.choice(NODES))
         elif fate < 0.2 and not pure:
             self.told.info(f, value, at=began, took=took, node="")
-            if self.chance.random() < 0.6:
-                self._at(began + self.chance.random() * 3, len(self.told.ops) - 1, effect)
+            if self.rng.random() < 0.6:
+                self._at(began + self.rng.random() * 3, len(self.told.ops) - 1, effect)
         else:
-            self.told.ok(f, value, at=began, took=took, node=self.chance.choice(NODES))
-            self._at(began + self.chance.random() * took, len(self.told.ops) - 1, effect)
+            self.told.ok(f, value, at=began, took=took, node=self.rng.choice(NODES))
+            self._at(began + self.rng.random() * took, len(self.told.ops) - 1, effect)
         self.free[client] = began + took + 1e-4
 
     def _at(self, moment: float, place: int, effect: Effect) -> None:
@@ -82,8 +82,8 @@ def alter(told: Told, old: Op, **changes: Any) -> None:
     told.ops[told.ops.index(old)] = replace(old, **changes)
 
 
-def pick(chance: Random, ops: Iterator[Op] | list[Op]) -> Op:
-    return chance.choice(list(ops))
+def pick(rng: Random, ops: Iterator[Op] | list[Op]) -> Op:
+    return rng.choice(list(ops))
 
 
 def some(told: Told, f: str, outcome: str = OK, final: bool | None = None) -> list[Op]:
@@ -92,12 +92,12 @@ def some(told: Told, f: str, outcome: str = OK, final: bool | None = None) -> li
 
 def valid(checker: Checker, told: Told) -> None:
     verdict = checker.check(told.history)
-    assert verdict.value == VALID, (verdict.words, verdict.offending)
+    assert verdict.value == VALID, (verdict.message, verdict.offending)
 
 
 def invalid(checker: Checker, told: Told) -> Verdict:
     verdict = checker.check(told.history)
-    assert verdict.value == INVALID, verdict.words
+    assert verdict.value == INVALID, verdict.message
     assert verdict.offending
     return verdict
 
@@ -107,8 +107,8 @@ def invalid(checker: Checker, told: Told) -> Verdict:
 SET = SetChecker(LOAD, "insert", "read")
 
 
-def a_set(chance: Random) -> Told:
-    model, there = Model(chance), set()
+def a_set(rng: Random) -> Told:
+    model, there = Model(rng), set()
     for n in range(40):
         model.load("insert", n, lambda n=n: (OK, there.add(n)))
     told = model.happen()
@@ -122,28 +122,28 @@ def a_set(chance: Random) -> Told:
 @FEW
 @given(SEEDS, st.sampled_from(["lost", "stranger", "failed", "twice", "diverged", "unread"]))
 def test_set(seed: int, violation: str) -> None:
-    chance = Random(seed)
-    told = a_set(chance)
+    rng = Random(seed)
+    told = a_set(rng)
     valid(SET, told)
-    read = pick(chance, some(told, "read"))
+    read = pick(rng, some(told, "read"))
     start, end = read.value
     if violation == "unread":
         told.ops.remove(read)
         assert SET.check(told.history).value == UNKNOWN
         return
     if violation == "lost":
-        n = chance.choice([op.value for op in some(told, "insert") if start <= op.value < end])
+        n = rng.choice([op.value for op in some(told, "insert") if start <= op.value < end])
         changed = [m for m in read.result if m != n]
     elif violation == "stranger":
         changed = [*read.result, 4711]
     elif violation == "twice":
-        changed = [*read.result, chance.choice(read.result)]
+        changed = [*read.result, rng.choice(read.result)]
     else:
         wanted = FAIL if violation == "failed" else INFO
         candidates = [op.value for op in some(told, "insert", wanted) if start <= op.value < end]
         if not candidates:
             return
-        n = chance.choice(candidates)
+        n = rng.choice(candidates)
         changed = [m for m in read.result if m != n] if n in read.result else [*read.result, n]
     alter(told, read, result=changed)
     invalid(SET, told)
@@ -154,9 +154,9 @@ def test_set(seed: int, violation: str) -> None:
 QUEUE = QueueChecker(LOAD)
 
 
-def a_queue(chance: Random) -> tuple[Told, int]:
+def a_queue(rng: Random) -> tuple[Told, int]:
     """An execution, and how many messages consumers without answer took with them."""
-    model, queue, blind = Model(chance), [], []
+    model, queue, blind = Model(rng), [], []
 
     def consume() -> tuple[str, Any]:
         return (OK, queue.pop(0)) if queue else (OK, None)
@@ -171,14 +171,14 @@ def a_queue(chance: Random) -> tuple[Told, int]:
         if not queue:
             return OK, None
         n = queue.pop(0)
-        if chance.random() < 0.5:
-            queue.insert(chance.randrange(len(queue) + 1), n)
+        if rng.random() < 0.5:
+            queue.insert(rng.randrange(len(queue) + 1), n)
         return INFO, n
 
     for n in range(40):
         model.load("publish", n, lambda n=n: (OK, queue.append(n)))
-        if chance.random() < 0.6:
-            model.load("consume", None, chance.choices((consume, unsure, vanish), (8, 1, 1))[0], pure=True)
+        if rng.random() < 0.6:
+            model.load("consume", None, rng.choices((consume, unsure, vanish), (8, 1, 1))[0], pure=True)
     told = model.happen()
     while queue:
         told.ok("drain", None, [queue.pop(0) for _ in range(min(7, len(queue)))], final=True)
@@ -190,18 +190,18 @@ def a_queue(chance: Random) -> tuple[Told, int]:
 @FEW
 @given(SEEDS, st.sampled_from(["lost", "stranger", "failed", "early", "undrained"]))
 def test_queue(seed: int, violation: str) -> None:
-    chance = Random(seed)
-    told, taken = a_queue(chance)
+    rng = Random(seed)
+    told, taken = a_queue(rng)
     verdict = QUEUE.check(told.history)
-    assert verdict.value == (UNKNOWN if taken else VALID), verdict.words
-    assert verdict.figures["uncertain"] == taken
+    assert verdict.value == (UNKNOWN if taken else VALID), verdict.message
+    assert verdict.metrics["uncertain"] == taken
     if violation == "lost":
         spare = sum(op.f == "consume" and op.outcome == INFO and op.result is None for op in told.ops) - taken
         confirmed = {op.value for op in some(told, "publish")}
         seen = [op.result for op in told.ops if op.f == "consume"] + [
             n for op in some(told, "drain") for n in op.result
         ]
-        for n in chance.sample(sorted(confirmed.intersection(seen)), spare + 1):
+        for n in rng.sample(sorted(confirmed.intersection(seen)), spare + 1):
             assert QUEUE.check(told.history).value != INVALID
             forget(told, n)
             assert QUEUE.check(told.history).value != VALID
@@ -210,13 +210,13 @@ def test_queue(seed: int, violation: str) -> None:
         assert QUEUE.check(told.history).value == UNKNOWN
         return
     elif violation == "early":
-        n = chance.choice(some(told, "publish")).value
+        n = rng.choice(some(told, "publish")).value
         told.ok("consume", None, n, at=0.0)
     else:
         candidates = [4711] if violation == "stranger" else [op.value for op in some(told, "publish", FAIL)]
         if not candidates:
             return
-        told.ok("consume", None, chance.choice(candidates), at=told.ops[-1].began - 1)
+        told.ok("consume", None, rng.choice(candidates), at=told.ops[-1].began - 1)
     invalid(QUEUE, told)
 
 
@@ -238,9 +238,9 @@ def forget(told: Told, n: int) -> None:
 BANK = BankChecker(LOAD, 500, 5)
 
 
-def a_bank(chance: Random) -> Told:
+def a_bank(rng: Random) -> Told:
     """Its amounts are tens: nothing explains a single coin."""
-    model, balances = Model(chance), [100] * 5
+    model, balances = Model(rng), [100] * 5
 
     def transfer(start: int, end: int, amount: int) -> tuple[str, Any]:
         if balances[start] < amount:
@@ -253,9 +253,9 @@ def a_bank(chance: Random) -> Told:
         return OK, {str(account): balance for account, balance in enumerate(balances)}
 
     for _ in range(60):
-        if chance.random() < 0.7:
-            start, end = chance.sample(range(5), 2)
-            amount = chance.randint(1, 4) * 10
+        if rng.random() < 0.7:
+            start, end = rng.sample(range(5), 2)
+            amount = rng.randint(1, 4) * 10
             model.load("transfer", [start, end, amount], lambda a=start, b=end, n=amount: transfer(a, b, n))
         else:
             model.load("read", None, shown, pure=True)
@@ -268,18 +268,18 @@ def a_bank(chance: Random) -> Told:
 @FEW
 @given(SEEDS, st.sampled_from(["made", "account", "negative", "moved", "diverged", "unread"]))
 def test_bank(seed: int, violation: str) -> None:
-    chance = Random(seed)
-    told = a_bank(chance)
+    rng = Random(seed)
+    told = a_bank(rng)
     valid(BANK, told)
     final = some(told, "read", final=True)
-    read = pick(chance, final if violation in ("diverged", "unread") else some(told, "read"))
-    a, b = chance.sample(sorted(read.result), 2)
+    read = pick(rng, final if violation in ("diverged", "unread") else some(told, "read"))
+    a, b = rng.sample(sorted(read.result), 2)
     if violation == "unread":
         told.ops.remove(read)
         assert BANK.check(told.history).value == UNKNOWN
         return
     if violation == "made":
-        alter(told, read, result={**read.result, a: read.result[a] + chance.choice((-10, -1, 1, 10))})
+        alter(told, read, result={**read.result, a: read.result[a] + rng.choice((-10, -1, 1, 10))})
     elif violation == "account":
         alter(told, read, result={account: n for account, n in read.result.items() if account != a})
     elif violation == "negative":
@@ -296,16 +296,16 @@ def test_bank(seed: int, violation: str) -> None:
 REGISTER = RegisterChecker(LOAD)
 
 
-def a_register(chance: Random) -> Told:
-    model, keys, numbers = Model(chance), {}, dict.fromkeys("abc", 0)
+def a_register(rng: Random) -> Told:
+    model, keys, numbers = Model(rng), {}, dict.fromkeys("abc", 0)
 
     def write(key: str, n: int) -> tuple[str, Any]:
         keys[key] = max(n, keys.get(key, 0))
         return OK, None
 
     for _ in range(120):
-        key = chance.choice("abc")
-        if chance.random() < 0.5:
+        key = rng.choice("abc")
+        if rng.random() < 0.5:
             numbers[key] += 1
             model.load("write", [key, numbers[key]], lambda k=key, n=numbers[key]: write(k, n))
         else:
@@ -320,11 +320,11 @@ def a_register(chance: Random) -> Told:
 @FEW
 @given(SEEDS, st.sampled_from(["stale", "backwards", "lost", "stranger", "failed", "early", "unread"]))
 def test_register(seed: int, violation: str) -> None:
-    chance = Random(seed)
-    told = a_register(chance)
+    rng = Random(seed)
+    told = a_register(rng)
     valid(REGISTER, told)
     final = some(told, "read", final=True)
-    read = pick(chance, final if violation in ("lost", "unread") else some(told, "read", final=False))
+    read = pick(rng, final if violation in ("lost", "unread") else some(told, "read", final=False))
     written = [op for op in some(told, "write") if op.value[0] == read.value]
     if violation == "unread":
         told.ops.remove(read)
@@ -335,17 +335,17 @@ def test_register(seed: int, violation: str) -> None:
         older = [None, *(op.value[1] for op in written if before and op.value[1] < max(before))]
         if not before:
             return
-        alter(told, read, result=chance.choice(older))
+        alter(told, read, result=rng.choice(older))
     elif violation == "backwards":
         # What one read gave, another one that began later does not have any more.
         others = [op for op in some(told, "read") if op.value == read.value and op.ended < read.began and op.result]
         if not others:
             return
         lower = [op.value[1] for op in written if op.value[1] < max(op.result for op in others)]
-        alter(told, read, result=chance.choice([None, *lower]))
+        alter(told, read, result=rng.choice([None, *lower]))
     elif violation == "lost":
         last = max(op.value[1] for op in written)
-        alter(told, read, result=chance.choice([None, *(op.value[1] for op in written if op.value[1] < last)]))
+        alter(told, read, result=rng.choice([None, *(op.value[1] for op in written if op.value[1] < last)]))
     else:
         strangers = {
             "stranger": [4711],
@@ -354,7 +354,7 @@ def test_register(seed: int, violation: str) -> None:
         }[violation]
         if not strangers:
             return
-        alter(told, read, result=chance.choice(strangers))
+        alter(told, read, result=rng.choice(strangers))
     invalid(REGISTER, told)
 
 
@@ -363,8 +363,8 @@ def test_register(seed: int, violation: str) -> None:
 TOKENS = TokenChecker(LOAD, lag=0.5)
 
 
-def tokens(chance: Random) -> Told:
-    model, issued, revoked = Model(chance), set(), {}
+def tokens(rng: Random) -> Told:
+    model, issued, revoked = Model(rng), set(), {}
     known: list[int] = []
 
     def issue(n: int) -> tuple[str, Any]:
@@ -380,7 +380,7 @@ def tokens(chance: Random) -> Told:
     def validate(n: int, now: list[float]) -> tuple[str, Any]:
         if n not in issued or now[0] > revoked.get(n, 1e9) + 0.4:
             return OK, "gone"
-        return OK, "gone" if n in revoked and chance.random() < 0.5 else "valid"
+        return OK, "gone" if n in revoked and rng.random() < 0.5 else "valid"
 
     def when() -> list[float]:
         """The moment of the effect, which the model knows only when it happens."""
@@ -390,8 +390,8 @@ def tokens(chance: Random) -> Told:
         model.load("issue", n, lambda n=n: issue(n))
         known.append(n)
         for _ in range(3):
-            now, which = when(), chance.choice(known)
-            if chance.random() < 0.25:
+            now, which = when(), rng.choice(known)
+            if rng.random() < 0.25:
                 model.load("revoke", which, lambda w=which, now=now: revoke(w, now))
             else:
                 model.load("validate", which, lambda w=which, now=now: validate(w, now), pure=True)
@@ -411,8 +411,8 @@ def stamp(model: Model, now: list[float]) -> None:
 @FEW
 @given(SEEDS, st.sampled_from(["lost", "stale", "stranger", "early"]))
 def test_tokens(seed: int, violation: str) -> None:
-    chance = Random(seed)
-    told = tokens(chance)
+    rng = Random(seed)
+    told = tokens(rng)
     valid(TOKENS, told)
     tried = {op.value for op in told.ops if op.f == "revoke" and op.outcome != FAIL}
     if violation == "lost":
@@ -422,15 +422,15 @@ def test_tokens(seed: int, violation: str) -> None:
             for op in some(told, "validate")
             if op.value not in tried and op.value in issues and issues[op.value].ended < op.began
         ]
-        alter(told, pick(chance, good), result="gone")
+        alter(told, pick(rng, good), result="gone")
     elif violation == "stale":
         dead = {op.value for op in some(told, "revoke")}
         late = [op for op in some(told, "validate", final=True) if op.value in dead]
         if not late:
             return
-        alter(told, pick(chance, late), result="valid")
+        alter(told, pick(rng, late), result="valid")
     else:
-        n = 4711 if violation == "stranger" else pick(chance, some(told, "issue")).value
+        n = 4711 if violation == "stranger" else pick(rng, some(told, "issue")).value
         told.ok("validate", n, "valid", at=0.0)
     invalid(TOKENS, told)
 
@@ -440,8 +440,8 @@ def test_tokens(seed: int, violation: str) -> None:
 CATALOGUE = CatalogueChecker(LOAD)
 
 
-def a_catalogue(chance: Random) -> Told:
-    model, there = Model(chance), set()
+def a_catalogue(rng: Random) -> Told:
+    model, there = Model(rng), set()
 
     def delete(name: str) -> tuple[str, Any]:
         if name not in there:
@@ -456,8 +456,8 @@ def a_catalogue(chance: Random) -> Told:
     for n in range(40):
         model.load("create-keypair", f"k{n}", lambda n=n: create(f"k{n}"))
         model.load("list-keypairs", None, lambda: (OK, sorted(there)), pure=True)
-        if chance.random() < 0.7:
-            name = f"k{chance.randrange(max(1, n - 3))}"
+        if rng.random() < 0.7:
+            name = f"k{rng.randrange(max(1, n - 3))}"
             model.load("delete-keypair", name, lambda name=name: delete(name))
     told = model.happen()
     for node in NODES:
@@ -468,12 +468,12 @@ def a_catalogue(chance: Random) -> Told:
 @FEW
 @given(SEEDS, st.sampled_from(["lost", "resurrected", "stranger", "failed", "early", "twice", "unread"]))
 def test_catalogue(seed: int, violation: str) -> None:
-    chance = Random(seed)
-    told = a_catalogue(chance)
+    rng = Random(seed)
+    told = a_catalogue(rng)
     valid(CATALOGUE, told)
     created = {op.value: op for op in some(told, "create-keypair")}
     tried = {op.value for op in told.ops if op.f == "delete-keypair" and op.outcome != FAIL}
-    listed = pick(chance, some(told, "list-keypairs", final=True if violation == "lost" else None))
+    listed = pick(rng, some(told, "list-keypairs", final=True if violation == "lost" else None))
     if violation == "unread":
         kept = [op for op in created.values() if op.value not in tried]
         last = max(op.ended for op in [*kept, *some(told, "delete-keypair")])
@@ -481,7 +481,7 @@ def test_catalogue(seed: int, violation: str) -> None:
         assert CATALOGUE.check(told.history).value == UNKNOWN
         return
     if violation == "lost":
-        name = chance.choice([name for name in listed.result if name in created and name not in tried])
+        name = rng.choice([name for name in listed.result if name in created and name not in tried])
         alter(told, listed, result=[other for other in listed.result if other != name])
     else:
         candidates = {
@@ -493,7 +493,7 @@ def test_catalogue(seed: int, violation: str) -> None:
         }[violation]
         if not candidates:
             return
-        alter(told, listed, result=[*listed.result, chance.choice(candidates)])
+        alter(told, listed, result=[*listed.result, rng.choice(candidates)])
     invalid(CATALOGUE, told)
 
 
@@ -503,21 +503,21 @@ def test_catalogue(seed: int, violation: str) -> None:
 @FEW
 @given(SEEDS)
 def test_availability_counts_what_failed(seed: int) -> None:
-    chance = Random(seed)
-    model = Model(chance)
+    rng = Random(seed)
+    model = Model(rng)
     for n in range(100):
         model.load("get", n, lambda: (OK, None))
     told = model.happen()
     (fault,) = (mark for mark in told.marks if mark.name == FAULT)
     failed = [op for op in told.ops if op.outcome != OK and op.ended >= fault.t]
     strict = Availability(LOAD, max_failed=len(failed))
-    figures = strict.check(told.history).figures
+    figures = strict.check(told.history).metrics
     valid(strict, told)
     assert figures["failed"] == len(failed)
     first, last = min(op.began for op in failed), max(op.ended for op in failed)
     assert abs(figures["downtime (s)"] - (last - first)) < 0.001
     assert sum(figures[f"ok {phase}"] for phase in ("before", "during", "after")) == len(told.ops) - len(failed)
-    alter(told, pick(chance, [op for op in told.ops if op.outcome == OK and op.began > fault.t]), outcome=FAIL)
+    alter(told, pick(rng, [op for op in told.ops if op.outcome == OK and op.began > fault.t]), outcome=FAIL)
     invalid(strict, told)
 
 

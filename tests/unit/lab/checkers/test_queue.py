@@ -29,7 +29,7 @@ def drain(run: Told, *rest: int) -> Told:
 def test_everything_arrives() -> None:
     verdict = check(drain(told().ok("consume", None, 0).ok("consume").ok("consume", None, 1), 2, 3, 4))
     assert (verdict.value, verdict.offending) == (VALID, ())
-    figures = verdict.figures
+    figures = verdict.metrics
     assert (figures["confirmed"], figures["consumed"], figures["drained"], figures["lost"]) == (5, 2, 3, 0)
 
 
@@ -39,7 +39,7 @@ def test_the_order_does_not_matter() -> None:
 
 def test_lost() -> None:
     verdict = check(drain(told().ok("consume", None, 0), 1, 2, 4))
-    assert (verdict.value, verdict.figures["lost"], kinds(verdict)) == (INVALID, 1, {"lost"})
+    assert (verdict.value, verdict.metrics["lost"], kinds(verdict)) == (INVALID, 1, {"lost"})
     assert "publish 3" in verdict.offending[0]
 
 
@@ -93,14 +93,14 @@ def test_one_that_came_before_it_was_sent() -> None:
 def test_one_whose_confirm_never_came() -> None:
     assert check(drain(told().info("publish", 5), 0, 1, 2, 3, 4)).value == VALID
     verdict = check(drain(told().info("publish", 5), 0, 1, 2, 3, 4, 5))
-    assert (verdict.value, verdict.figures["recovered"]) == (VALID, 1)
+    assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
 
 
 def test_a_number_that_came_with_an_uncertain_acknowledgement_has_arrived() -> None:
     assert check(drain(told().info("consume", None, 0), 1, 2, 3, 4)).value == VALID
     verdict = check(drain(told().info("consume", None, 0), 0, 1, 2, 3, 4))
     assert verdict.value == VALID
-    assert (verdict.figures["redelivered"], verdict.figures["duplicated"]) == (1, 0)
+    assert (verdict.metrics["redelivered"], verdict.metrics["duplicated"]) == (1, 0)
     verdict = check(drain(told(), 4).info("drain", None, [0, 1, 2, 3], final=True).ok("drain", None, [], final=True))
     assert verdict.value == VALID
 
@@ -114,36 +114,36 @@ def test_what_a_failed_consumer_says_it_has_not_seen() -> None:
 def test_seen_again_after_it_was_acknowledged() -> None:
     verdict = check(drain(told().ok("consume", None, 0).ok("consume", None, 0), 0, 1, 2, 3, 4))
     assert verdict.value == VALID
-    assert (verdict.figures["redelivered"], verdict.figures["duplicated"]) == (0, 2)
+    assert (verdict.metrics["redelivered"], verdict.metrics["duplicated"]) == (0, 2)
 
 
 def test_seen_twice_at_once_was_delivered_again_before_the_acknowledgement() -> None:
     run = told().ok("consume", None, 0, at=9.0, took=1.0).ok("consume", None, 0, at=9.5, took=1.0)
     run.now = 11.0
     verdict = check(drain(run, 1, 2, 3, 4))
-    assert (verdict.figures["redelivered"], verdict.figures["duplicated"]) == (1, 0)
+    assert (verdict.metrics["redelivered"], verdict.metrics["duplicated"]) == (1, 0)
 
 
 def test_a_consumer_without_a_word_may_have_taken_one_message_and_no_more() -> None:
     verdict = check(drain(told().info("consume").info("consume"), 1, 3, 4))
-    assert (verdict.value, verdict.figures["uncertain"], verdict.figures["lost"]) == (UNKNOWN, 2, 0)
+    assert (verdict.value, verdict.metrics["uncertain"], verdict.metrics["lost"]) == (UNKNOWN, 2, 0)
     verdict = check(drain(told().info("consume").info("consume"), 3, 4))
-    assert (verdict.value, verdict.figures["uncertain"], verdict.figures["lost"]) == (INVALID, 2, 1)
+    assert (verdict.value, verdict.metrics["uncertain"], verdict.metrics["lost"]) == (INVALID, 2, 1)
     assert check(drain(told().info("consume"), 0, 1, 2, 3, 4)).value == VALID
 
 
 def test_nor_one_that_was_published_long_after_it_had_gone() -> None:
     run = told().info("consume").wait(SETTLE + 1).ok("publish", 5)
     verdict = check(drain(run, 0, 1, 2, 3, 4))
-    assert (verdict.value, verdict.figures["lost"]) == (INVALID, 1)
+    assert (verdict.value, verdict.metrics["lost"]) == (INVALID, 1)
     # The one that is early explains the early loss, and nothing is left for the late one.
     run = told().info("consume").wait(SETTLE + 1).ok("publish", 5)
     verdict = check(drain(run, 0, 1, 2, 3))
-    assert (verdict.figures["lost"], verdict.figures["uncertain"]) == (1, 1)
+    assert (verdict.metrics["lost"], verdict.metrics["uncertain"]) == (1, 1)
     assert "publish 5" in verdict.offending[0]
     # Nor do two early ones explain a late loss.
     run = told().info("consume").info("consume").wait(SETTLE + 1).ok("publish", 5)
-    assert check(drain(run, 0, 1, 2, 3)).figures["lost"] == 1
+    assert check(drain(run, 0, 1, 2, 3)).metrics["lost"] == 1
     # Two late ones explain both.
     run = told().wait(SETTLE + 1).ok("publish", 5).info("consume").info("consume")
     assert check(drain(run, 0, 1, 2, 3)).value == UNKNOWN
@@ -152,11 +152,11 @@ def test_nor_one_that_was_published_long_after_it_had_gone() -> None:
 def test_a_drain_without_a_word_may_have_taken_any_number() -> None:
     assert check(drain(told().info("drain", final=True))).value == UNKNOWN
     verdict = check(drain(told().info("drain", 2, final=True), 4))
-    assert (verdict.value, verdict.figures["uncertain"], verdict.figures["lost"]) == (INVALID, 2, 2)
+    assert (verdict.value, verdict.metrics["uncertain"], verdict.metrics["lost"]) == (INVALID, 2, 2)
     assert check(drain(told().ok("consume", None, 0).ok("consume", None, 1).info("drain", 2), 4)).value == UNKNOWN
 
 
 def test_nothing_confirmed_or_too_little_before_the_fault() -> None:
     assert check(drain(Told().warm().fault())).value == UNKNOWN
     verdict = check(drain(Told().fault().ok("publish", 0), 0))
-    assert (verdict.value, "before the fault" in verdict.words) == (UNKNOWN, True)
+    assert (verdict.value, "before the fault" in verdict.message) == (UNKNOWN, True)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, judge
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
 from quorate.lab.checkers.finding import SETTLE
 from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.history import FAIL, INFO, OK, Op
@@ -15,7 +15,7 @@ from tests.unit.lab.checkers.test_checkers import kinds
 
 
 def check(told: Told) -> Verdict:
-    return judge(RegisterChecker(LOAD), told.history)
+    return run_checker(RegisterChecker(LOAD), told.history)
 
 
 def told() -> Told:
@@ -32,7 +32,7 @@ def settle(run: Told, n: int | None, *nodes: str) -> Told:
 def test_what_was_written_is_read() -> None:
     verdict = check(settle(told().ok("read", "k", 2).ok("read", "other"), 2))
     assert (verdict.value, verdict.offending) == (VALID, ())
-    assert (verdict.figures["writes"], verdict.figures["reads"]) == (2, 5)
+    assert (verdict.metrics["writes"], verdict.metrics["reads"]) == (2, 5)
 
 
 @pytest.mark.parametrize("old", [1, None])
@@ -67,7 +67,7 @@ def test_not_even_when_a_read_that_took_longer_gave_the_old_one() -> None:
     run = told().info("write", ["k", 3]).ok("read", "k", 3, at=9.1, took=0.1).ok("read", "k", 2, at=9.0, took=1.0)
     run.ok("read", "k", 2, at=11.0)
     verdict = check(settle(run, 3))
-    assert (verdict.value, verdict.figures["backwards"]) == (INVALID, 1)
+    assert (verdict.value, verdict.metrics["backwards"]) == (INVALID, 1)
 
 
 def test_a_write_without_answer_takes_effect_sooner_or_later_or_never() -> None:
@@ -86,7 +86,7 @@ def test_and_never_undoes_a_later_one() -> None:
 def test_a_lost_update() -> None:
     verdict = check(settle(settle(told().wait(SETTLE + 1), 2, "n1", "n3"), 1, "n2"))
     assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
-    assert (verdict.figures["lost"], verdict.figures["stale"]) == (1, 0)
+    assert (verdict.metrics["lost"], verdict.metrics["stale"]) == (1, 0)
 
 
 def test_one_that_was_seen_and_vanished_at_the_end() -> None:
@@ -94,7 +94,7 @@ def test_one_that_was_seen_and_vanished_at_the_end() -> None:
     assert kinds(check(settle(run, 2))) == {"lost"}
     run = told().info("write", ["k", 3]).wait(SETTLE + 1)
     verdict = check(settle(settle(run, 3, "n1"), 2, "n2", "n3"))
-    assert verdict.figures["lost"] == 2
+    assert verdict.metrics["lost"] == 2
     assert kinds(verdict) == {"lost"}
 
 
@@ -118,7 +118,7 @@ def test_nodes_that_disagree_at_the_end() -> None:
     assert (verdict.value, kinds(verdict)) == (INVALID, {"diverged"})
     hung = told().info("write", ["k", 3]).ok("read", "k", 2, node="n1", final=True)
     verdict = check(settle(hung, 3, "n2", "n3"))
-    assert (verdict.value, "too soon" in verdict.words) == (UNKNOWN, True)
+    assert (verdict.value, "too soon" in verdict.message) == (UNKNOWN, True)
 
 
 def test_a_key_that_was_not_read_on_every_node() -> None:
@@ -142,7 +142,7 @@ def test_nothing_written_or_too_little_before_the_fault_or_nothing_read_since() 
 
 def test_a_number_that_is_used_twice_is_a_mistake() -> None:
     verdict = check(settle(told().info("write", ["k", 2]), 2))
-    assert (verdict.value, "crashed" in verdict.words) == (UNKNOWN, True)
+    assert (verdict.value, "crashed" in verdict.message) == (UNKNOWN, True)
 
 
 MOMENTS = st.integers(0, 6)

@@ -33,20 +33,20 @@ def read_all(run: Told, *there: int) -> Told:
 def test_everything_is_everywhere() -> None:
     verdict = check(read_all(told(), 0, 1, 2, 3))
     assert (verdict.value, verdict.offending) == (VALID, ())
-    assert verdict.figures["acknowledged"] == 4
-    assert verdict.figures["nodes read"] == 3
+    assert verdict.metrics["acknowledged"] == 4
+    assert verdict.metrics["nodes read"] == 3
 
 
 def test_lost_on_one_node_is_lost() -> None:
     run = read(read(read(told(), 0, 1, 2, 3), 0, 1, 3, node="n2"), 0, 1, 2, 3, node="n3")
     verdict = check(run)
-    assert (verdict.value, verdict.figures["lost"]) == (INVALID, 1)
+    assert (verdict.value, verdict.metrics["lost"]) == (INVALID, 1)
     assert "missing on n2" in verdict.offending[0]
     assert "insert 2" in verdict.offending[0]
 
 
 def test_lost_on_all_nodes_is_lost_once() -> None:
-    assert check(read_all(told(), 0, 1, 3)).figures["lost"] == 1
+    assert check(read_all(told(), 0, 1, 3)).metrics["lost"] == 1
 
 
 def test_one_that_nobody_added() -> None:
@@ -56,7 +56,7 @@ def test_one_that_nobody_added() -> None:
 
 def test_one_that_was_certainly_not_added() -> None:
     verdict = check(read_all(told().fail("insert", 7), 0, 1, 2, 3, 7))
-    assert (verdict.value, verdict.figures["unexpected"]) == (INVALID, 1)
+    assert (verdict.value, verdict.metrics["unexpected"]) == (INVALID, 1)
     assert check(read_all(told().fail("insert", 7), 0, 1, 2, 3)).value == VALID
 
 
@@ -69,7 +69,7 @@ def test_one_without_answer_may_be_there_or_not() -> None:
     run = told().info("insert", 4)
     assert check(read_all(run, 0, 1, 2, 3)).value == VALID
     verdict = check(read_all(told().info("insert", 4), 0, 1, 2, 3, 4))
-    assert (verdict.value, verdict.figures["recovered"]) == (VALID, 1)
+    assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
 
 
 def test_but_not_here_and_there() -> None:
@@ -91,7 +91,7 @@ def test_one_that_hung_until_the_end_may_have_come_between_two_reads() -> None:
     for node in ("n2", "n3"):
         read(run, 0, 1, 2, 3, 4, node=node)
     verdict = check(run)
-    assert (verdict.value, "too soon" in verdict.words) == (UNKNOWN, True)
+    assert (verdict.value, "too soon" in verdict.message) == (UNKNOWN, True)
 
 
 def test_a_node_that_was_not_read() -> None:
@@ -113,7 +113,7 @@ def test_a_range_that_was_not_read() -> None:
     for node in NODES:
         read(run, 0, 1, node=node, end=2)
     verdict = check(run)
-    assert (verdict.value, verdict.words) == (UNKNOWN, "2 elements were not read on every node at the end")
+    assert (verdict.value, verdict.message) == (UNKNOWN, "2 elements were not read on every node at the end")
     for node in NODES:
         read(run, 2, 3, node=node, start=2, end=4)
     assert check(run).value == VALID
@@ -141,7 +141,7 @@ def test_an_element_acknowledged_while_it_was_read_need_not_be_there() -> None:
 def test_nothing_added_or_too_little_before_the_fault() -> None:
     assert check(read_all(Told().warm().fault())).value == UNKNOWN
     verdict = check(read_all(Told().fault().ok("insert", 0), 0))
-    assert (verdict.value, "before the fault" in verdict.words) == (UNKNOWN, True)
+    assert (verdict.value, "before the fault" in verdict.message) == (UNKNOWN, True)
 
 
 def test_a_loss_is_a_loss_however_little_was_asked() -> None:

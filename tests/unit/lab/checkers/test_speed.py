@@ -10,7 +10,7 @@ from typing import Any
 
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.checkers.base import VALID, Checker, judge
+from quorate.lab.checkers.base import VALID, Checker, run_checker
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.checkers.recovery import Recovery
@@ -95,11 +95,11 @@ def judged(path: Path) -> float:
     """Seconds of processor time to read *path* and have every checker look at it."""
     began = time.process_time()
     history = read_history(path)
-    verdicts = [judge(checker, history) for checker in CHECKERS]
-    verdicts += [judge(Availability(checker.name), history) for checker in CHECKERS]
-    verdicts.append(judge(Recovery(), history))
+    verdicts = [run_checker(checker, history) for checker in CHECKERS]
+    verdicts += [run_checker(Availability(checker.name), history) for checker in CHECKERS]
+    verdicts.append(run_checker(Recovery(), history))
     seconds = time.process_time() - began
-    assert [(v.checker, v.words) for v in verdicts if v.value != VALID] == []
+    assert [(v.checker, v.message) for v in verdicts if v.value != VALID] == []
     return seconds
 
 
@@ -124,7 +124,7 @@ def test_a_long_run_full_of_violations_is_no_slower(tmp_path: Path) -> None:
         began = time.process_time()
         history = read_history(path)
         assert not [
-            checker for checker in CHECKERS if judge(checker, history).value == VALID and checker.name != "bank"
+            checker for checker in CHECKERS if run_checker(checker, history).value == VALID and checker.name != "bank"
         ]
         seconds.append(time.process_time() - began)
     assert seconds[1] < 12 * seconds[0]

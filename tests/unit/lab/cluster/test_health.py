@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab.cluster.crm_mon import clones_of, parse_crm_mon, under_way
+from quorate.lab.cluster.crm_mon import clones_of, parse_crm_mon, pending_operations
 from quorate.lib.errors import Failed
 
 NODE = '<node name="{}" online="{}" standby="false" maintenance="false" pending="false" unclean="{}"/>'
@@ -40,7 +40,7 @@ def text(
 
 
 def missing(xml: str, promoted: int = 0) -> tuple[str, ...]:
-    return parse_crm_mon(xml).missing(("n1", "n2"), {"keystone-clone": promoted})
+    return parse_crm_mon(xml).health_problems(("n1", "n2"), {"keystone-clone": promoted})
 
 
 def test_a_healthy_cluster_lacks_nothing() -> None:
@@ -105,12 +105,12 @@ def test_the_cib_says_how_many_are_promoted(meta: dict[str, str], promoted: int)
 
 
 def test_what_is_being_done_is_seen() -> None:
-    assert not parse_crm_mon(text()).acting
-    assert parse_crm_mon(text(pending="Stopping")).acting
+    assert not parse_crm_mon(text()).has_pending_actions
+    assert parse_crm_mon(text(pending="Stopping")).has_pending_actions
 
 
 def test_an_absent_node_and_clone_are_missed() -> None:
-    found = parse_crm_mon(text()).missing(("n1", "n2", "n3"), {"keystone-clone": 0, "nova-api-clone": 0})
+    found = parse_crm_mon(text()).health_problems(("n1", "n2", "n3"), {"keystone-clone": 0, "nova-api-clone": 0})
     assert "node n3 is unknown to the cluster" in found
     assert "nova-api-clone is not Started on n1, n2, n3" in found
 
@@ -119,7 +119,7 @@ def test_failures_are_told_but_do_not_make_a_recovered_resource_unhealthy() -> N
     failure = '<failure op_key="keystone_start_0" node="n2" exitstatus="error" exitreason="no config"/>'
     health = parse_crm_mon(text(failures=failure))
     assert [str(each) for each in health.failures] == ["keystone_start_0 on n2: error (no config)"]
-    assert health.missing(("n1", "n2"), {"keystone-clone": 0}) == ()
+    assert health.health_problems(("n1", "n2"), {"keystone-clone": 0}) == ()
 
 
 def test_what_is_not_xml_is_a_failure() -> None:
@@ -150,13 +150,13 @@ def status(operations: str, other: str = "", kind: str = "ocf") -> str:
 
 
 def test_a_recurring_monitor_is_under_way_until_it_is_cancelled() -> None:
-    assert under_way(status(START + MONITOR + DEEP, START + MONITOR)) == (
+    assert pending_operations(status(START + MONITOR + DEEP, START + MONITOR)) == (
         "keystone_monitor_10000 on n1",
         "keystone_monitor_30000 on n1",
         "keystone_monitor_10000 on n2",
     )
-    assert under_way(status(START, START)) == ()
-    assert under_way(status(START + MONITOR, START), first=True) == ()
+    assert pending_operations(status(START, START)) == ()
+    assert pending_operations(status(START + MONITOR, START), first=True) == ()
 
 
 def test_an_operation_without_a_result_is_under_way() -> None:
@@ -164,15 +164,19 @@ def test_an_operation_without_a_result_is_under_way() -> None:
         key = f"keystone_{action}_{interval}"
         name = key if interval else "keystone_last_0"
         pending = OP.format(name, key, action, -1, 193, -1, interval)
-        assert under_way(status("", pending)) == under_way(status("", pending), first=True) == (f"{key} on n2",)
+        assert (
+            pending_operations(status("", pending))
+            == pending_operations(status("", pending), first=True)
+            == (f"{key} on n2",)
+        )
 
 
 def test_what_is_only_history_is_not_under_way() -> None:
     """A failure that is remembered, and the monitor of an instance that was stopped since."""
     stop = OP.format("keystone_last_0", "keystone_stop_0", "stop", 50, 0, 0, 0)
-    assert under_way(status(START + FAILURE, stop + MONITOR)) == ()
-    assert under_way(status(START + MONITOR, kind="stonith")) == ()
-    assert under_way("<cib><configuration/></cib>") == ()
+    assert pending_operations(status(START + FAILURE, stop + MONITOR)) == ()
+    assert pending_operations(status(START + MONITOR, kind="stonith")) == ()
+    assert pending_operations("<cib><configuration/></cib>") == ()
 
 
 def test_a_monitor_that_failed_the_first_time_is_not_pending_for_ever() -> None:
@@ -181,5 +185,5 @@ def test_a_monitor_that_failed_the_first_time_is_not_pending_for_ever() -> None:
         ' call-id="-1" rc-code="193" op-status="-1" interval="30000" transition-key="48:{}:0:7de6"/>'
     )
     ended = FAILURE.replace("/>", ' transition-key="48:16:0:7de6"/>')
-    assert under_way(status(START + begun.format(16) + ended)) == ()
-    assert under_way(status(START + begun.format(17) + ended)) == ("keystone_monitor_30000 on n1",)
+    assert pending_operations(status(START + begun.format(16) + ended)) == ()
+    assert pending_operations(status(START + begun.format(17) + ended)) == ("keystone_monitor_30000 on n1",)

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.crm_mon import Health, Instance
-from quorate.lab.cluster.sentinels import Told, Watch
+from quorate.lab.cluster.sentinels import FailureReport, Watch
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem
@@ -62,7 +62,7 @@ def test_a_status_is_read() -> None:
     assert seen.of("keystone") == Watch("keystone", "keystone", 123, "alive", 0, "", 0.4, 1)
     assert seen.of("haproxy") == Watch("haproxy", "", 123, "alive", 0, "", None, 0)
     assert seen.of("galera") is None
-    assert seen.reports == (Told(1790000100.25, "keystone", "the process ended", "told"),)
+    assert seen.reports == (FailureReport(1790000100.25, "keystone", "the process ended", "told"),)
 
 
 @pytest.mark.parametrize(

@@ -50,7 +50,7 @@ def test_a_record_that_cannot_be_read_is_none(text: str) -> None:
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a/b", "Alpha"])
 def test_no_other_folder_passes_for_that_of_a_lab(name: str, tmp_path: Path) -> None:
-    state.keep_topology("alpha", "nodes: []")
+    state.save_topology("alpha", "nodes: []")
     for touch in (state.forget, state.read, lambda name: bringup.down(name, cast(docker.DockerClient, None))):
         with pytest.raises(Problem, match="a lab's name is lower-case letters"):
             touch(name)
@@ -58,7 +58,7 @@ def test_no_other_folder_passes_for_that_of_a_lab(name: str, tmp_path: Path) -> 
 
 
 def test_forgetting_leaves_nothing(tmp_path: Path) -> None:
-    state.keep_topology("alpha", "nodes: []")
+    state.save_topology("alpha", "nodes: []")
     state.forget("alpha")
     state.forget("alpha")
     assert list(tmp_path.iterdir()) == []

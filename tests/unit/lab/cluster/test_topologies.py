@@ -14,8 +14,8 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.verify import verify
 from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios
-from quorate.lab.chaos.scenario import fitting
-from quorate.lab.cluster.bringup import without
+from quorate.lab.chaos.scenario import adapt_to_topology
+from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.provision import STATEFUL
 from quorate.lab.services import SERVICES
@@ -67,7 +67,7 @@ def test_no_address_stays_behind_in_another_subnet(path: Path) -> None:
 def test_the_stateful_services_come_first_alone(path: Path) -> None:
     whole = cib(path)
     later = [service.clone for service in SERVICES if service.name not in STATEFUL]
-    first = without(whole, later)
+    first = remove_clones(whole, later)
     verify(first, "the first step")
     assert set(clones_of(first)) == set(clones_of(whole)) - set(later)
     named = {value for element in etree.fromstring(first.encode()).iter("rsc_order") for value in element.values()}
@@ -104,8 +104,8 @@ def test_a_release_without_mirrored_queues_gets_the_default_lab_with_quorum_queu
 
 def test_a_lab_without_mirrored_queues_is_not_loaded_with_them() -> None:
     (asked,) = scenarios.select(["kill-rabbitmq"])
-    assert fitting(asked, layout.read_topology(paths.DEFAULT_TOPOLOGY)) is asked
-    assert fitting(asked, layout.read_topology(paths.QUORUM_TOPOLOGY)).workloads == ("queue-quorum",)
+    assert adapt_to_topology(asked, layout.read_topology(paths.DEFAULT_TOPOLOGY)) is asked
+    assert adapt_to_topology(asked, layout.read_topology(paths.QUORUM_TOPOLOGY)).workloads == ("queue-quorum",)
 
 
 def test_the_sentinel_watches_the_front_end_by_its_own_pid_file() -> None:
@@ -118,5 +118,5 @@ def test_the_sentinel_watches_the_front_end_by_its_own_pid_file() -> None:
 
 
 def test_a_lab_without_some_services_keeps_its_sentinel() -> None:
-    first = without(cib(WATCHED), [service.clone for service in SERVICES])
+    first = remove_clones(cib(WATCHED), [service.clone for service in SERVICES])
     assert set(clones_of(first)) == {"haproxy-clone", "sentinel-clone"}

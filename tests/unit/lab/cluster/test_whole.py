@@ -103,17 +103,17 @@ class Told(Progress):
 def test_a_service_that_is_silent_is_wanting_before_the_cluster_has_noticed(
     lab: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert health.wanting(lab) == ()
+    assert health.health_problems(lab) == ()
     silent = {"n2": "does not answer (timed out)"}
     monkeypatch.setattr(services.Service, "silent", lambda self, address, timeout=2.0: silent.get(address, ""))
-    assert health.wanting(lab) == ("galera on n2 does not answer (timed out)",)
+    assert health.health_problems(lab) == ("galera on n2 does not answer (timed out)",)
     with pytest.raises(Failed, match="'fake' is not whole after 0 s: galera on n2 does not answer"):
-        health.wait_whole(lab, 0.0)
+        health.wait_serving(lab, 0.0)
 
 
 def test_a_database_that_accepts_clients_and_refuses_their_queries_is_wanting(lab: Any) -> None:
     lab.states["n1"] = "Initialized"
-    assert health.wanting(lab) == ("galera on n1 takes no queries (Initialized)",)
+    assert health.health_problems(lab) == ("galera on n1 takes no queries (Initialized)",)
 
 
 def test_a_cluster_that_stops_answering_in_between_is_wanting(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,7 +121,7 @@ def test_a_cluster_that_stops_answering_in_between_is_wanting(lab: Any, monkeypa
         raise Failed("node n1: no answer")
 
     monkeypatch.setattr(Lab, "clones", gone)
-    assert health.wanting(lab) == ("node n1: no answer",)
+    assert health.health_problems(lab) == ("node n1: no answer",)
 
 
 def test_what_the_audits_cannot_see_is_no_finding(lab: Any) -> None:
@@ -130,7 +130,7 @@ def test_what_the_audits_cannot_see_is_no_finding(lab: Any) -> None:
 
 
 def test_a_lab_that_is_whole_is_left_alone(lab: Any) -> None:
-    keeper = health.Keeper(lab, lab.mend)
+    keeper = health.LabRestorer(lab, lab.mend)
     assert keeper.restore("before") == ""
     assert keeper.restore("before", audited=True) == ""
     assert lab.done == ["cleanup", "cleanup"]
@@ -144,7 +144,7 @@ def test_no_queue_of_a_former_run_is_there_to_expire_in_the_next_one(
     monkeypatch.setattr(Lab, "clones", lambda of: {"rabbitmq-clone": 0})
     monkeypatch.setattr(health, "forget_queues", lambda of: of.done.append("queues"))
     monkeypatch.setattr(health.provision, "amqp_user", lambda of, node: of.done.append("user"))
-    assert health.Keeper(lab, lab.mend).restore(audited=audited) == ""
+    assert health.LabRestorer(lab, lab.mend).restore(audited=audited) == ""
     assert lab.done == ["cleanup", *done]
 
 
@@ -152,7 +152,7 @@ def test_no_queue_of_a_former_run_is_there_to_expire_in_the_next_one(
 def test_a_lab_that_does_not_serve_is_made_anew(lab: Any, audited: bool) -> None:
     lab.lacks = ("node n2 is offline",)
     told = Told()
-    why = health.Keeper(lab, lab.mend, told).restore(audited=audited)
+    why = health.LabRestorer(lab, lab.mend, told).restore(audited=audited)
     assert why == "the lab 'fake' is not whole after 0 s: node n2 is offline"
     assert lab.done == ["cleanup", "made anew"]
     assert told.steps == ["seeing that the lab is whole", f"making the lab anew: {why}"]
@@ -160,7 +160,7 @@ def test_a_lab_that_does_not_serve_is_made_anew(lab: Any, audited: bool) -> None
 
 def test_a_lab_that_serves_but_differs_is_made_anew(lab: Any) -> None:
     lab.found = (FINE, DIFFERS)
-    keeper = health.Keeper(lab, lab.mend)
+    keeper = health.LabRestorer(lab, lab.mend)
     assert keeper.restore() == "galera data: table a differs"
     assert lab.done == ["cleanup", "made anew"]
 
@@ -173,7 +173,7 @@ def test_what_is_found_in_a_lab_just_made_is_no_reason_to_make_it_again(lab: Any
         lab.found = (stray,)
 
     lab.found = (stray, DIFFERS)
-    keeper = health.Keeper(lab, mend)
+    keeper = health.LabRestorer(lab, mend)
     assert keeper.restore() == "processes: a process of nobody; galera data: table a differs"
     assert keeper.restore() == ""
     lab.found = (stray, DIFFERS)
@@ -184,12 +184,12 @@ def test_what_is_found_in_a_lab_just_made_is_no_reason_to_make_it_again(lab: Any
 def test_without_means_to_make_it_anew_it_is_a_failure(lab: Any) -> None:
     lab.found = (DIFFERS,)
     with pytest.raises(Failed, match="the lab 'fake' is not whole: galera data: table a differs"):
-        health.Keeper(lab).restore()
+        health.LabRestorer(lab).restore()
 
 
 def test_at_the_end_it_has_to_serve_and_keeps_what_was_found(lab: Any) -> None:
     lab.found = (DIFFERS,)
-    keeper = health.Keeper(lab, lab.mend)
+    keeper = health.LabRestorer(lab, lab.mend)
     keeper.settle()
     assert lab.done == ["cleanup"]
     lab.lacks = ("no quorum",)
@@ -211,13 +211,13 @@ class Breaks:
     audits: Verdict | None = AUDITED
     why: str = ""
     interrupted: bool = False
-    about: str = "something breaks"
+    description: str = "something breaks"
 
-    def available(self, lab: object) -> str:
+    def unavailable_reason(self, lab: object) -> str:
         return self.why
 
     @contextmanager
-    def inject(self, lab: object, chance: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: object, rng: random.Random) -> Iterator[Injected]:
         yield Injected((), "")
 
 
@@ -226,7 +226,7 @@ def ran(lab: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
     """Every scenario runs at once, and leaves what its fault says."""
 
     def fake(scenario: Scenario, of: Lab, folder: Path, *, seed: int | None, progress: Progress) -> run.Outcome:
-        with record.alone(of.name):
+        with record.exclusive_lock(of.name):
             of.done.append(scenario.name)
         fault: Any = scenario.fault
         for name, value in fault.leaves.items():
@@ -241,14 +241,14 @@ def ran(lab: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
 
 
 def scenarios(*faults: Breaks) -> list[Scenario]:
-    return [Scenario(fault.name, fault.about, fault) for fault in faults]
+    return [Scenario(fault.name, fault.description, fault) for fault in faults]
 
 
 def test_what_one_scenario_leaves_is_gone_before_the_next_and_the_outcome_says_so(ran: Any, tmp_path: Path) -> None:
     spoils = Breaks("a", {"found": (DIFFERS,)}, Verdict("audits", INVALID, "galera data: table a differs"))
     told = Told()
     made = list(suite.run_all(scenarios(spoils, Breaks("b"), Breaks("c")), ran, tmp_path, mend=ran.mend, progress=told))
-    assert [outcome.remade for outcome in made] == ["", "after a: galera data: table a differs", ""]
+    assert [outcome.lab_rebuilt_reason for outcome in made] == ["", "after a: galera data: table a differs", ""]
     assert ran.done == ["cleanup", "a", "cleanup", "made anew", "b", "cleanup", "c", "cleanup"]
     assert ran.asked == ["", "before a", ""], "first, after the finding, and the new lab"
     assert [step for step in told.steps if "anew" in step] == ["making the lab anew: galera data: table a differs"]
@@ -258,13 +258,13 @@ def test_a_run_without_audits_is_audited_before_the_next(ran: Any, tmp_path: Pat
     """It was cut short before them."""
     cut = Breaks("a", {"found": (DIFFERS,)}, audits=None)
     made = list(suite.run_all(scenarios(cut, Breaks("b")), ran, tmp_path, mend=ran.mend))
-    assert made[1].remade == "after a: galera data: table a differs"
+    assert made[1].lab_rebuilt_reason == "after a: galera data: table a differs"
 
 
 def test_a_lab_that_was_spoilt_before_the_first_is_made_anew(ran: Any, tmp_path: Path) -> None:
     ran.found = (DIFFERS,)
     (outcome,) = suite.run_all(scenarios(Breaks("a")), ran, tmp_path, mend=ran.mend)
-    assert outcome.remade == "galera data: table a differs"
+    assert outcome.lab_rebuilt_reason == "galera data: table a differs"
     assert ran.done == ["cleanup", "made anew", "a", "cleanup"]
 
 
@@ -286,7 +286,7 @@ def test_what_a_lab_cannot_have_is_left_out_of_several_and_refused_alone(ran: An
 
 def test_a_lab_that_another_run_hurts_is_not_touched(ran: Any, tmp_path: Path) -> None:
     ran.found = (DIFFERS,)
-    with record.alone(ran.name), pytest.raises(Failed, match="is being hurt by another command"):
+    with record.exclusive_lock(ran.name), pytest.raises(Failed, match="is being hurt by another command"):
         list(suite.run_all(scenarios(Breaks("a")), ran, tmp_path, mend=ran.mend))
     assert ran.done == []
 
@@ -300,13 +300,13 @@ def test_a_signal_while_logs_are_collected_ends_the_suite(
         signal.raise_signal(signal.SIGTERM)
 
     monkeypatch.setattr(run._Run, "go", lambda *given: None)
-    monkeypatch.setattr(run, "_look_back", look_back)
+    monkeypatch.setattr(run, "_collect_evidence", look_back)
     monkeypatch.setattr(run.collect, "note_logs", lambda of: {})
-    monkeypatch.setattr(health, "wait_whole", lambda *given: None)
+    monkeypatch.setattr(health, "wait_serving", lambda *given: None)
     monkeypatch.setattr(Lab, "cib", lambda of: "<cib/>", raising=False)
     faults = [Scenario(name, "", Breaks(name), workloads=()) for name in "ab"]
     monkeypatch.setattr(run, "fitting", lambda scenario, topology: scenario)
     monkeypatch.setattr(Lab, "topology", None, raising=False)
     (outcome,) = suite.run_all(faults, lab, tmp_path)
     assert outcome.interrupted
-    assert outcome.trouble == ""
+    assert outcome.error == ""

@@ -30,9 +30,9 @@ def test_names_are_unique_and_fit_a_command_line() -> None:
 
 def test_each_has_one_line_about_it() -> None:
     for thing in (*faults.FAULTS, *scenarios.SCENARIOS):
-        assert thing.about
-        assert "\n" not in thing.about
-        assert len(thing.about) <= 120, thing.about
+        assert thing.description
+        assert "\n" not in thing.description
+        assert len(thing.description) <= 120, thing.description
 
 
 def test_faults_cannot_be_changed() -> None:
@@ -120,7 +120,7 @@ def test_every_subset_of_three_nodes_has_every_end() -> None:
             *found
         }
     assert scenarios.select(["galera-subsets", "power-off-on-2"]) == list(scenarios.subsets("galera"))
-    assert scenarios.find("kill-galera-on-1-3").about.startswith(
+    assert scenarios.find("kill-galera-on-1-3").description.startswith(
         "SIGKILL to every process of galera on the lab's nodes 1 and 3"
     )
 
@@ -131,9 +131,9 @@ class FakeLab:
 
 
 def test_a_fault_takes_the_nodes_that_it_names_or_as_many_as_it_says() -> None:
-    lab, chance = FakeLab(("a", "b", "c")), random.Random(1)
-    assert helpers.choose(lab, chance, (3, 1)) == ("a", "c")  # type: ignore[arg-type]
-    assert helpers.choose(lab, chance, helpers.ALL) == lab.nodes  # type: ignore[arg-type]
-    assert len(helpers.choose(lab, chance, 2)) == 2  # type: ignore[arg-type]
+    lab, rng = FakeLab(("a", "b", "c")), random.Random(1)
+    assert helpers.choose(lab, rng, (3, 1)) == ("a", "c")  # type: ignore[arg-type]
+    assert helpers.choose(lab, rng, helpers.ALL) == lab.nodes  # type: ignore[arg-type]
+    assert len(helpers.choose(lab, rng, 2)) == 2  # type: ignore[arg-type]
     assert helpers.too_few(lab, (1, 3)) == ""  # type: ignore[arg-type]
     assert helpers.too_few(FakeLab(("a",)), (2,)) == "it takes 2 nodes and the lab has 1"  # type: ignore[arg-type]

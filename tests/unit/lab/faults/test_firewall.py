@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import permutations
 
 from quorate.lab.faults import firewall
-from quorate.lab.faults.firewall import Drops, Port, counted, install_script
+from quorate.lab.faults.firewall import Drops, Port, dropped_packets, install_script
 from quorate.lab.faults.partitions import everybody, isolate
 
 NODES = ("n1", "n2", "n3")
@@ -64,5 +64,5 @@ def test_packets_are_counted_by_source() -> None:
 [0:0] -A QUORATE-CHAOS -s 10.0.0.13/32 -j DROP
 COMMIT
 """
-    assert counted(saved) == {"10.0.0.11": 10, "10.0.0.13": 0}
-    assert counted("") == {}
+    assert dropped_packets(saved) == {"10.0.0.11": 10, "10.0.0.13": 0}
+    assert dropped_packets("") == {}

@@ -16,7 +16,7 @@ import pytest
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.faults import daemons, helpers
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.process import Processes, Signal, Strike
+from quorate.lab.faults.process import Processes, Signal, SignalResult
 from quorate.lib.errors import Failed
 
 NAME = f"qrt{os.getpid()}"
@@ -59,13 +59,13 @@ def sleepers(tmp_path: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
 @pytest.mark.parametrize("signal", ["KILL", "TERM", "STOP"])
 def test_a_strike_tells_whom_it_hit_and_when(sleepers: list[subprocess.Popen[bytes]], signal: str) -> None:
     began = time.time()
-    strike = OURS.strike(Here(), "n1", signal)  # type: ignore[arg-type]
+    strike = OURS.send_signal(Here(), "n1", signal)  # type: ignore[arg-type]
     assert {pid for pid, _ in strike.hit} == {process.pid for process in sleepers}
     assert all(start > 0 for _, start in strike.hit)
     assert began <= strike.sent <= strike.over <= time.time()
     if signal == "STOP":
         assert {pid for pid, _ in OURS.find(Here(), "n1")} == {process.pid for process in sleepers}  # type: ignore[arg-type]
-        OURS.let_go(Here(), "n1")  # type: ignore[arg-type]
+        OURS.resume(Here(), "n1")  # type: ignore[arg-type]
     else:
         assert {process.wait(10) for process in sleepers} == {-9 if signal == "KILL" else -15}
 
@@ -78,7 +78,7 @@ def test_what_takes_its_time_to_end_is_over_later_than_it_was_sent(tmp_path: Pat
     try:
         assert late.stdout is not None
         assert late.stdout.readline() == b"\n"
-        strike = OURS.strike(Here(), "n1", "TERM")  # type: ignore[arg-type]
+        strike = OURS.send_signal(Here(), "n1", "TERM")  # type: ignore[arg-type]
     finally:
         late.kill()
         late.communicate()
@@ -88,22 +88,22 @@ def test_what_takes_its_time_to_end_is_over_later_than_it_was_sent(tmp_path: Pat
 
 def test_nobody_there_is_void() -> None:
     with pytest.raises(NotInjected, match="there is no process"):
-        OURS.strike(Here(), "n1", "KILL")  # type: ignore[arg-type]
+        OURS.send_signal(Here(), "n1", "KILL")  # type: ignore[arg-type]
 
 
 def test_the_moments_are_facts_of_the_fault_by_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    struck = {"n1": Strike(((11, 5),), 100.0, 100.5), "n2": Strike(((21, 6), (22, 7)), 101.0, 101.5)}
-    monkeypatch.setattr(Processes, "strike", lambda _, lab, node, signal, again=0.3: struck[node])
-    monkeypatch.setattr(helpers, "choose", lambda lab, chance, count: ("n1", "n2")[: count or 2])
+    struck = {"n1": SignalResult(((11, 5),), 100.0, 100.5), "n2": SignalResult(((21, 6), (22, 7)), 101.0, 101.5)}
+    monkeypatch.setattr(Processes, "send_signal", lambda _, lab, node, signal, again=0.3: struck[node])
+    monkeypatch.setattr(helpers, "choose", lambda lab, rng, count: ("n1", "n2")[: count or 2])
     with Signal("KILL", "galera", 2).inject(Here(), random.Random(1)) as seen:  # type: ignore[arg-type]
         assert seen.facts == {
             "pids": {"n1": [11], "n2": [21, 22]},
             "sent": {"n1": 100.0, "n2": 101.0},
             "over": {"n1": 100.5, "n2": 101.5},
         }
-        assert seen.words == "SIGKILL to galera, all seen gone: n1: 1 processes; n2: 2 processes"
+        assert seen.message == "SIGKILL to galera, all seen gone: n1: 1 processes; n2: 2 processes"
 
-    monkeypatch.setattr(helpers, "boot", lambda lab, node: ("running", "today"))
+    monkeypatch.setattr(helpers, "boot_state", lambda lab, node: ("running", "today"))
     monkeypatch.setattr(helpers, "is_off", lambda lab, node: False)
     monkeypatch.setattr(daemons, "_stack", lambda lab, node: None)
     with daemons.KillDaemon("pacemaker-execd").inject(Here(), random.Random(1)) as seen:  # type: ignore[arg-type]
@@ -113,11 +113,11 @@ def test_the_moments_are_facts_of_the_fault_by_node(monkeypatch: pytest.MonkeyPa
 def test_a_machine_that_went_down_with_its_daemon_tells_no_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     boots = iter([("running", "today"), ("exited", "today"), ("exited", "today")])
 
-    def strike(*_: object, again: float) -> Strike:
+    def strike(*_: object, again: float) -> SignalResult:
         raise Failed("n1 does not answer")
 
-    monkeypatch.setattr(Processes, "strike", strike)
-    monkeypatch.setattr(helpers, "boot", lambda lab, node: next(boots))
+    monkeypatch.setattr(Processes, "send_signal", strike)
+    monkeypatch.setattr(helpers, "boot_state", lambda lab, node: next(boots))
     monkeypatch.setattr(helpers, "power_on_if_off", lambda lab, node: None)
     monkeypatch.setattr(daemons, "_stack", lambda lab, node: None)
     with daemons.KillDaemon("corosync").inject(Here(), random.Random(1)) as seen:  # type: ignore[arg-type]

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from quorate.lab.logs.actions import Acts, acts, told, troubles
+from quorate.lab.logs.actions import RecoveryTimes, other_failures, recovery_times, reported_failures
 from quorate.lab.logs.events import PACEMAKER, Event, read_events
 
 NODES = ("n1", "n2", "n3")
@@ -45,8 +45,8 @@ def read(text: str) -> list[Event]:
 
 
 def test_a_recovery_that_pacemaker_was_told_to_begin() -> None:
-    seen = acts(read(RECOVERY), "keystone", "n1", SENT)
-    assert seen.told == pytest.approx(SENT + 0.021)
+    seen = recovery_times(read(RECOVERY), "keystone", "n1", SENT)
+    assert seen.reported == pytest.approx(SENT + 0.021)
     assert seen.begun == pytest.approx(SENT + 0.070)
     assert seen.up == pytest.approx(SENT + 3.4)
     assert seen.starting is not None
@@ -55,28 +55,28 @@ def test_a_recovery_that_pacemaker_was_told_to_begin() -> None:
 
 def test_a_recovery_that_a_monitor_began_and_that_ends_with_the_promotion() -> None:
     """The notification before is none of it, and what was only started is not yet up."""
-    half = acts(read(PROMOTABLE), "galera", "n1", SENT)
-    assert (half.told, half.up) == (None, None)
+    half = recovery_times(read(PROMOTABLE), "galera", "n1", SENT)
+    assert (half.reported, half.up) == (None, None)
     assert half.begun == pytest.approx(SENT + 7.2)
-    assert acts(read(PROMOTABLE + PROMOTED), "galera", "n1", SENT).up == pytest.approx(SENT + 24.5)
+    assert recovery_times(read(PROMOTABLE + PROMOTED), "galera", "n1", SENT).up == pytest.approx(SENT + 24.5)
 
 
 def test_another_resource_another_node_and_what_was_before_do_not_count() -> None:
     events = read(RECOVERY)
-    assert acts(events, "nova-api", "n1", SENT) == Acts()
-    assert acts(events, "key", "n1", SENT) == Acts()
-    assert acts(events, "keystone", "n2", SENT) == Acts()
-    assert acts(events, "keystone", "n1", SENT + 5) == Acts()
+    assert recovery_times(events, "nova-api", "n1", SENT) == RecoveryTimes()
+    assert recovery_times(events, "key", "n1", SENT) == RecoveryTimes()
+    assert recovery_times(events, "keystone", "n2", SENT) == RecoveryTimes()
+    assert recovery_times(events, "keystone", "n1", SENT + 5) == RecoveryTimes()
 
 
 def test_an_action_of_the_same_millisecond_as_the_signal_counts() -> None:
     """The log cuts microseconds off."""
-    assert acts([Event(SENT, "stop", "n1", "stop of galera")], "galera", "n1", SENT + 0.0007).begun == SENT
+    assert recovery_times([Event(SENT, "stop", "n1", "stop of galera")], "galera", "n1", SENT + 0.0007).begun == SENT
 
 
 def test_an_instance_with_a_number_is_the_same_resource() -> None:
     events = [Event(SENT, "stop", "n1", "stop of web:1"), Event(SENT + 2, "started", "n1", "web:1")]
-    assert acts(events, "web", "n1", SENT) == Acts(None, SENT, SENT + 2)
+    assert recovery_times(events, "web", "n1", SENT) == RecoveryTimes(None, SENT, SENT + 2)
 
 
 def test_what_pacemaker_was_told_is_apart_from_what_its_monitors_found() -> None:
@@ -86,12 +86,14 @@ def test_what_pacemaker_was_told_is_apart_from_what_its_monitors_found() -> None
         "unconfirmed; call=7 key=sentinel_monitor_10000\n"
     )
     events = read(RECOVERY + PROMOTABLE + late)
-    assert [(one.node, one.text) for one in told(events)] == [("n1", "asyncmon of keystone: error (Simulated failure)")]
-    assert [one.text for one in troubles(events, ["sentinel"])] == ["monitor of galera: not running"]
-    assert [one.node for one in troubles(events)] == ["n1", "n2"]
+    assert [(one.node, one.text) for one in reported_failures(events)] == [
+        ("n1", "asyncmon of keystone: error (Simulated failure)")
+    ]
+    assert [one.text for one in other_failures(events, ["sentinel"])] == ["monitor of galera: not running"]
+    assert [one.node for one in other_failures(events)] == ["n1", "n2"]
 
 
 def test_a_fenced_node_is_trouble() -> None:
     event = Event(SENT, "fenced", "n3", "n3 was fenced (reboot) by n1")
-    assert troubles([event]) == [event]
-    assert told([event]) == []
+    assert other_failures([event]) == [event]
+    assert reported_failures([event]) == []

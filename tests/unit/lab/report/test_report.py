@@ -69,7 +69,7 @@ def test_figures_that_json_cannot_say_do_not_lose_the_report(tmp_path: Path) -> 
     made = Report(runs.HEADER, (write.entry(runs.outcome(replace(KILL, verdicts=(odd,)), tmp_path), tmp_path),))
     write_report(tmp_path, made)
     (entry,) = read_report(tmp_path).entries
-    assert entry.verdicts[0].figures == {"nodes": ["n1", "n2"], "mean": "nan", "path": "x", "by": {"1": 2}}
+    assert entry.verdicts[0].metrics == {"nodes": ["n1", "n2"], "mean": "nan", "path": "x", "by": {"1": 2}}
 
 
 def test_a_folder_that_cannot_be_written_is_named(tmp_path: Path) -> None:
@@ -316,7 +316,7 @@ def test_nothing_that_ran_is_no_report(tmp_path: Path) -> None:
 
 def test_that_the_lab_was_made_anew_is_kept_and_older_reports_are_read(tmp_path: Path) -> None:
     why = "after kill-galera: galera data: table a differs"
-    runs.save(tmp_path, [replace(runs.outcome(KILL, tmp_path), remade=why)])
+    runs.save(tmp_path, [replace(runs.outcome(KILL, tmp_path), lab_rebuilt_reason=why)])
     assert [one.remade for one in read_report(tmp_path).entries] == [why]
     document = json.loads((tmp_path / "report.json").read_text())
     del document["entries"][0]["remade"]

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.faults.process import Processes, Strike
+from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.progress import Progress
 from quorate.lab.swarm import run, usage
 from quorate.lab.swarm.settings import Settings, topic_queue
@@ -30,7 +30,7 @@ from tests.support.fake_broker import Broker
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
 LONG = 120.0
 # A call whose request goes down with its connection costs a test as long as an answer is waited for.
-SMALL = Settings(hypervisors=4, workers=2, interval=0.2, at_once=3, retry=(0.01, 0.05), patience=20.0, answer=20.0)
+SMALL = Settings(hypervisors=4, workers=2, interval=0.2, at_once=3, retry=(0.01, 0.05), patience=20.0, rpc_timeout=20.0)
 
 
 def login(broker: Broker, patience: float = 20.0) -> Login:
@@ -252,25 +252,25 @@ def fake_lab(monkeypatch: pytest.MonkeyPatch) -> tuple[Any, Ctl, list[Broker]]:
             finally:
                 broker.stop()
 
-    def strike(self: Processes, lab: Any, node: str, signal: str) -> Strike:
+    def strike(self: Processes, lab: Any, node: str, signal: str) -> SignalResult:
         assert signal == "KILL"
         sent = time.time()
         loops[-1].call_soon_threadsafe(brokers[-1].kill, ADDRESSES[node])
-        return Strike(((1, 1),), sent, sent)
+        return SignalResult(((1, 1),), sent, sent)
 
     monkeypatch.setattr(run, "_Run", Own)
-    monkeypatch.setattr(Processes, "strike", strike)
+    monkeypatch.setattr(Processes, "send_signal", strike)
     return lab, said, brokers
 
 
 def asked(said: Ctl, verb: str) -> list[list[str]]:
-    return [argv[argv.index(verb) :] for argv in said.asked if verb in argv]
+    return [argv[argv.index(verb) :] for argv in said.calls if verb in argv]
 
 
 def test_a_run_with_a_kill(fake_lab: tuple[Any, Ctl, list[Broker]]) -> None:
     lab, said, _ = fake_lab
     report = run.measure(lab, Settings(**{**vars(SMALL), "kill": "n2", "before": 0.3, "after": 0.3}))
-    assert report.missing == ()
+    assert report.problems == ()
     assert report.recovery is not None
     assert report.recovery.lost == 4
     assert report.heard == (4, 4)
@@ -287,9 +287,9 @@ def test_a_run_with_a_kill(fake_lab: tuple[Any, Ctl, list[Broker]]) -> None:
 
 def test_a_run_without_one_and_with_a_vhost_left_behind(fake_lab: tuple[Any, Ctl, list[Broker]]) -> None:
     lab, said, brokers = fake_lab
-    said.said["list_vhosts"] = [{"name": "/"}, {"name": "swarm"}]
+    said.responses["list_vhosts"] = [{"name": "/"}, {"name": "swarm"}]
     report = run.measure(lab, Settings(**{**vars(SMALL), "queues": "quorum", "before": 0.2}))
-    assert report.missing == ()
+    assert report.problems == ()
     assert report.recovery is None
     assert [name for name, _ in report.phases] == ["before"]
     assert len(asked(said, "delete_vhost")) == 2

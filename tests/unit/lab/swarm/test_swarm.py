@@ -194,7 +194,7 @@ GOOD = Report(
 
 
 def test_a_good_report() -> None:
-    assert GOOD.missing == ()
+    assert GOOD.problems == ()
     text = reports.as_markdown(GOOD)
     for row in (
         "| all connected after | 41.2 s |",
@@ -227,8 +227,8 @@ def test_a_good_report() -> None:
     ],
 )
 def test_what_is_missing(report: Report, phrase: str) -> None:
-    assert phrase in "; ".join(report.missing)
-    assert f"Not as it should be: {report.missing[0]}" in reports.as_markdown(report)
+    assert phrase in "; ".join(report.problems)
+    assert f"Not as it should be: {report.problems[0]}" in reports.as_markdown(report)
 
 
 # --- the command

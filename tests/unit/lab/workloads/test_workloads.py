@@ -25,7 +25,7 @@ from quorate.lab.docker.exec import ExecResult
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, sql
-from quorate.lab.workloads.base import Call, Interruptible, Pace, Place, Refused, Workload
+from quorate.lab.workloads.base import Call, Endpoint, Interruptible, LoadProfile, Refused, Workload
 from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.queue import queue_quorum
@@ -49,7 +49,7 @@ def test_every_workload_is_called_by_its_name_and_is_new_each_time() -> None:
         load = workloads.make(name)
         assert load.name == name
         assert load is not workloads.make(name)
-        assert load.about
+        assert load.description
         assert load.service in {service.name for service in SERVICES}
         assert 0 < load.pace.deadline <= 10
         assert isinstance(load.open(), Interruptible)
@@ -203,7 +203,9 @@ def test_no_server_holds_an_operation_beyond_its_deadline(
     with server(STARTS[kind], drip) as port:
         load = prepared(name, port, monkeypatch)
         with HistoryLog(tmp_path / "history.jsonl", {}) as log:
-            recorder = Recorder(log, load, [Place("here", "127.0.0.1")], Pace(rate=20, workers=2, deadline=0.3))
+            recorder = Recorder(
+                log, load, [Endpoint("here", "127.0.0.1")], LoadProfile(rate=20, workers=2, deadline=0.3)
+            )
             recorder.start()
             time.sleep(0.5)
             recorder.stop()
@@ -223,7 +225,7 @@ def test_a_connection_to_the_database_builds_no_tls_context(monkeypatch: pytest.
     with server(STARTS["mysql"], drip=False) as port:
         monkeypatch.setattr(sql, "PORT", port)
         with pytest.raises(Refused):
-            sql.Links("chaos", "secret").get(Place("here", "127.0.0.1"), 0.2)
+            sql.Links("chaos", "secret").get(Endpoint("here", "127.0.0.1"), 0.2)
     assert made == []
 
 
@@ -280,7 +282,7 @@ def test_a_broker_that_says_nothing_has_refused(monkeypatch: pytest.MonkeyPatch)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         monkeypatch.setattr(amqp, "PORT", silent.getsockname()[1])
         with pytest.raises(Refused, match="Timeout during AMQP handshake"):
-            amqp.Channels("user", "password").get(Place("n1", "127.0.0.1"), 0.5)
+            amqp.Channels("user", "password").get(Endpoint("n1", "127.0.0.1"), 0.5)
 
 
 @pytest.mark.parametrize(
@@ -299,9 +301,9 @@ def test_a_drained_queue_that_is_gone_has_nothing_left(
     monkeypatch.setattr(session, "_take", lambda *_: (_ for _ in ()).throw(error))
     monkeypatch.setattr(amqp.Channels, "get", lambda *_: None)
     if gone:
-        assert session.invoke(Call("drain"), Place("n1", "127.0.0.1"), 1.0) == []
+        assert session.invoke(Call("drain"), Endpoint("n1", "127.0.0.1"), 1.0) == []
     else:
         with pytest.raises(ChannelClosedByBroker):
-            session.invoke(Call("drain"), Place("n1", "127.0.0.1"), 1.0)
+            session.invoke(Call("drain"), Endpoint("n1", "127.0.0.1"), 1.0)
     with pytest.raises(ChannelClosedByBroker):
-        session.invoke(Call("consume"), Place("n1", "127.0.0.1"), 1.0)
+        session.invoke(Call("consume"), Endpoint("n1", "127.0.0.1"), 1.0)

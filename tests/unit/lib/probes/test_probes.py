@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import AMQP_HEADER, ProbeError, accepts, amqp_start, http_status
+from quorate.lib.probes.tcp import AMQP_HEADER, HealthCheckError, accepts, amqp_start, http_status
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 
@@ -110,8 +110,8 @@ def ask(server: Server, patience: float = PATIENCE) -> list[list[str]]:
 PROBES = [pytest.param(status, id="http"), pytest.param(greet, id="amqp")]
 
 
-def failure(probe: Callable[[Server], object], server: Server) -> ProbeError:
-    with pytest.raises(ProbeError) as failed:
+def failure(probe: Callable[[Server], object], server: Server) -> HealthCheckError:
+    with pytest.raises(HealthCheckError) as failed:
         probe(server)
     return failed.value
 
@@ -125,9 +125,9 @@ def test_a_silent_server_costs_its_deadline_and_no_more(server: Server, probe: C
     began = time.monotonic()
     error = failure(probe, server)
     assert PATIENCE - 0.05 <= time.monotonic() - began < PATIENCE + 3
-    assert error.silent
+    assert error.timed_out
     assert not error.refused
-    assert error.seen.endswith("accepted the connection but did not answer within 0.5 s")
+    assert error.detail.endswith("accepted the connection but did not answer within 0.5 s")
 
 
 @pytest.mark.parametrize("probe", PROBES)
@@ -135,8 +135,8 @@ def test_a_server_that_closes(server: Server, probe: Callable[[Server], object])
     server.talk = lambda peer: peer.recv(4096)
     error = failure(probe, server)
     assert not error.refused
-    assert not error.silent
-    assert error.seen.endswith("closed the connection without an answer")
+    assert not error.timed_out
+    assert error.detail.endswith("closed the connection without an answer")
 
 
 @pytest.mark.parametrize("probe", PROBES)
@@ -144,7 +144,7 @@ def test_nobody_listens(server: Server, probe: Callable[[Server], object]) -> No
     server.close()
     error = failure(probe, server)
     assert error.refused
-    assert error.seen == f"127.0.0.1:{server.address[1]}: connection refused"
+    assert error.detail == f"127.0.0.1:{server.address[1]}: connection refused"
 
 
 @pytest.mark.parametrize(("probe", "every"), [(status, 0.1), (status, 0.001), (greet, 0.1)])
@@ -156,7 +156,7 @@ def test_a_slow_drip_does_not_extend_the_deadline(
     began = time.monotonic()
     error = failure(probe, server)
     assert time.monotonic() - began < PATIENCE + 3
-    assert error.silent
+    assert error.timed_out
 
 
 # --- HTTP
@@ -196,7 +196,7 @@ def test_what_is_asked(server: Server) -> None:
 def test_what_is_not_http(server: Server, answer: bytes) -> None:
     server.talk = server.says(answer)
     error = failure(status, server)
-    assert error.seen == f"127.0.0.1:{server.address[1]} answers, but not in HTTP"
+    assert error.detail == f"127.0.0.1:{server.address[1]} answers, but not in HTTP"
     assert not error.refused
 
 
@@ -234,7 +234,7 @@ def test_a_greeting_in_pieces(server: Server) -> None:
 )
 def test_what_is_not_a_broker(server: Server, answer: bytes) -> None:
     server.talk = server.says(answer)
-    assert failure(greet, server).seen.endswith("answers, but not with AMQP's Connection.Start")
+    assert failure(greet, server).detail.endswith("answers, but not with AMQP's Connection.Start")
 
 
 def test_whether_somebody_accepts(server: Server) -> None:
@@ -249,10 +249,10 @@ def test_a_full_backlog_is_silence_not_refusal(tmp_path: Path) -> None:
         listener.bind(path)
         listener.listen(0)
         first.connect(path)
-        with pytest.raises(ProbeError) as failed:
+        with pytest.raises(HealthCheckError) as failed:
             mysql.query(RealHost(), path, "root", "SELECT 1", Deadline(time, 0.2))
-    assert failed.value.silent
-    assert failed.value.seen == f"{path}: did not accept the connection in time"
+    assert failed.value.timed_out
+    assert failed.value.detail == f"{path}: did not accept the connection in time"
 
 
 # --- MySQL
@@ -330,7 +330,7 @@ def test_a_switch_of_the_way_in_is_answered_with_nothing(database: Server) -> No
 
 def test_a_server_that_switches_for_ever(database: Server) -> None:
     database.talk = Script([SWITCH] * 20, [])
-    assert failure(ask, database).seen == "the server does not let root in over its socket"
+    assert failure(ask, database).detail == "the server does not let root in over its socket"
 
 
 def test_nulls_and_long_values(database: Server) -> None:
@@ -359,14 +359,14 @@ def test_an_error_packet(database: Server, logins: list[bytes], result: list[byt
     database.talk = Script(logins, result)
     error = failure(ask, database)
     assert isinstance(error, mysql.SqlError)
-    assert (error.code, error.seen) == (1045, "error 1045: Access denied")
+    assert (error.code, error.detail) == (1045, "error 1045: Access denied")
 
 
 def test_a_greeting_that_is_an_error(database: Server) -> None:
     database.talk = lambda peer: peer.sendall(packet(0, b"\xff\x10\x04Too many connections"))
     error = failure(ask, database)
     assert isinstance(error, mysql.SqlError)
-    assert error.seen == "error 1040: Too many connections"
+    assert error.detail == "error 1040: Too many connections"
 
 
 @pytest.mark.parametrize("greeting", [b"\x05\0\0\0HTTP/", b"\0\0\0\0", b"\1\0\0\0\x09"])
@@ -376,22 +376,22 @@ def test_what_is_not_mysql(database: Server, greeting: bytes) -> None:
         database.over.wait(10)
 
     database.talk = talk
-    assert failure(ask, database).seen.endswith("answers, but not in the MySQL protocol")
+    assert failure(ask, database).detail.endswith("answers, but not in the MySQL protocol")
 
 
 def test_a_silent_database(database: Server) -> None:
     database.talk = database.silent
     began = time.monotonic()
-    assert failure(ask, database).silent
+    assert failure(ask, database).timed_out
     assert time.monotonic() - began < PATIENCE + 3
 
 
 def test_no_socket_at_all(tmp_path: Path) -> None:
     path = str(tmp_path / "none.sock")
-    with pytest.raises(ProbeError) as failed:
+    with pytest.raises(HealthCheckError) as failed:
         mysql.query(RealHost(), path, "root", "SELECT 1", Deadline(time, 1))
     assert failed.value.refused
-    assert failed.value.seen == f"{path}: {os.strerror(2).lower()}"
+    assert failed.value.detail == f"{path}: {os.strerror(2).lower()}"
 
 
 @pytest.mark.parametrize("every", [0.1, 0.001])
@@ -399,7 +399,7 @@ def test_a_dripping_database_does_not_extend_the_deadline(database: Server, ever
     # past the deadline each read still waits 10 ms.
     database.talk = database.drips(b"\xff\xff\xff\x00" + b"\x0a" * 2000, every)
     began = time.monotonic()
-    assert failure(ask, database).silent
+    assert failure(ask, database).timed_out
     assert time.monotonic() - began < PATIENCE + 3
 
 
@@ -409,4 +409,4 @@ def test_a_row_that_is_cut_short_is_a_failed_probe_and_no_crash(database: Server
     result = table((b"1", b"2"))
     result[-2] = row
     database.talk = Script([OK], result)
-    assert failure(ask, database).seen
+    assert failure(ask, database).detail

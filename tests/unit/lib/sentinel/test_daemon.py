@@ -218,7 +218,7 @@ def test_a_wrong_answer_is_told_and_a_right_one_is_not(node: Node, service: Serv
 def test_a_silent_service_gets_its_monitors_patience_and_delays_nobody(node: Node, service: Service) -> None:
     node.cluster("a", "b")
     node.start()
-    node.register("a", node.child().pid, port=service.port, probe_timeout="4s")
+    node.register("a", node.child().pid, port=service.port, check_timeout="4s")
     until(lambda: service.asked)
     service.hangs.set()
     begun = time.monotonic()
@@ -237,7 +237,7 @@ def test_a_silent_service_gets_its_monitors_patience_and_delays_nobody(node: Nod
 def test_a_silent_service_that_answers_again_was_nothing(node: Node, service: Service) -> None:
     node.cluster("a")
     node.start()
-    node.register("a", node.child().pid, port=service.port, probe_timeout="30s")
+    node.register("a", node.child().pid, port=service.port, check_timeout="30s")
     until(lambda: service.asked)
     service.hangs.set()
     until(lambda: node.state("a") == "suspect")
@@ -251,7 +251,7 @@ def test_silence_that_the_agent_excuses_is_none(node: Node, service: Service) ->
     node.cluster("a")
     node.start()
     service.hangs.set()
-    node.register("a", node.child().pid, port=service.port, probe_timeout="1s", excused="true")
+    node.register("a", node.child().pid, port=service.port, check_timeout="1s", excused="true")
     until(lambda: service.asked >= 4)
     assert node.state("a") == "alive"
     assert node.told() == []

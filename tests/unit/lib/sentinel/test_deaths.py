@@ -12,7 +12,7 @@ import pytest
 
 from quorate.lib.sentinel.pid_watch import PIDFD_OPEN, Deaths
 from quorate.lib.system.host import RealHost
-from quorate.lib.system.process import look
+from quorate.lib.system.process import read_process
 
 HOST = RealHost()
 Key = tuple[str, int, int]
@@ -30,7 +30,7 @@ def children() -> Iterator[list[subprocess.Popen[bytes]]]:
 def child(children: list[subprocess.Popen[bytes]], name: str = "a") -> Key:
     process = subprocess.Popen(["/bin/sleep", "60"])
     children.append(process)
-    found = look(HOST, process.pid)
+    found = read_process(HOST, process.pid)
     assert found is not None
     return name, process.pid, found.start
 

@@ -17,7 +17,7 @@ from quorate.lib.sentinel.health_checks import PATIENCE, Look, Looker
 from quorate.lib.sentinel.records import Watched
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
-from tests.support.calling import KeptLog
+from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeHost, FakeProcess
 from tests.support.sentinel_node import until
 
@@ -30,12 +30,12 @@ class Asked(Daemon):
     name = "asked"
     parameters = (
         Parameter("port", "integer", "80", shortdesc="Port"),
-        Parameter("probe_timeout", "time", "7s", shortdesc="Patience"),
+        Parameter("check_timeout", "time", "7s", shortdesc="Patience"),
         Parameter("required", required=True, shortdesc="Required"),
     )
     does: Glance
 
-    def glance(self, deadline: Deadline) -> str:
+    def sentinel_check(self, deadline: Deadline) -> str:
         return type(self).does(self, deadline)
 
 
@@ -44,10 +44,10 @@ def asked(does: Glance) -> type[Asked]:
 
 
 def looker(
-    host: FakeHost, process: FakeProcess, agent: type[Agent], log: KeptLog | None = None, **parameters: str
+    host: FakeHost, process: FakeProcess, agent: type[Agent], log: RecordingLog | None = None, **parameters: str
 ) -> Looker:
     watched = Watched("a", "asked", process.pid, process.start, parameters)
-    return Looker(host, log or KeptLog(), lambda name: {"asked": agent}[name], watched)
+    return Looker(host, log or RecordingLog(), lambda name: {"asked": agent}[name], watched)
 
 
 def one(look: Look | None) -> Look:
@@ -73,7 +73,7 @@ def test_the_agent_is_made_once_of_what_was_recorded() -> None:
         deadlines.append((deadline, agent.deadline))
         return f"port {agent.params.number('port')} of {agent.context.instance}"
 
-    each = looker(host, host.add("x"), asked(glance), port="5000", probe_timeout="3s")
+    each = looker(host, host.add("x"), asked(glance), port="5000", check_timeout="3s")
     for _ in range(3):
         look = one(each.look(1.0))
         assert (look.seen, look.silent, look.patience) == ("port 5000 of a", False, 3.0)
@@ -120,7 +120,7 @@ def test_a_process_that_is_gone_or_anothers_is_gone() -> None:
 
 
 def test_an_error_in_the_look_is_said_once_and_is_nothing() -> None:
-    host, log = FakeHost(), KeptLog()
+    host, log = FakeHost(), RecordingLog()
 
     def glance(agent: Asked, deadline: Deadline) -> str:
         raise ZeroDivisionError("oh")
@@ -132,7 +132,7 @@ def test_an_error_in_the_look_is_said_once_and_is_nothing() -> None:
 
 
 def test_an_agent_that_is_not_there_is_said_once() -> None:
-    host, log = FakeHost(), KeptLog()
+    host, log = FakeHost(), RecordingLog()
     process = host.add("x")
     each = Looker(host, log, lambda name: {}[name], Watched("a", "none", process.pid, process.start, {}))
     assert [each.look(1.0) for _ in range(2)] == [None, None]

@@ -17,7 +17,7 @@ from quorate.lib.sentinel.lost_nodes import Lost
 from quorate.lib.sentinel.membership import View, views
 from quorate.lib.sentinel.pacemaker import Cluster, crashed
 from quorate.lib.system.host import Result
-from tests.support.calling import KeptLog
+from tests.support.calling import RecordingLog
 from tests.support.sentinel_node import STARTED, cib
 
 PEERS = {"n1": "10.0.0.1", "n2": "10.0.0.2"}
@@ -101,7 +101,7 @@ def view(*nodes: int, quorate: bool = True) -> View:
 
 
 def follow(cluster: Answers, *seen: View, peers: dict[str, str] = PEERS, ports: str = "") -> list[str]:
-    log = KeptLog()
+    log = RecordingLog()
     Lost(peers, Isolation(ports, cluster, log), cluster, log).follow(lambda: iter(seen))
     return log.lines
 
@@ -157,7 +157,7 @@ def test_connections_that_stay_are_a_warning(left: Result, why: str) -> None:
 
 
 def test_a_loss_that_could_not_be_dealt_with_is_when_corosync_tells_again() -> None:
-    cluster, log = Answers(""), KeptLog()
+    cluster, log = Answers(""), RecordingLog()
     lost = Lost(PEERS, Isolation("", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     lost.follow(lambda: iter([view(1)]))
@@ -187,7 +187,7 @@ def test_what_an_earlier_sentinel_has_left_goes_with_the_return_of_that_node(bac
 
 
 def test_an_end_leaves_nothing_behind() -> None:
-    cluster, log = Answers(written(LOST)), KeptLog()
+    cluster, log = Answers(written(LOST)), RecordingLog()
     lost = Lost(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     lost.close()
@@ -218,7 +218,7 @@ def test_connections_are_closed_where_the_packet_filter_cannot_be_used() -> None
 
 def test_a_return_that_could_not_be_dealt_with_is_a_little_later(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate.lib.sentinel.lost_nodes.AGAIN", 0.05)
-    cluster, log = Answers(written(LOST)), KeptLog()
+    cluster, log = Answers(written(LOST)), RecordingLog()
     lost = Lost(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     cluster.trouble = Result(4, "", "Another app is currently holding the xtables lock")
@@ -233,7 +233,7 @@ def test_a_return_that_could_not_be_dealt_with_is_a_little_later(monkeypatch: py
 
 
 def test_a_return_that_could_not_be_dealt_with_is_when_corosync_tells_again() -> None:
-    cluster, log = Answers(written(LOST)), KeptLog()
+    cluster, log = Answers(written(LOST)), RecordingLog()
     lost = Lost(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     cluster.trouble = Result(4, "", "Another app is currently holding the xtables lock")

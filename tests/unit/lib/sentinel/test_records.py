@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.lib.sentinel.records import FOLDER, LARGEST, SOCKET, Refused, Watched, named, read, read_all
+from quorate.lib.sentinel.records import FOLDER, LARGEST, SOCKET, Refused, Watched, is_valid_name, read, read_all
 
 WATCHED = Watched("nova-api", "nova-api", 123, 45678, {"port": "8774", "binary": "/usr/bin/uwsgi"})
 GOOD = json.loads(WATCHED.encode())
@@ -95,14 +95,14 @@ def test_nothing_else_is_raised(data: bytes) -> None:
 
 @pytest.mark.parametrize("name", ["a", "nova-api", "my_rsc.1", "R2"])
 def test_names_of_resources(name: str) -> None:
-    assert named(name)
+    assert is_valid_name(name)
 
 
 @pytest.mark.parametrize(
     "name", ["", ".", "..", "-x", ".hidden", "a/b", "a b", "a:0", "a\n", "\udcff", "x" * 200, "9a"]
 )
 def test_names_of_none(name: str) -> None:
-    assert not named(name)
+    assert not is_valid_name(name)
 
 
 def test_a_folder_is_read(folder: Path) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from quorate.lib.sentinel.reporter import SETTLE, Outcome, Telling
 from quorate.lib.sentinel.state_machine import Incident
 from quorate.lib.system.host import RealHost, Result
-from tests.support.calling import KeptLog
+from tests.support.calling import RecordingLog
 from tests.support.sentinel_node import STARTED, cib, operation, until
 
 
@@ -49,7 +49,7 @@ class Desk:
 
     def __init__(self, text: str, *, stands: bool = True, settles: bool = False) -> None:
         self.cluster = FakeCluster(text)
-        self.log = KeptLog()
+        self.log = RecordingLog()
         self.outcomes: list[Outcome] = []
         self.telling = Telling(
             self.cluster,  # type: ignore[arg-type]

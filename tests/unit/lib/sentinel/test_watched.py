@@ -12,20 +12,20 @@ from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.lib.ocf.daemon import RUN
+from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.ocf.declare import Action
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.params import Params
-from quorate.lib.probes.tcp import ProbeError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.sentinel import records
 from quorate.lib.system.deadline import Deadline
-from tests.support.calling import KeptLog, Service, act, context
+from tests.support.calling import RecordingLog, Service, context, run_action
 from tests.support.fake_host import HTTP_OK, SIGTERM, FakeFiles, FakeHost, FakeProcess, FakeSocket
 
 PORT = ("127.0.0.1", 8080)
-PATH = f"{RUN}/sentinel/r1"
-SOCKET = f"{RUN}/sentinel.sock"
+PATH = f"{RUN_DIR}/sentinel/r1"
+SOCKET = f"{RUN_DIR}/sentinel.sock"
 
 
 class Reloading(Service):
@@ -59,12 +59,12 @@ class _Ear(FakeSocket):
 def host() -> FakeHost:
     made = FakeHost()
     made.files.put("/usr/bin/served", mode=0o755)
-    made.behave = lambda process: made.clock.at(0.5, lambda: made.serve(PORT, HTTP_OK))
+    made.on_spawn = lambda process: made.clock.at(0.5, lambda: made.serve(PORT, HTTP_OK))
     return made
 
 
 def started(host: FakeHost, agent: type[Service] = Service, **given: str) -> FakeProcess:
-    assert act(agent, host, "start", {"owner": "me", **given}) == (SUCCESS, "")
+    assert run_action(agent, host, "start", {"owner": "me", **given}) == (SUCCESS, "")
     return list(host.processes.values())[-1]
 
 
@@ -73,7 +73,7 @@ def record(host: FakeHost, path: str = PATH) -> records.Watched:
 
 
 def test_the_paths_are_those_that_the_sentinel_reads() -> None:
-    assert (f"{RUN}/sentinel", SOCKET) == (records.FOLDER, records.SOCKET)
+    assert (f"{RUN_DIR}/sentinel", SOCKET) == (records.FOLDER, records.SOCKET)
 
 
 # --- register
@@ -81,13 +81,13 @@ def test_the_paths_are_those_that_the_sentinel_reads() -> None:
 
 def test_a_start_that_succeeds_registers_the_main_process_and_what_was_given(host: FakeHost) -> None:
     told = Told(host)
-    process = started(host, probe_timeout="3s")
+    process = started(host, check_timeout="3s")
     found = record(host)
     assert (found.instance, found.agent, found.pid, found.start) == ("r1", "service", process.pid, process.start)
     # What was given, not the defaults: those are the agent's own.
-    assert found.parameters == {"owner": "me", "probe_timeout": "3s"}
+    assert found.parameters == {"owner": "me", "check_timeout": "3s"}
     assert host.files.modes[PATH] == 0o600
-    assert f"{RUN}/sentinel" in host.files.folders
+    assert f"{RUN_DIR}/sentinel" in host.files.folders
     assert told.said == ["forget r1\n", "watch r1\n"]
     assert told.records == [False, True]
 
@@ -120,22 +120,22 @@ def test_pacemakers_own_variables_are_no_parameters(host: FakeHost) -> None:
 def test_an_instance_of_a_clone_is_known_by_the_primitives_id(host: FakeHost) -> None:
     told = Told(host)
     assert call(Service, "start", {"OCF_RESKEY_owner": "me", "OCF_RESOURCE_INSTANCE": "a:0"}, host) == (SUCCESS, "")
-    assert record(host, f"{RUN}/sentinel/a").instance == "a"
+    assert record(host, f"{RUN_DIR}/sentinel/a").instance == "a"
     assert call(Service, "stop", {"OCF_RESOURCE_INSTANCE": "a:0"}, host) == (SUCCESS, "")
     assert told.said == ["forget a\n", "watch a\n", "forget a\n"]
-    assert f"{RUN}/sentinel/a" not in host.files.content
+    assert f"{RUN_DIR}/sentinel/a" not in host.files.content
 
 
 def test_a_start_registers_only_when_the_service_answers(host: FakeHost) -> None:
     told = Told(host)
-    host.behave = lambda process: host.clock.at(0.3, lambda: process.end(3))
-    assert act(Service, host, "start")[0] == ERR_GENERIC
+    host.on_spawn = lambda process: host.clock.at(0.3, lambda: process.end(3))
+    assert run_action(Service, host, "start")[0] == ERR_GENERIC
     assert PATH not in host.files.content
     assert told.said == ["forget r1\n"]
 
 
 def test_a_start_forgets_first_what_an_earlier_instance_left(host: FakeHost) -> None:
-    host.files.folders |= {RUN, f"{RUN}/sentinel"}
+    host.files.folders |= {RUN_DIR, f"{RUN_DIR}/sentinel"}
     host.files.write(PATH, records.Watched("r1", "service", 7, 70, {}).encode())
     orphan = host.add("served", {"QUORATE_INSTANCE": "r1"})
     seen: list[tuple[str, list[int]]] = []
@@ -151,7 +151,7 @@ def test_a_start_of_a_running_service_registers_it_again(host: FakeHost) -> None
     process = started(host)
     del host.files.content[PATH]
     told = Told(host)
-    assert act(Service, host, "start") == (SUCCESS, "")
+    assert run_action(Service, host, "start") == (SUCCESS, "")
     assert record(host).pid == process.pid
     assert told.said == ["forget r1\n", "watch r1\n"]
 
@@ -160,16 +160,16 @@ def test_a_probe_that_finds_the_service_registers_it(host: FakeHost) -> None:
     process = started(host)
     told = Told(host)
     # Also over a record that is there: whoever probes does not trust what was before.
-    assert act(Service, host, "monitor", probe=True) == (SUCCESS, "")
+    assert run_action(Service, host, "monitor", probe=True) == (SUCCESS, "")
     del host.files.content[PATH]
-    assert act(Service, host, "monitor", probe=True) == (SUCCESS, "")
+    assert run_action(Service, host, "monitor", probe=True) == (SUCCESS, "")
     assert record(host).pid == process.pid
     assert told.said == ["watch r1\n"] * 2
 
 
 def test_a_probe_that_finds_nothing_registers_nothing(host: FakeHost) -> None:
     told = Told(host)
-    assert act(Service, host, "monitor", probe=True) == (NOT_RUNNING, "")
+    assert run_action(Service, host, "monitor", probe=True) == (NOT_RUNNING, "")
     assert told.said == []
     assert PATH not in host.files.content
 
@@ -177,7 +177,7 @@ def test_a_probe_that_finds_nothing_registers_nothing(host: FakeHost) -> None:
 def test_a_probe_registers_no_value_that_cannot_be_used(host: FakeHost) -> None:
     # A probe falls back to the defaults; so must who asks the same service later.
     started(host)
-    assert act(Service, host, "monitor", {"probe_timeout": "soon", "port": "8080"}, probe=True) == (SUCCESS, "")
+    assert run_action(Service, host, "monitor", {"check_timeout": "soon", "port": "8080"}, probe=True) == (SUCCESS, "")
     assert record(host).parameters == {"port": "8080"}
 
 
@@ -186,7 +186,7 @@ def test_a_monitor_registers_a_running_service_that_has_no_record(host: FakeHost
     process = started(host)
     del host.files.content[PATH]
     told = Told(host)
-    assert act(Service, host, "monitor", depth=depth) == (SUCCESS, "")
+    assert run_action(Service, host, "monitor", depth=depth) == (SUCCESS, "")
     assert record(host).pid == process.pid
     assert told.said == ["watch r1\n"]
 
@@ -202,7 +202,7 @@ def test_a_monitor_with_a_record_there_does_nothing_but_look_for_it(
     monkeypatch.setattr(host.files, "exists", lambda path: looked.append(path) or exists(path))
     monkeypatch.setattr(host.files, "write", None)
     monkeypatch.setattr(host.files, "make_dir", None)
-    assert act(Service, host, "monitor") == (SUCCESS, "")
+    assert run_action(Service, host, "monitor") == (SUCCESS, "")
     assert looked == [PATH]
     assert host.connections == [PORT]
     assert told.said == []
@@ -213,28 +213,28 @@ def test_a_monitor_of_a_failed_service_registers_nothing(host: FakeHost) -> None
     del host.files.content[PATH]
     host.sockets.clear()
     told = Told(host)
-    assert act(Service, host, "monitor")[0] == ERR_GENERIC
+    assert run_action(Service, host, "monitor")[0] == ERR_GENERIC
     process.end(-9)
-    assert act(Service, host, "monitor") == (NOT_RUNNING, "")
+    assert run_action(Service, host, "monitor") == (NOT_RUNNING, "")
     assert told.said == []
     assert PATH not in host.files.content
 
 
 def test_a_vanished_run_folder_is_made_again_by_the_next_monitor(host: FakeHost) -> None:
     process = started(host)
-    for path in [p for p in host.files.content if p.startswith(f"{RUN}/")]:
+    for path in [p for p in host.files.content if p.startswith(f"{RUN_DIR}/")]:
         del host.files.content[path]
-    host.files.folders -= {RUN, f"{RUN}/sentinel"}
-    assert act(Service, host, "monitor") == (SUCCESS, "")
+    host.files.folders -= {RUN_DIR, f"{RUN_DIR}/sentinel"}
+    assert run_action(Service, host, "monitor") == (SUCCESS, "")
     assert record(host).pid == process.pid
-    assert {RUN, f"{RUN}/sentinel"} <= host.files.folders
+    assert {RUN_DIR, f"{RUN_DIR}/sentinel"} <= host.files.folders
 
 
 def test_a_reload_writes_the_new_parameters(host: FakeHost) -> None:
     process = started(host, Reloading)
     told = Told(host)
-    assert act(Reloading, host, "reload-agent", {"owner": "me", "probe_timeout": "9s"}) == (SUCCESS, "")
-    assert record(host).parameters == {"owner": "me", "probe_timeout": "9s"}
+    assert run_action(Reloading, host, "reload-agent", {"owner": "me", "check_timeout": "9s"}) == (SUCCESS, "")
+    assert record(host).parameters == {"owner": "me", "check_timeout": "9s"}
     assert record(host).pid == process.pid
     assert told.said == ["watch r1\n"]
 
@@ -246,7 +246,7 @@ def test_a_reload_that_fails_leaves_the_record_as_it_was(host: FakeHost) -> None
 
     started(host, Stubborn)
     before = host.files.content[PATH]
-    assert act(Stubborn, host, "reload-agent", {"owner": "me", "port": "8081"})[0] == ERR_GENERIC
+    assert run_action(Stubborn, host, "reload-agent", {"owner": "me", "port": "8081"})[0] == ERR_GENERIC
     assert host.files.content[PATH] == before
 
 
@@ -257,8 +257,8 @@ def test_a_reload_of_an_agent_that_has_its_own_way_is_told_too() -> None:
 
 def test_a_reload_of_what_was_stopped_registers_nothing(host: FakeHost) -> None:
     started(host, Reloading)
-    assert act(Reloading, host, "stop") == (SUCCESS, "")
-    act(Reloading, host, "reload-agent")
+    assert run_action(Reloading, host, "stop") == (SUCCESS, "")
+    run_action(Reloading, host, "reload-agent")
     assert PATH not in host.files.content
 
 
@@ -276,7 +276,7 @@ def test_a_stop_withdraws_before_the_first_signal_and_before_anything_else(host:
     signalled = process.signalled
     process.signalled = lambda signal: (order.append(f"signal {signal}"), signalled(signal))  # type: ignore[method-assign]
     told = Told(host, lambda said: order.append(said.strip()))
-    assert act(Ordered, host, "stop") == (SUCCESS, "")
+    assert run_action(Ordered, host, "stop") == (SUCCESS, "")
     assert order[:3] == ["forget r1", "before_stop", f"signal {SIGTERM}"]
     assert told.records == [False]
     assert PATH not in host.files.content
@@ -285,13 +285,13 @@ def test_a_stop_withdraws_before_the_first_signal_and_before_anything_else(host:
 def test_a_stop_that_fails_stays_withdrawn(host: FakeHost) -> None:
     process = started(host)
     process.signalled = lambda signal: None  # type: ignore[method-assign]
-    assert act(Service, host, "stop")[0] == ERR_GENERIC
+    assert run_action(Service, host, "stop")[0] == ERR_GENERIC
     assert PATH not in host.files.content
 
 
 def test_a_stop_where_nothing_ever_was(host: FakeHost) -> None:
-    log = KeptLog()
-    assert act(Service, host, "stop", log=log) == (SUCCESS, "")
+    log = RecordingLog()
+    assert run_action(Service, host, "stop", log=log) == (SUCCESS, "")
     assert log.lines == []
 
 
@@ -318,8 +318,8 @@ def test_a_full_disk_costs_a_line_of_the_log_and_no_action(
     monkeypatch.setattr(host.files, what, full)
     for action, probe in (("start", False), ("monitor", True), ("monitor", False), ("reload-agent", False)):
         host.files.content.pop(PATH, None)
-        log = KeptLog()
-        assert act(Reloading, host, action, probe=probe, log=log) == (SUCCESS, ""), action
+        log = RecordingLog()
+        assert run_action(Reloading, host, action, probe=probe, log=log) == (SUCCESS, ""), action
         lines = [line for line in log.lines if "sentinel" in line]
         said = f"WARNING: {action}: the sentinel will not watch r1: [Errno 28] No space left on device"
         # The recurring monitor tries again, and again; what was said once is enough.
@@ -343,17 +343,17 @@ def test_a_record_that_cannot_be_removed_fails_no_stop(
         remove(path)
 
     monkeypatch.setattr(host.files, "remove", broken)
-    log = KeptLog()
-    assert act(Service, host, "stop", log=log) == (SUCCESS, "")
+    log = RecordingLog()
+    assert run_action(Service, host, "stop", log=log) == (SUCCESS, "")
     # The daemon is told all the same: what it knows in memory is what it reports.
     assert told.said == ["forget r1\n"]
     assert len([line for line in log.lines if "the sentinel's record stays" in line]) == 1
 
 
 def test_an_absent_daemon_is_not_mentioned(host: FakeHost) -> None:
-    log = KeptLog()
-    assert act(Service, host, "start", log=log) == (SUCCESS, "")
-    assert act(Service, host, "stop", log=log) == (SUCCESS, "")
+    log = RecordingLog()
+    assert run_action(Service, host, "start", log=log) == (SUCCESS, "")
+    assert run_action(Service, host, "stop", log=log) == (SUCCESS, "")
     assert not [line for line in log.lines if "sentinel" in line]
     assert host.connections.count(SOCKET) == 3
 
@@ -363,12 +363,12 @@ def test_a_daemon_that_does_not_do_as_told_costs_half_a_second(host: FakeHost, a
     process = started(host)
     host.sockets[SOCKET] = lambda: FakeSocket(host.clock, answers, closes=answers == (b"",))
     began = host.clock.now
-    log = KeptLog()
+    log = RecordingLog()
     host.files.content.pop(PATH)
-    assert act(Service, host, "monitor", log=log) == (SUCCESS, "")
+    assert run_action(Service, host, "monitor", log=log) == (SUCCESS, "")
     assert host.clock.now - began <= 0.5
     assert PATH in host.files.content
-    assert act(Service, host, "stop", log=log) == (SUCCESS, "")
+    assert run_action(Service, host, "stop", log=log) == (SUCCESS, "")
     assert process.gone
     assert host.clock.now - began < 2
     assert not [line for line in log.lines if "sentinel" in line]
@@ -381,7 +381,7 @@ def test_a_daemon_that_is_cut_off_in_the_middle(host: FakeHost) -> None:
 
     host.sockets[SOCKET] = lambda: Broken(host.clock, [])
     started(host)
-    assert act(Service, host, "stop") == (SUCCESS, "")
+    assert run_action(Service, host, "stop") == (SUCCESS, "")
 
 
 def test_an_agent_that_is_not_watched_tells_nobody_anything(host: FakeHost) -> None:
@@ -391,10 +391,10 @@ def test_an_agent_that_is_not_watched_tells_nobody_anything(host: FakeHost) -> N
     told = Told(host)
     started(host, Alone)
     for action, probe in (("monitor", False), ("monitor", True), ("reload-agent", False), ("start", False)):
-        assert act(Alone, host, action, probe=probe) == (SUCCESS, "")
-    assert act(Alone, host, "stop") == (SUCCESS, "")
+        assert run_action(Alone, host, action, probe=probe) == (SUCCESS, "")
+    assert run_action(Alone, host, "stop") == (SUCCESS, "")
     assert told.said == []
-    assert f"{RUN}/sentinel" not in host.files.folders
+    assert f"{RUN_DIR}/sentinel" not in host.files.folders
 
 
 # --- the glance
@@ -402,7 +402,7 @@ def test_an_agent_that_is_not_watched_tells_nobody_anything(host: FakeHost) -> N
 
 def glance(agent: type[Service], host: FakeHost, seconds: float = 1.0) -> str:
     called = context(host, "monitor")
-    return agent(called, Params(agent.parameters, {"owner": "me"})).glance(Deadline(host.clock, seconds))
+    return agent(called, Params(agent.parameters, {"owner": "me"})).sentinel_check(Deadline(host.clock, seconds))
 
 
 def test_a_glance_at_a_good_service_sees_nothing_wrong(host: FakeHost) -> None:
@@ -428,23 +428,23 @@ def test_most_glances_at_a_service_that_logs_each_exchange_only_knock(host: Fake
     agent = Talkative(context(host, action="monitor"), Params(Talkative.parameters, {}, lenient=True))
     serve(HTTP_OK)
     for _ in range(11):
-        assert agent.glance(Deadline(host.clock, 1.0)) == ""
-        assert agent.well()
+        assert agent.sentinel_check(Deadline(host.clock, 1.0)) == ""
+        assert agent.is_healthy()
     assert len(asked) == 11
     assert exchanges() == 3
     # What is wrong is found by the next whole exchange, and from then on each look is one.
     serve(b"HTTP/1.0 503 Busy\r\n\r\n")
-    seen = [agent.glance(Deadline(host.clock, 1.0)) for _ in range(7)]
+    seen = [agent.sentinel_check(Deadline(host.clock, 1.0)) for _ in range(7)]
     assert seen == [""] * 4 + ["answers with HTTP status 503"] * 3
     serve(HTTP_OK)
     before = exchanges()
-    assert agent.glance(Deadline(host.clock, 1.0)) == ""
+    assert agent.sentinel_check(Deadline(host.clock, 1.0)) == ""
     assert exchanges() == before + 1
     # One that is refused needs no exchange to be wrong.
-    agent.glance(Deadline(host.clock, 1.0))
+    agent.sentinel_check(Deadline(host.clock, 1.0))
     del host.sockets[PORT]
-    assert agent.glance(Deadline(host.clock, 1.0)) == "127.0.0.1:8080: connection refused"
-    assert not agent.well()
+    assert agent.sentinel_check(Deadline(host.clock, 1.0)) == "127.0.0.1:8080: connection refused"
+    assert not agent.is_healthy()
 
 
 def test_a_glance_says_what_is_wrong(host: FakeHost) -> None:
@@ -479,10 +479,10 @@ def test_all_but_a_refusal_is_left_to_the_monitor_where_a_backend_may_excuse_it(
     assert glance(Excused, host) == ""
     del host.sockets[PORT]
     assert glance(Excused, host) == "127.0.0.1:8080: connection refused"
-    assert Keystone.backend_excused
-    assert NovaApi.backend_excused
-    assert Dashboard.backend_excused
-    assert not RabbitMQ.backend_excused
+    assert Keystone.errors_may_come_from_backend
+    assert NovaApi.errors_may_come_from_backend
+    assert Dashboard.errors_may_come_from_backend
+    assert not RabbitMQ.errors_may_come_from_backend
 
 
 def test_what_is_excused_is_not_well_until_a_whole_exchange_is(host: FakeHost) -> None:
@@ -493,7 +493,7 @@ def test_what_is_excused_is_not_well_until_a_whole_exchange_is(host: FakeHost) -
     agent = Excused(context(host, action="monitor"), Params(Excused.parameters, {}, lenient=True))
 
     def well() -> list[bool]:
-        return [agent.glance(Deadline(host.clock, 1.0)) == "" and agent.well() for _ in range(5)]
+        return [agent.sentinel_check(Deadline(host.clock, 1.0)) == "" and agent.is_healthy() for _ in range(5)]
 
     host.serve(PORT, b"HTTP/1.0 503 Busy\r\n\r\n")
     assert well() == [False] * 5
@@ -505,8 +505,8 @@ def test_what_is_excused_is_not_well_until_a_whole_exchange_is(host: FakeHost) -
 
 def test_a_degraded_service_has_nothing_for_the_sentinel(host: FakeHost) -> None:
     class Degraded(Service):
-        def diagnose(self, error: ProbeError) -> OcfError:
-            return OcfError(DEGRADED, f"{error.seen}, and the database is gone")
+        def diagnose(self, error: HealthCheckError) -> OcfError:
+            return OcfError(DEGRADED, f"{error.detail}, and the database is gone")
 
     host.serve(PORT, b"HTTP/1.0 500 Oops\r\n\r\n")
     assert glance(Degraded, host) == ""
@@ -517,13 +517,13 @@ def test_what_is_asked_for_the_diagnosis_stays_within_the_look(host: FakeHost) -
     left: list[float] = []
 
     class Asking(Service):
-        def diagnose(self, error: ProbeError) -> OcfError:
+        def diagnose(self, error: HealthCheckError) -> OcfError:
             left.append(self.deadline.remaining())
             return super().diagnose(error)
 
     agent = Asking(context(host, "monitor"), Params(Asking.parameters, {"owner": "me"}))
     host.clock.sleep(3600)
-    assert agent.glance(Deadline(host.clock, 1.0))
+    assert agent.sentinel_check(Deadline(host.clock, 1.0))
     assert left == [1.0]
 
 

@@ -20,7 +20,7 @@ from quorate.lib.ocf import daemon
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
-from tests.support.calling import KeptLog, Service, act
+from tests.support.calling import RecordingLog, Service, run_action
 
 SERVER = """
 import http.server, sys
@@ -80,7 +80,7 @@ class Node:
 
     def act(self, action: str, **more: str) -> int:
         given = {**self.given, **more}
-        return act(Real, RealHost(), action, given, instance=self.instance, log=KeptLog())[0]
+        return run_action(Real, RealHost(), action, given, instance=self.instance, log=RecordingLog())[0]
 
     def told(self) -> list[str]:
         """What the cluster was told."""
@@ -137,7 +137,7 @@ def await_(seen: Callable[[], object], seconds: float = 10) -> None:
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     made = Node(tmp_path)
-    monkeypatch.setattr(daemon, "RUN", str(made.run))
+    monkeypatch.setattr(daemon, "RUN_DIR", str(made.run))
     monkeypatch.setattr(daemon, "LOGS", str(tmp_path / "log"))
     made.run.mkdir(mode=0o700)
     try:

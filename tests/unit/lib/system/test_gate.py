@@ -14,7 +14,7 @@ from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from quorate.lib.system.listeners import Listener
 from quorate.lib.system.port_block import established
-from tests.support.calling import act
+from tests.support.calling import run_action
 from tests.support.fake_host import FakeHost, FakeProcess
 
 HTTP_OK = b"HTTP/1.1 200 OK\r\n\r\n"
@@ -61,49 +61,49 @@ def host(filter_: Filter) -> FakeHost:
         filter_.events.append("spawn")
         host.clock.at(2, lambda: host.serve(("127.0.0.1", 5000), HTTP_OK))
 
-    host.behave = boot
+    host.on_spawn = boot
     return host
 
 
 def test_closed_while_it_boots_and_open_after(host: FakeHost, filter_: Filter) -> None:
-    assert act(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(Keystone, host, "start") == (SUCCESS, "")
     assert filter_.events == ["close", "spawn", "open"]
     assert filter_.rules == []
 
 
 def test_the_loopback_stays_open_and_the_rule_names_the_instance(host: FakeHost, filter_: Filter) -> None:
     seen: list[tuple[str, ...]] = []
-    host.behave = lambda process: seen.extend(filter_.rules) or process.end(1)
-    act(Keystone, host, "start")
+    host.on_spawn = lambda process: seen.extend(filter_.rules) or process.end(1)
+    run_action(Keystone, host, "start")
     rule = " ".join(seen[0])
     assert "--dport 5000 --syn ! -i lo" in rule
     assert "quorate:" in rule
 
 
 def test_open_after_a_start_that_failed(host: FakeHost, filter_: Filter) -> None:
-    host.behave = lambda process: host.clock.at(0.3, lambda: process.end(1))
-    assert act(Keystone, host, "start")[0] == ERR_GENERIC
+    host.on_spawn = lambda process: host.clock.at(0.3, lambda: process.end(1))
+    assert run_action(Keystone, host, "start")[0] == ERR_GENERIC
     assert "close" in filter_.events
     assert filter_.rules == []
 
 
 def test_a_stop_opens_what_a_killed_start_left(host: FakeHost, filter_: Filter) -> None:
     seen: list[tuple[str, ...]] = []
-    host.behave = lambda process: seen.extend(filter_.rules) or process.end(1)
-    act(Keystone, host, "start")
+    host.on_spawn = lambda process: seen.extend(filter_.rules) or process.end(1)
+    run_action(Keystone, host, "start")
     filter_.rules.extend(seen)
-    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
     assert filter_.rules == []
 
 
 def test_without_a_packet_filter_the_service_starts_all_the_same(host: FakeHost) -> None:
     for program in ("iptables", "ip6tables"):
         host.commands[program] = Result(127, "", f"{program}: not found")
-    assert act(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(Keystone, host, "start") == (SUCCESS, "")
 
 
 def test_it_can_be_turned_off(host: FakeHost, filter_: Filter) -> None:
-    assert act(Keystone, host, "start", {"gate": "false"}) == (SUCCESS, "")
+    assert run_action(Keystone, host, "start", {"gate": "false"}) == (SUCCESS, "")
     assert filter_.events == ["spawn"]
 
 
@@ -127,7 +127,7 @@ def connected(host: FakeHost, *lines: str) -> None:
 
 
 def test_a_stop_lets_clients_have_their_answers_and_nobody_new_in(host: FakeHost, filter_: Filter) -> None:
-    act(Keystone, host, "start")
+    run_action(Keystone, host, "start")
     filter_.events.clear()
     (process,) = host.processes.values()
     signalled = process.signalled
@@ -140,7 +140,7 @@ def test_a_stop_lets_clients_have_their_answers_and_nobody_new_in(host: FakeHost
     connected(host, CLIENT)
     begun = host.clock.now
     host.clock.at(1.2, lambda: connected(host, ENDING))
-    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
     assert filter_.events[:2] == ["close", "signal 15"]
     assert filter_.events[-1] == "open"
     assert filter_.rules == []
@@ -148,17 +148,17 @@ def test_a_stop_lets_clients_have_their_answers_and_nobody_new_in(host: FakeHost
 
 
 def test_a_client_that_never_goes_does_not_keep_a_stop(host: FakeHost, filter_: Filter) -> None:
-    act(Keystone, host, "start")
+    run_action(Keystone, host, "start")
     connected(host, CLIENT)
     begun = host.clock.now
-    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
     assert 3 <= host.clock.now - begun < 4
     assert filter_.rules == []
 
 
 @pytest.mark.parametrize("state", ["hung", "held", "dead", "no gate"])
 def test_a_service_that_will_not_answer_is_stopped_at_once(host: FakeHost, filter_: Filter, state: str) -> None:
-    act(Keystone, host, "start")
+    run_action(Keystone, host, "start")
     filter_.events.clear()
     (process,) = host.processes.values()
     connected(host, CLIENT)
@@ -169,7 +169,7 @@ def test_a_service_that_will_not_answer_is_stopped_at_once(host: FakeHost, filte
     if state == "dead":
         process.end(-9)
     begun = host.clock.now
-    assert act(Keystone, host, "stop", {"gate": "false"} if state == "no gate" else None) == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop", {"gate": "false"} if state == "no gate" else None) == (SUCCESS, "")
     assert "close" not in filter_.events
     assert host.clock.now - begun < 2
 
@@ -191,14 +191,14 @@ class Busy(Filter):
 def test_a_rule_is_taken_away_when_the_tables_are_free_again(host: FakeHost) -> None:
     busy = Busy(2)
     host.commands["iptables"] = host.commands["ip6tables"] = busy
-    assert act(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(Keystone, host, "start") == (SUCCESS, "")
     assert busy.rules == []
 
 
 def test_a_rule_that_stays_is_a_start_that_failed(host: FakeHost) -> None:
     """Nobody could use the service, and the loopback's monitor would never know."""
     host.commands["iptables"] = host.commands["ip6tables"] = Busy(1000)
-    rc, reason = act(Keystone, host, "start")
+    rc, reason = run_action(Keystone, host, "start")
     assert rc == ERR_GENERIC
     assert "could not be taken away" in reason
 
@@ -207,8 +207,8 @@ def test_a_filter_that_may_not_be_touched_is_no_failure(host: FakeHost) -> None:
     """In a container without the right, no rule was ever made."""
     denied = Result(4, "", "iptables: Permission denied (you must be root).")
     host.commands["iptables"] = host.commands["ip6tables"] = denied
-    assert act(Keystone, host, "start") == (SUCCESS, "")
-    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
 
 
 def test_a_start_that_used_up_its_time_still_takes_the_rule_away(host: FakeHost, filter_: Filter) -> None:
@@ -221,21 +221,21 @@ def test_a_start_that_used_up_its_time_still_takes_the_rule_away(host: FakeHost,
         return run(argv, timeout=timeout, **more)
 
     host.run = timed  # type: ignore[method-assign]
-    host.behave = lambda process: None
-    assert act(Keystone, host, "start")[0] == ERR_GENERIC
+    host.on_spawn = lambda process: None
+    assert run_action(Keystone, host, "start")[0] == ERR_GENERIC
     assert min(given) >= 2
     assert filter_.rules == []
 
 
 def test_a_stop_that_cannot_wait_for_clients_ends_the_service_all_the_same(host: FakeHost, filter_: Filter) -> None:
-    act(Keystone, host, "start")
+    run_action(Keystone, host, "start")
     (process,) = host.processes.values()
 
     def no_port_is_free() -> Any:
         raise OSError(errno.EADDRNOTAVAIL, "Cannot assign requested address")
 
     host.sockets["127.0.0.1", 5000] = no_port_is_free
-    assert act(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
     assert process.gone
     assert filter_.rules == []
 
@@ -250,12 +250,12 @@ def test_a_probe_that_finds_it_degraded_lets_clients_in(host: FakeHost, filter_:
         seen.extend(filter_.rules)
         host.serve(("127.0.0.1", 5000), HTTP_OK)
 
-    host.behave = boot
-    act(Keystone, host, "start")
+    host.on_spawn = boot
+    run_action(Keystone, host, "start")
     filter_.rules.extend(seen)
     host.serve(("127.0.0.1", 5000), b"HTTP/1.1 503 Unavailable\r\n\r\n")
     assert seen
-    assert act(Keystone, host, "monitor", probe=True)[0] == DEGRADED
+    assert run_action(Keystone, host, "monitor", probe=True)[0] == DEGRADED
     assert filter_.rules == []
 
 
@@ -276,7 +276,7 @@ def test_load_balancer_on_the_same_port_is_not_blocked(
     host: FakeHost, bind: str, balancer: str, expected: list[tuple[str, str]]
 ) -> None:
     host.listening[5000] = [Listener(balancer, 0, 1)]
-    act(Keystone, host, "start", {"bind": bind})
+    run_action(Keystone, host, "start", {"bind": bind})
     assert blocked_addresses(host) == expected
 
 
@@ -292,8 +292,8 @@ def test_dashboard_blocks_the_addresses_that_apache_listens_on(host: FakeHost) -
             host.files.put(f"/proc/{process.pid}/fd/{inode}")
             host.files.links[f"/proc/{process.pid}/fd/{inode}"] = f"socket:[{inode}]"
 
-    host.behave = lambda process: host.clock.at(0.3, lambda: listen(process))
-    assert act(Dashboard, host, "start") == (SUCCESS, "")
+    host.on_spawn = lambda process: host.clock.at(0.3, lambda: listen(process))
+    assert run_action(Dashboard, host, "start") == (SUCCESS, "")
     assert blocked_addresses(host) == [("iptables", "10.0.0.1"), ("ip6tables", "fd00::1")]
 
 
@@ -303,5 +303,5 @@ def test_rules_are_removed_after_parameters_changed(host: FakeHost, filter_: Fil
         ("ip6tables", "INPUT", "--dport", "1", "--comment", f"quorate:{name}", "-j", "REJECT") for name in ("r1", "r10")
     )
     filter_.rules += [ours, other, ours]
-    assert act(Keystone, host, action, {"gate": "false"}) == (SUCCESS, "")
+    assert run_action(Keystone, host, action, {"gate": "false"}) == (SUCCESS, "")
     assert filter_.rules == [other]

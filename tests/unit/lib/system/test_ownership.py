@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.launch import CLASSES, load
-from quorate.lib.ocf.daemon import RUN, Daemon
+from quorate.lib.ocf.daemon import RUN_DIR, Daemon
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost, Result
 from quorate.lib.system.listeners import Listener
 from quorate.lib.system.ownership import AT_SECURE, has_open_file_in, write_lock_holders
 from quorate.lib.system.process import TAG
-from tests.support.calling import Service, act
+from tests.support.calling import Service, run_action
 from tests.support.fake_host import HTTP_OK, FakeHost, FakeProcess
 
 MYSQL, RABBITMQ, WWW, NOBODY = 103, 105, 33, 65534
@@ -32,7 +32,7 @@ def host() -> FakeHost:
     host.uids = {"mysql": MYSQL, "rabbitmq": RABBITMQ, "keystone": 106, "nova": 107}
     host.file_ids["/data"] = "data"
     host.files.put("/usr/bin/served", mode=0o755)
-    host.behave = lambda process: host.serve(("127.0.0.1", 8080), HTTP_OK)
+    host.on_spawn = lambda process: host.serve(("127.0.0.1", 8080), HTTP_OK)
     return host
 
 
@@ -44,8 +44,8 @@ def add(host: FakeHost, comm: str, uid: int, *, tag: str = "", cwd: str = "", se
 
 
 def assert_all_ignored(name: str, host: FakeHost) -> None:
-    assert act(load(name), host, "monitor", PARAMETERS, probe=True)[0] == NOT_RUNNING
-    assert act(load(name), host, "stop", PARAMETERS)[0] == SUCCESS
+    assert run_action(load(name), host, "monitor", PARAMETERS, probe=True)[0] == NOT_RUNNING
+    assert run_action(load(name), host, "stop", PARAMETERS)[0] == SUCCESS
     assert not any(process.signals for process in host.processes.values())
 
 
@@ -61,12 +61,12 @@ def test_forged_tags_are_ignored(host: FakeHost, name: str) -> None:
 
 def test_reused_session_id_is_ignored_but_orphaned_workers_are_stopped(host: FakeHost) -> None:
     workers = []
-    serve = host.behave
-    host.behave = lambda main: (serve(main), workers.append(add(host, "worker", WWW, session=main.pid)))
-    act(Service, host, "start")
+    serve = host.on_spawn
+    host.on_spawn = lambda main: (serve(main), workers.append(add(host, "worker", WWW, session=main.pid)))
+    run_action(Service, host, "start")
     host.processes[workers[0].session].end(-9)
     impostor = add(host, "worker", NOBODY, session=workers[0].session)
-    assert act(Service, host, "stop")[0] == SUCCESS
+    assert run_action(Service, host, "stop")[0] == SUCCESS
     assert workers[0].gone
     assert not impostor.signals
 
@@ -82,8 +82,8 @@ def test_reused_session_id_is_ignored_but_orphaned_workers_are_stopped(host: Fak
 )
 def test_answer_must_come_from_our_socket(host: FakeHost, listeners: dict[str, int], expected: int) -> None:
     host.listening[8080] = [Listener(address, uid, 1) for address, uid in listeners.items()]
-    assert act(Service, host, "start")[0] == expected
-    assert act(Service, host, "monitor")[0] == expected
+    assert run_action(Service, host, "start")[0] == expected
+    assert run_action(Service, host, "monitor")[0] == expected
 
 
 @pytest.mark.parametrize("probe_first", [False, True])
@@ -93,8 +93,8 @@ def test_manually_started_server_is_stopped_without_its_shell(host: FakeHost, na
     server = add(host, SERVERS[name], MYSQL, cwd="data", session=shell.pid)
     server.parent = shell.pid
     if probe_first:
-        assert act(load(name), host, "monitor", PARAMETERS, probe=True)[0] != NOT_RUNNING
-    assert act(load(name), host, "stop", PARAMETERS)[0] == SUCCESS
+        assert run_action(load(name), host, "monitor", PARAMETERS, probe=True)[0] != NOT_RUNNING
+    assert run_action(load(name), host, "stop", PARAMETERS)[0] == SUCCESS
     assert server.gone
     assert not shell.signals
 
@@ -113,7 +113,7 @@ def test_nothing_is_run_on_a_datadir_in_use(host: FakeHost, tag: str) -> None:
     host.files.put("/usr/sbin/mariadbd", mode=0o755)
     host.files.put("/data/mysql/db.frm")
     server = add(host, "mariadbd", MYSQL, cwd="data", tag=tag)
-    rc, reason = act(load("galera"), host, "start", PARAMETERS)
+    rc, reason = run_action(load("galera"), host, "start", PARAMETERS)
     assert rc == ERR_GENERIC
     assert f"pid {server.pid}" in reason
     assert host.spawned == host.ran == server.signals == []
@@ -123,7 +123,7 @@ def test_nothing_is_run_on_a_datadir_in_use(host: FakeHost, tag: str) -> None:
 def test_epmd_is_stopped_only_if_unused(host: FakeHost, names: bytes) -> None:
     epmd = add(host, "epmd", RABBITMQ, tag="r1")
     host.serve(("127.0.0.1", 4369), b"\0\0\x11\x11" + names, closes=True)
-    assert act(load("rabbitmq"), host, "stop", PARAMETERS)[0] == SUCCESS
+    assert run_action(load("rabbitmq"), host, "stop", PARAMETERS)[0] == SUCCESS
     assert epmd.gone == (not names)
 
 
@@ -134,7 +134,7 @@ def test_only_our_stale_apache_pid_file_is_removed(host: FakeHost, holder: str, 
         host.files.put(path, "7", 0o755)
     host.files.put("/run/ours.pid", f"{host.add(holder).pid}\n")
     host.commands["/bin/sh"] = Result(0, 'PidFile: "/run/ours.pid"\n', "")
-    assert act(load("dashboard"), host, "start", {"port": "8080"})[0] == SUCCESS
+    assert run_action(load("dashboard"), host, "start", {"port": "8080"})[0] == SUCCESS
     assert host.files.exists(system)
     assert host.files.exists("/run/ours.pid") == kept
 
@@ -147,10 +147,10 @@ def test_bookkeeping_errors_do_not_fail_a_stop(host: FakeHost, name: str, monkey
     agent = load(name)
     assert agent.stop is Daemon.stop
     main = host.add("main")
-    host.files.put(f"{RUN}/r1.pid", f"{main.pid} {main.start}")
+    host.files.put(f"{RUN_DIR}/r1.pid", f"{main.pid} {main.start}")
     for target, method in ((agent, "before_stop"), (agent, "after_stop"), (host.files, "remove"), (host, "run")):
         monkeypatch.setattr(target, method, fail)
-    assert act(agent, host, "stop", PARAMETERS)[0] == SUCCESS
+    assert run_action(agent, host, "stop", PARAMETERS)[0] == SUCCESS
     assert main.gone
 
 

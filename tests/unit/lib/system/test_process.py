@@ -21,7 +21,16 @@ from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.ownership import members
-from quorate.lib.system.process import TAG, Process, Record, describe, end, look, look_recorded, parse_stat
+from quorate.lib.system.process import (
+    TAG,
+    PidRecord,
+    Process,
+    describe,
+    end,
+    parse_stat,
+    read_process,
+    read_recorded_process,
+)
 from tests.support.fake_host import FakeHost
 
 # --- reading /proc
@@ -36,7 +45,7 @@ def test_any_command_name_is_read(comm: str) -> None:
 
 
 def test_this_very_process_is_read_as_the_kernel_says() -> None:
-    process = look(RealHost(), os.getpid())
+    process = read_process(RealHost(), os.getpid())
     assert process is not None
     assert (process.pid, process.parent, process.session) == (os.getpid(), os.getppid(), os.getsid(0))
     ticks = process.start / os.sysconf("SC_CLK_TCK")
@@ -61,12 +70,12 @@ def test_a_zombie_with_threads_is_only_ending(state: str, threads: int, gone: bo
 
 @pytest.mark.parametrize("data", [b"", b"\n", b"17", b"17 ", b"17 x", b"17 5 3", b"-1 5", b"\xff\xfe\x00", b"1.5 2"])
 def test_garbage_is_no_record(data: bytes) -> None:
-    assert Record.decode(data) is None
+    assert PidRecord.decode(data) is None
 
 
 @given(st.integers(2, 2**22), st.integers(0, 2**62))
 def test_a_record_comes_back(pid: int, start: int) -> None:
-    record = Record.decode(Record(pid, start).encode())
+    record = PidRecord.decode(PidRecord(pid, start).encode())
     assert record is not None
     assert (record.pid, record.start) == (pid, start)
 
@@ -77,8 +86,8 @@ def test_a_record_comes_back(pid: int, start: int) -> None:
 def test_a_reused_pid_is_not_the_recorded_process() -> None:
     host = FakeHost()
     host.add("sshd", pid=17, start=900)
-    assert look_recorded(host, Record(17, 5)) is None
-    assert look_recorded(host, Record(17, 900)) is not None
+    assert read_recorded_process(host, PidRecord(17, 5)) is None
+    assert read_recorded_process(host, PidRecord(17, 900)) is not None
 
 
 def test_a_reused_pid_s_session_is_not_ours() -> None:
@@ -87,7 +96,7 @@ def test_a_reused_pid_s_session_is_not_ours() -> None:
     host = FakeHost()
     host.add("sshd", pid=17, start=900)
     host.add("bash", pid=18, session=17, start=901)
-    assert members(host, "r1", Record(17, 5)) == []
+    assert members(host, "r1", PidRecord(17, 5)) == []
 
 
 def test_members_are_the_session_and_the_tagged() -> None:
@@ -100,7 +109,7 @@ def test_members_are_the_session_and_the_tagged() -> None:
     host.add("stranger", pid=22)
     zombie = host.add("zombie", {TAG: "r1"}, pid=23)
     zombie.state = "Z"
-    assert sorted(p.pid for p in members(host, "r1", Record(17, 100))) == [17, 18, 19]
+    assert sorted(p.pid for p in members(host, "r1", PidRecord(17, 100))) == [17, 18, 19]
     assert sorted(p.pid for p in members(host, "r1", None)) == [17, 19]
 
 
@@ -113,7 +122,7 @@ def test_description() -> None:
 
 def end_all(host: FakeHost, main: int, seconds: float = 10.0) -> Deadline:
     deadline = Deadline(host.clock, seconds)
-    end(host, lambda: members(host, "r1", Record(main, main * 10)), main, deadline, 0.7)
+    end(host, lambda: members(host, "r1", PidRecord(main, main * 10)), main, deadline, 0.7)
     return deadline
 
 
@@ -127,7 +136,7 @@ def test_what_cannot_be_read_is_not_gone() -> None:
 
     host.files.read = none_left  # type: ignore[method-assign]
     with pytest.raises(OSError, match="Too many open files"):
-        look_recorded(host, Record(main.pid, main.start))
+        read_recorded_process(host, PidRecord(main.pid, main.start))
 
 
 def test_workers_that_are_stopped_go_with_their_master() -> None:
@@ -209,23 +218,23 @@ class Started:
         self.tag = f"test-{uuid.uuid4().hex}"
         self.folder = folder
 
-    def spawn(self, *argv: str) -> Record:
+    def spawn(self, *argv: str) -> PidRecord:
         env = {"PATH": "/usr/bin:/bin", TAG: self.tag}
         pid = self.host.spawn(argv, user="root", env=env, log=str(self.folder / "out"), cwd="/")
-        process = look(self.host, pid)
+        process = read_process(self.host, pid)
         assert process is not None
-        return Record(pid, process.start)
+        return PidRecord(pid, process.start)
 
-    def python(self, code: str) -> Record:
+    def python(self, code: str) -> PidRecord:
         """Run *code* as a daemon; returns when it has printed 'ready'."""
         record = self.spawn(sys.executable, "-I", "-S", "-c", code)
         until(lambda: b"ready" in (self.folder / "out").read_bytes())
         return record
 
-    def members(self, record: Record | None) -> list[Process]:
+    def members(self, record: PidRecord | None) -> list[Process]:
         return members(self.host, self.tag, record)
 
-    def end(self, record: Record | None, seconds: float) -> float:
+    def end(self, record: PidRecord | None, seconds: float) -> float:
         began = time.monotonic()
         end(self.host, lambda: self.members(record), record.pid if record else 0, Deadline(time, seconds), 0.5)
         return time.monotonic() - began
@@ -262,7 +271,7 @@ def test_orphans_are_found_and_ended_after_the_main_process_was_killed(started: 
     # The grandchild has left the session only when it leads one of its own.
     until(lambda: len({p.session for p in started.members(record)}) == 2 and len(started.members(record)) == 3)
     os.kill(record.pid, signal.SIGKILL)
-    until(lambda: look_recorded(started.host, record) is None)
+    until(lambda: read_recorded_process(started.host, record) is None)
     left = started.members(record)
     assert len(left) == 2
     # One in the dead daemon's session, one that called setsid itself: only the tag knows that one.
@@ -297,7 +306,7 @@ def test_a_process_that_ignores_term_is_killed_within_the_deadline(started: Star
 def test_a_stopped_process_is_ended_by_term(started: Started) -> None:
     record = started.spawn("/bin/sleep", "60")
     os.kill(record.pid, signal.SIGSTOP)
-    until(lambda: (look(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).stopped)
+    until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).stopped)
     assert started.end(record, 10) < 5
     assert started.host.ended(record.pid) == -signal.SIGTERM
 
@@ -331,8 +340,8 @@ def test_the_end_is_when_the_last_thread_has_let_go_of_the_port(started: Started
 def test_a_zombie_counts_as_gone(started: Started) -> None:
     record = started.spawn("/bin/sleep", "60")
     os.kill(record.pid, signal.SIGKILL)
-    until(lambda: (look(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).state == "Z")
-    assert look_recorded(started.host, record) is None
+    until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).state == "Z")
+    assert read_recorded_process(started.host, record) is None
     assert started.members(record) == []
     assert started.end(record, 5) < 2.5, "nothing was waited for"
     # Its status is still to be had, for the reason of a failed start.
@@ -355,17 +364,17 @@ def test_a_command_that_does_not_end_is_killed_with_its_children(started: Starte
     result = started.host.run(["/bin/sh", "-c", "sleep 60 & sleep 60"], timeout=0.3, env=env)
     assert time.monotonic() - began < 5
     assert result.rc == 124
-    assert result.words() == "/bin/sh did not end within 0.3 s"
+    assert result.last_line() == "/bin/sh did not end within 0.3 s"
     until(lambda: not started.members(None))
 
 
 def test_what_commands_give() -> None:
     host = RealHost()
     result = host.run(["/bin/sh", "-c", "cat; echo err >&2; exit 3"], timeout=10, stdin=b"in\n")
-    assert (result.rc, result.out, result.err, result.words()) == (3, "in\n", "err\n", "err")
+    assert (result.rc, result.out, result.err, result.last_line()) == (3, "in\n", "err\n", "err")
     assert host.run(["/no/such"], timeout=1).rc == 127
     assert host.run(["/etc/passwd"], timeout=1).rc == 126
-    assert host.run(["/bin/true"], timeout=10).words() == "exit status 0 and no message"
+    assert host.run(["/bin/true"], timeout=10).last_line() == "exit status 0 and no message"
 
 
 def test_an_identity_without_a_user_is_refused(tmp_path: Path) -> None:
@@ -377,7 +386,7 @@ def test_an_identity_without_a_user_is_refused(tmp_path: Path) -> None:
 def test_a_daemon_runs_as_its_user(started: Started) -> None:
     env = {"PATH": "/usr/bin:/bin", TAG: started.tag}
     pid = started.host.spawn(["/bin/sleep", "60"], user="nobody", env=env, log=str(started.folder / "out"), cwd="/")
-    until(lambda: (look(started.host, pid) or Process(0, "", "?", 0, 0, 0)).comm == "sleep")
+    until(lambda: (read_process(started.host, pid) or Process(0, "", "?", 0, 0, 0)).comm == "sleep")
     status = Path(f"/proc/{pid}/status").read_text()
     uid = subprocess.run(["/usr/bin/id", "-u", "nobody"], capture_output=True, text=True, check=True).stdout.strip()
     assert f"Uid:\t{uid}\t{uid}\t{uid}\t{uid}" in status

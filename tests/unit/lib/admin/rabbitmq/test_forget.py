@@ -214,16 +214,16 @@ def cluster(**said: Any) -> Ctl:
     )
 
     def forgotten(argv: Sequence[str]) -> Result:
-        node.said["cluster_status"] = status(NODES[:2], NODES[:2])
-        node.said["list_queues"] = [{**ROWS[0], "members": list(NODES[:2])}]
+        node.responses["cluster_status"] = status(NODES[:2], NODES[:2])
+        node.responses["list_queues"] = [{**ROWS[0], "members": list(NODES[:2])}]
         return Result(0, "", "")
 
-    node.said.setdefault("forget_cluster_node", forgotten)
+    node.responses.setdefault("forget_cluster_node", forgotten)
     return node
 
 
 def forgets(node: Ctl) -> list[list[str]]:
-    return [argv[argv.index("forget_cluster_node") :] for argv in node.asked if "forget_cluster_node" in argv]
+    return [argv[argv.index("forget_cluster_node") :] for argv in node.calls if "forget_cluster_node" in argv]
 
 
 def invoke(monkeypatch: pytest.MonkeyPatch, node: Ctl, *words: str) -> Any:
@@ -246,13 +246,13 @@ def test_with_yes_it_is_done_and_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "rabbit@n3 is forgotten; 1 queues had a member there" in done.output
     assert forgets(node) == [["forget_cluster_node", N3]]
     # Looked at again afterwards.
-    assert sum("cluster_status" in argv for argv in node.asked) == 2
+    assert sum("cluster_status" in argv for argv in node.calls) == 2
 
 
 def test_forget_writes_nothing_to_the_cib(monkeypatch: pytest.MonkeyPatch) -> None:
     node = cluster()
     done = invoke(monkeypatch, node, "n3", "--yes")
-    assert not [argv for argv in node.asked if "crm_attribute" in argv]
+    assert not [argv for argv in node.calls if "crm_attribute" in argv]
     assert "the agent moves its data directory aside" in done.output
 
 
@@ -274,7 +274,7 @@ def test_a_refused_decision_is_never_carried_out() -> None:
     node = cluster()
     with pytest.raises(Failed, match="not forgotten: it runs"):
         forget.carry_out(node, forget.Decision(N3, "it runs"))
-    assert node.asked == []
+    assert node.calls == []
 
 
 @pytest.mark.parametrize(
@@ -294,9 +294,9 @@ def test_a_queue_that_keeps_the_member_is_told(monkeypatch: pytest.MonkeyPatch) 
     node = cluster()
 
     def forgotten(argv: Sequence[str]) -> Result:
-        node.said["cluster_status"] = status(NODES[:2], NODES[:2])
+        node.responses["cluster_status"] = status(NODES[:2], NODES[:2])
         return Result(0, json.dumps({"message": ""}), "")
 
-    node.said["forget_cluster_node"] = forgotten
+    node.responses["forget_cluster_node"] = forgotten
     done = invoke(monkeypatch, node, "n3", "--yes")
     assert "run rabbitmq-queues shrink rabbit@n3" in str(done.exception)

@@ -360,12 +360,12 @@ def test_the_command(monkeypatch: pytest.MonkeyPatch) -> None:
     assert done.return_value == 1
     assert json.loads(done.output)["blocked"] is True
     assert asked == [["ssh", "a b"]]
-    assert said.asked[0][2:4] == ["--node", "rabbit@n2"]
+    assert said.calls[0][2:4] == ["--node", "rabbit@n2"]
     done = runner.invoke(
         quorate_command, ["rabbitmq", "migrate-plan", "--strategy", "new-vhost"], standalone_mode=False
     )
     assert "1 messages, 0 connections" in done.output
-    assert "--node" not in said.asked[-1]
+    assert "--node" not in said.calls[-1]
 
 
 @pytest.mark.parametrize(

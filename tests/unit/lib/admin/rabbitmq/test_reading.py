@@ -21,7 +21,7 @@ from quorate.lib.admin.rabbitmq.state import (
 )
 from quorate.lib.errors import Failed, Unavailable
 from quorate.lib.system.host import Result
-from quorate.lib.version import numbers
+from quorate.lib.version import version_tuple
 from tests.support.brokers import NODES, answering, status
 
 ROW = {
@@ -82,7 +82,7 @@ def test_everything_is_read_with_documented_commands_that_change_nothing() -> No
     assert broker.parameters == (Parameter("/", "shovel", "s"),)
     assert broker.channels == (Channel("/", "other", "c -> d (1)", 7),)
     assert broker.clients == {("/", "openstack"): 2, ("/", "other"): 1}
-    for argv in said.asked:
+    for argv in said.calls:
         verb = next(word for word in argv if word.startswith(("list_", "cluster_status")))
         assert verb
         assert argv[:2] == ["rabbitmqctl", "--quiet"]
@@ -94,7 +94,7 @@ def test_each_vhost_is_asked_and_the_node_named() -> None:
     broker = read_broker(Ctl(said, "rabbit@n2"))
     assert broker.vhosts == ("/", "/nova")
     assert [(one.vhost, one.name) for one in broker.queues] == [("/nova", "conductor")]
-    assert all(argv[2:4] == ["--node", "rabbit@n2"] for argv in said.asked)
+    assert all(argv[2:4] == ["--node", "rabbit@n2"] for argv in said.calls)
 
 
 def test_a_version_that_tells_no_operator_policy_is_asked_without() -> None:
@@ -166,7 +166,7 @@ def test_what_does_not_apply_is_an_empty_string() -> None:
 
 
 def test_versions() -> None:
-    assert numbers("3.13.7") == (3, 13, 7)
-    assert numbers("4.1.0-rc.1") == (4, 1, 0)
-    assert numbers("3.8.9+12.gabc") == (3, 8, 9)
-    assert numbers("unknown") == ()
+    assert version_tuple("3.13.7") == (3, 13, 7)
+    assert version_tuple("4.1.0-rc.1") == (4, 1, 0)
+    assert version_tuple("3.8.9+12.gabc") == (3, 8, 9)
+    assert version_tuple("unknown") == ()
