@@ -430,9 +430,8 @@ class Start:
         if result.rc in CUT_SHORT:
             raise OcfError(
                 ERR_GENERIC,
-                f"the server's recovery after a crash came to no end ({result.last_line()}): it may need a
-                longer timeout "
-                "of the start, or more memory",
+                f"the server's recovery after a crash came to no end ({result.last_line()}): it may need a "
+                "longer timeout of the start, or more memory",
             )
         raise Unreadable(ERR_GENERIC, f"the server cannot tell the position of its data ({uuid}): {result.last_line()}")
 

@@ -29,8 +29,11 @@ def summed(entries: Sequence[Entry]) -> str:
 def broke(entry: Entry) -> str:
     """What was done, and what was seen to have happened."""
     description = _sentence(entry.description)
-    return f"{description} {_sentence(entry.injected)}" if entry.injected else f"{description} It was not seen
-    to have happened."
+    return (
+        f"{description} {_sentence(entry.injected)}"
+        if entry.injected
+        else f"{description} It was not seen to have happened."
+    )
 
 
 def took(entry: Entry) -> str:

@@ -263,8 +263,8 @@ def test_the_order_of_nodes_does_matter() -> None:
 
 def test_bytes_do_not_depend_on_the_process() -> None:
     program = (
-        "import sys; from quorate.cib.topology.reader import parse_topology; from quorate.cib.generate.build
-        import build;"
+        "import sys; from quorate.cib.topology.reader import parse_topology;"
+        "from quorate.cib.generate.build import build;"
         "from quorate.cib.generate.xml import render_cib; from quorate.cib.generate.crm import render_crm;"
         "c = build(parse_topology(sys.stdin.read())); print(render_cib(c) + render_crm(c))"
     )
