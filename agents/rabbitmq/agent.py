@@ -66,6 +66,7 @@ class RabbitMQ(Clustered):
     full_check_every = 10
 
     _node_env: NodeEnv | None = None
+    _data_path_unknown = False
     _membership: Membership | None = None
 
     # --- validation
@@ -376,10 +377,14 @@ class RabbitMQ(Clustered):
         if all(ownership.claimed_instance(host, p.pid) == self.context.instance for p in brokers):
             # The usual case must not depend on the configuration being readable.
             return [p for p in brokers if ownership.in_our_pid_namespace(host, p.pid)]
+        if self._data_path_unknown:
+            return []
         try:
             directory, log_name = self.data_path(), f"/{self.broker(self.node())}.log"
         except (OcfError, OSError, ValueError) as error:
-            self.log.debug(f"Cannot determine the data directory: {error}")
+            # Do not try again: a stop polls this method, and each attempt may take until its timeout.
+            self._data_path_unknown = True
+            self.log.warning(f"Cannot check for a manually started broker: {error}")
             return []
 
         def writes_our_log(pid: int) -> bool:
