@@ -29,7 +29,9 @@ FIGURES ?=
 FIGURES := $(or $(FIGURES),figures-$(shell date +%Y%m%d-%H%M%S))
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) $(if $(SUBNET),--subnet $(SUBNET))
 # A file's tests stay in one process: they share what is slow to make.
-UNIT = $(BIN)/python -m pytest -m 'not lab' --numprocesses 2 --dist loadfile
+OFFLINE = $(BIN)/pytest --numprocesses auto --maxprocesses 4 --dist loadfile tests/unit tests/conformance
+ON_LAB = $(BIN)/pytest --verbose --durations 15 tests/lab
+UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
 export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
@@ -41,37 +43,44 @@ help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 22
 
 .PHONY: lab
-lab: engine $(VENV)/.installed ## Bring up the three-node lab, load the CIB, run the drill (set-up included)
+lab: engine $(VENV)/.installed ## Start the three-node lab, run the smoke scenarios and write an HTML report
 	$(UP)
-	$(QUORATE) lab drill --name $(LAB)
+	$(QUORATE) chaos run smoke --name $(LAB) --release $(RELEASE) --report $(REPORT)
 
 .PHONY: lab-down
 lab-down: $(VENV)/.installed ## Remove the lab: containers, network, state (images stay)
 	$(QUORATE) lab down --name $(LAB)
 
 .PHONY: test
-test: engine $(VENV)/.installed ## Run every test but the long ones, the lab's included (set-up included)
-	$(MAKE) --no-print-directory check
-	$(UNIT)
+test: engine check ## Run the checks, the unit tests and the representative lab tests
+	$(OFFLINE) -m 'not slow$(UNLESS_ROOT)'
 	$(UP)
-	$(BIN)/python -m pytest -m 'lab and not long' --durations 25
-
-# Its tests have a lab of their own.
-SECOND := tests/lab/test_other_provider.py
-.PHONY: test-long
-test-long: engine $(VENV)/.installed ## The tests that `make test` has no time for: the drill, broken and other agents, nodes that stay away
-	$(UP)
-	$(BIN)/python -m pytest -m long tests/lab --ignore $(SECOND)
-	$(QUORATE) lab down --name $(LAB)
-	$(BIN)/python -m pytest $(SECOND)
-
-.PHONY: test-ndb
-test-ndb: engine $(VENV)/.installed ## The tests on MySQL Cluster, in a lab of their own (builds it the first time)
-	QUORATE_NDB=1 $(BIN)/python -m pytest tests/lab/test_ndb.py
+	$(ON_LAB) -m core
 
 .PHONY: test-unit
-test-unit: $(VENV)/.installed ## Run the tests that need no lab
-	$(UNIT)
+test-unit: $(VENV)/.installed ## Run the fast tests that need neither root nor Docker
+	$(OFFLINE)
+
+.PHONY: test-all
+test-all: check test-offline test-lab test-ndb test-heartbeat ## Run every test: the checks and the next four targets
+
+.PHONY: test-offline
+test-offline: packages $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
+	$(OFFLINE) -m 'not lab$(UNLESS_ROOT)'
+
+.PHONY: test-lab
+test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
+	$(UP)
+	$(ON_LAB) -m 'not (ndb or heartbeat)'
+
+# These two create their own labs. A second running lab would compete for the CPUs and cause timeouts.
+.PHONY: test-ndb
+test-ndb: engine lab-down ## Remove the default lab and run the tests on MySQL Cluster (built on first use)
+	$(ON_LAB) -m ndb
+
+.PHONY: test-heartbeat
+test-heartbeat: engine lab-down ## Remove the default lab and run the tests on the ocf:heartbeat agents
+	$(ON_LAB) -m heartbeat
 
 .PHONY: check
 check: $(VENV)/.installed ## Lint, types, import direction
@@ -128,26 +137,34 @@ idle-cost: engine $(VENV)/.installed ## CPU of an idle node, everything counted:
 	$(QUORATE) lab idle-cost --name $(LAB) --seconds $(IDLE) --markdown $(FIGURES)/idle-polling.md
 
 .PHONY: prove
-prove: $(VENV)/.installed ## Prove the lab's CIBs whole: every failed start, and sequences of three (PROVE adds options)
+prove: packages $(VENV)/.installed ## Prove the lab's CIBs whole: every failed start, and sequences of three (PROVE adds options)
 	set -e; for file in lab/topology.yaml lab/topologies/*.yaml; do $(QUORATE) cib prove -q $(PROVE) $$file; done
 
 .PHONY: corpus
-corpus: $(VENV)/.installed ## Prove, explain and write again every CIB of Pacemaker's own scheduler tests (a quarter of an hour)
-	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -n auto --dist worksteal --timeout 7200 tests/unit/cib/crmsh/test_round_trip.py \
+corpus: packages $(VENV)/.installed ## Prove, explain and write again every CIB of Pacemaker's own scheduler tests (a quarter of an hour)
+	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -m '' -n auto --dist worksteal --timeout 7200 tests/unit/cib/crmsh/test_round_trip.py \
 	  tests/unit/cib/why/test_corpus.py tests/unit/cib/prove/test_corpus.py
 
 .PHONY: engine
 engine: ## Install what is missing and start a Docker engine if none answers
 	@lab/setup.sh engine
 
-# The packages come first: Debian's python3 has no pip for a venv until python3-venv is there.
-$(VENV)/.installed: pyproject.toml
+.PHONY: packages
+packages: ## Install the missing Debian packages (needs root or sudo)
 	@lab/setup.sh packages
+
+.PHONY: constraints
+constraints: $(VENV)/.installed ## Pin the installed versions of the development environment in constraints.txt
+	$(BIN)/python -m pip freeze --exclude-editable >constraints.txt
+
+# Debian's python3 cannot create a venv with pip until python3-venv is installed.
+$(VENV)/.installed: pyproject.toml constraints.txt
+	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || lab/setup.sh packages
 	@echo "setup: Python environment in $(VENV) ..."
 # A second make in this checkout waits here, and finds it done.
-	@set -e; exec 9<pyproject.toml; flock 9; if [ $@ -nt pyproject.toml ]; then exit; fi; \
+	@set -e; exec 9<pyproject.toml; flock 9; if [ $@ -nt pyproject.toml ] && [ $@ -nt constraints.txt ]; then exit; fi; \
 	  $(BIN)/python -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv --clear $(VENV); \
-	  $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[dev]'; \
+	  $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable '.[dev]'; \
 	  touch $@
 
 .PHONY: install

@@ -17,12 +17,10 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.disks import Disk
 from quorate.lab.services import service
-from quorate.lab.workloads.probes import prepare_database
 from tests.support.lab.queues import add, await_leader, fill, left, members, one_broker_cluster
 from tests.support.lab.release import COPIED
-from tests.support.lab.tables import database, kill, one_primary_component, rows, write
+from tests.support.lab.tables import database, kill, one_primary_component, prepare_database, rows, write
 
-pytestmark = pytest.mark.long
 LEFT = ("n1", "n2")
 GONE = "n3"
 ABSENCE = 30

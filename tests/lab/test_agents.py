@@ -51,7 +51,6 @@ def test_ocf_tester_passes(maintenance: Lab, name: str) -> None:
     pass_the_tester(maintenance, name)
 
 
-@pytest.mark.long
 def test_a_broker_whose_schedulers_are_blocked_has_failed(maintenance: Lab) -> None:
     """Its process is there, its port accepts, and no thread of it wants a processor: that is no busy broker."""
     block = "erts_debug:set_internal_state(available_internal_state, true), spawn(fun() -> timer:sleep(1000), "

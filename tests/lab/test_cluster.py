@@ -156,7 +156,6 @@ def fence(lab: Lab, action: str, plug: str, **options: str) -> tuple[int, str]:
     return result.rc, result.err.strip().rsplit(": ", 1)[-1] if "secret" in result.err else result.err
 
 
-@pytest.mark.long
 def test_fencing_reboots_really_and_the_node_comes_back(lab: Lab) -> None:
     victim = lab.container("n3")
     before = victim.attrs["State"]["StartedAt"]

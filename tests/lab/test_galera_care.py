@@ -7,15 +7,21 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate.lab.bench import drill
 from quorate.lab.cluster import health, sentinels
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
-from quorate.lab.workloads.probes import DATABASE, prepare_database
 from tests.support.lab import downtime
-from tests.support.lab.tables import one_primary_component, rows, stopped, without_data, write
+from tests.support.lab.tables import (
+    DATABASE,
+    kill_service,
+    one_primary_component,
+    prepare_database,
+    rows,
+    stopped,
+    without_data,
+    write,
+)
 
-pytestmark = pytest.mark.long
 ROWS = 50
 BACKUP = "/var/tmp/quorate-backup"
 
@@ -61,7 +67,7 @@ def test_a_backup_outlives_the_failure_of_another_member(lab: Lab, password: str
         with ThreadPoolExecutor(1) as pool:
             done = pool.submit(run, lab, saved, backup, 300)
             time.sleep(2)
-            drill.KillService("galera").inject(lab, fails)
+            kill_service(lab, "galera", fails)
             assert not done.done(), "the backup was there before the failure"
             write(lab, first, password, ROWS)
             assert "completed OK!" in done.result()

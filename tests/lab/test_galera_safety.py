@@ -9,9 +9,8 @@ import pytest
 
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.workloads.probes import prepare_database
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
-from tests.support.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
+from tests.support.lab.tables import kill, one_primary_component, prepare_database, rows, stopped, without_data, write
 
 GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
 LOAD_DUMP_STANDALONE = """
@@ -65,7 +64,6 @@ def test_the_newest_node_bootstraps_without_its_grastate_file(lab: Lab, password
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 
-@pytest.mark.long
 def test_the_cluster_recovers_with_all_state_files_truncated(lab: Lab, password: str) -> None:
     write(lab, "n2", password, 50)
     with same_cluster_afterwards(lab):
@@ -75,7 +73,6 @@ def test_the_cluster_recovers_with_all_state_files_truncated(lab: Lab, password:
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("damage", ["true", "dd if=/dev/zero of=/var/lib/mysql/ibdata1 bs=1M count=4 conv=notrunc"])
 def test_deleting_grastate_forces_an_sst(lab: Lab, password: str, damage: str) -> None:
     write(lab, "n1", password, 50)
@@ -88,7 +85,6 @@ def test_deleting_grastate_forces_an_sst(lab: Lab, password: str, damage: str) -
     assert "only_on_n3" not in lab.exec("n3", ["mariadb", "-e", "SHOW DATABASES"]).out
 
 
-@pytest.mark.long
 def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, password: str) -> None:
     write(lab, "n2", password, 50)
     ignored = " ".join(f"--ignore-table=mysql.wsrep_{name}" for name in ("cluster", "cluster_members", "streaming_log"))
@@ -102,7 +98,6 @@ def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, passw
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 
-@pytest.mark.long
 def test_a_forced_bootstrap_needs_confirmation_and_keeps_the_diverged_node_out(lab: Lab, password: str) -> None:
     with same_cluster_afterwards(lab):
         ban(lab, "n1", "n2")

@@ -11,12 +11,10 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults import operations
-from quorate.lab.workloads.probes import prepare_database
 from tests.support.lab import certificates
 from tests.support.lab.certificates import FOLDER
-from tests.support.lab.tables import kill, one_primary_component, rows, stopped, without_data, write
+from tests.support.lab.tables import kill, one_primary_component, prepare_database, rows, stopped, without_data, write
 
-pytestmark = pytest.mark.long
 CONFIG = "/etc/mysql/mariadb.conf.d/70-tls.cnf"
 LOG = "/var/log/mysql/error.log"
 

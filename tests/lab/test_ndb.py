@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import statistics
 import time
 from collections.abc import Iterator
@@ -21,7 +20,6 @@ from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.cluster.provision import DATABASES
 from quorate.lab.docker import engine
 from quorate.lab.images import apt, layers, mysql_cluster
-from quorate.lab.workloads.probes import prepare_database
 from quorate.lib.admin.ndb_schema import durable
 from quorate.lib.admin.ndb_schema.convert import Conversion, convert
 from quorate.lib.admin.ndb_schema.live import alters
@@ -33,10 +31,9 @@ from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.alone import alone
 from tests.support.lab.by_hand import fails_while_held, maintained, pass_the_tester
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
+from tests.support.lab.tables import prepare_database
 
-pytestmark = pytest.mark.skipif(
-    not os.environ.get("QUORATE_NDB"), reason="MySQL Cluster is built first: `make test-ndb` runs it (QUORATE_NDB=1)"
-)
+pytestmark = pytest.mark.ndb
 
 NAME = "ndb"
 SUBNET = "172.30.85.0/24"

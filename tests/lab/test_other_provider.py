@@ -16,7 +16,7 @@ from quorate.lab.docker import engine
 from quorate.lab.images import apt
 from quorate.lab.services import SERVICES
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.heartbeat
 
 NAME = "rival"
 SUBNET = "172.30.80.0/24"

@@ -12,10 +12,10 @@ from lxml import etree
 from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss
 from quorate.cib.prove.engine import predict_event
 from quorate.cib.prove.proof import Placement, Result
-from quorate.lab.bench import drill
 from quorate.lab.cluster import health as whole
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
+from tests.support.lab.tables import kill_service
 
 MONITOR = 10_000
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
@@ -135,8 +135,8 @@ def test_failures_are_recovered_in_their_place(lab: Lab) -> None:
     keystone = proven(lab, Failure("keystone", "n1", MONITOR))
     rabbitmq = proven(lab, Failure("rabbitmq", "n3", MONITOR))
     before = processes(lab)
-    drill.KillService("keystone").inject(lab, "n1")
-    drill.KillService("rabbitmq").inject(lab, "n3")
+    kill_service(lab, "keystone", "n1")
+    kill_service(lab, "rabbitmq", "n3")
     wanted = restarted(keystone) | restarted(rabbitmq)
     assert wanted == {("keystone", "n1"), ("rabbitmq", "n3")}
     await_changed(lab, before, wanted)
@@ -144,7 +144,6 @@ def test_failures_are_recovered_in_their_place(lab: Lab) -> None:
     assert services(keystone.active) == services(rabbitmq.active)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(400)
 def test_a_lost_node(lab: Lab) -> None:
     result = proven(lab, NodeLoss(("n2",)))
@@ -160,7 +159,6 @@ def test_a_lost_node(lab: Lab) -> None:
     assert {key[1] for key in before if now[key] != before[key]} == {"n2"}
 
 
-@pytest.mark.long
 @pytest.mark.timeout(500)
 def test_two_lost_nodes_leave_what_was_said(lab: Lab) -> None:
     result = proven(lab, NodeLoss(("n2", "n3")))
@@ -206,7 +204,6 @@ def test_worse_a_ban_that_was_left(lab: Lab, load: Callable[[etree._Element], No
     await_places(lab, result.active)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(400)
 def test_worse_mandatory_orders_across_nodes(lab: Lab, load: Callable[[etree._Element], None]) -> None:
     """One killed keystone restarts what starts after it, on every node."""
@@ -222,11 +219,10 @@ def test_worse_mandatory_orders_across_nodes(lab: Lab, load: Callable[[etree._El
     load(root)
     lab.wait_healthy(120)
     before = processes(lab)
-    drill.KillService("keystone").inject(lab, "n1")
+    kill_service(lab, "keystone", "n1")
     await_changed(lab, before, wanted)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(400)
 def test_worse_a_monitor_that_fences(lab: Lab, load: Callable[[etree._Element], None]) -> None:
     """One killed keystone takes its whole node."""
@@ -237,7 +233,7 @@ def test_worse_a_monitor_that_fences(lab: Lab, load: Callable[[etree._Element], 
     assert result.fenced == ("n1",)
     assert [breach.invariant for breach in result.violations if breach.invariant == "fencing"]
     load(root)
-    drill.KillService("keystone").inject(lab, "n1")
+    kill_service(lab, "keystone", "n1")
     await_offline(lab, "n1")
     lab.wait_healthy(180)
     await_places(lab, result.back)

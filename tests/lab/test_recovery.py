@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.lab.bench import drill, recovery_time
+from quorate.cli.main import quorate_command
+from quorate.lab.bench import recovery_time
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.progress import Progress
 from quorate.lab.services import service
-from quorate.lab.workloads.probes import prepare_database
 from tests.support.lab.queues import add, await_leader, fill, left, members, mirrors, one_broker_cluster
-from tests.support.lab.release import COPIED, HAS_MIRRORS, TOPOLOGY, needs_mirrors
-from tests.support.lab.tables import database, one_primary_component, rows, write
+from tests.support.lab.release import COPIED, HAS_MIRRORS, RELEASE, TOPOLOGY, needs_mirrors
+from tests.support.lab.tables import database, kill_service, one_primary_component, prepare_database, rows, write
 
 QUEUE = "kept"
 MESSAGES = 200
@@ -51,10 +52,6 @@ def await_new_instances(lab: Lab, before: dict[tuple[str, str], str], services: 
         time.sleep(1)
 
 
-def kill(lab: Lab, service: str, node: str) -> None:
-    drill.KillService(service).inject(lab, node)
-
-
 @needs_mirrors
 def test_the_policy_mirrors_queues_on_all_nodes(lab: Lab, messages: int) -> None:
     there, _ = mirrors(lab, "n2", QUEUE)
@@ -62,21 +59,14 @@ def test_the_policy_mirrors_queues_on_all_nodes(lab: Lab, messages: int) -> None
     assert left(lab, "n3", QUEUE) == messages
 
 
-@pytest.mark.long
 @pytest.mark.timeout(900)
-def test_the_drill(lab: Lab) -> None:
-    """Each service killed on n1, then n1's power cut: no API request fails but those in flight."""
-    others = ("n2", "n3")
-    before = instances(lab, others)
-    outcomes = drill.run(lab, Progress(), "n1")
-    assert [outcome.fault for outcome in outcomes] == [fault.name for fault in drill.FAULTS]
-    for outcome in outcomes:
-        assert outcome.broken() == []
-        for name, seen in outcome.seen.items():
-            assert seen.requests > 0, name
-    # Enough was asked to have met a failure. How fast the clients are is the machine's affair.
-    assert all(seen.requests >= 20 for seen in outcomes[0].seen.values())
-    assert instances(lab, others) == before
+def test_the_smoke_scenarios_pass(lab: Lab, tmp_path: Path) -> None:
+    """This is the command that ``make lab`` runs. Its checkers assert what the clients may notice."""
+    report = tmp_path / "report"
+    arguments = ["chaos", "run", "smoke", "--name", lab.name, "--release", str(RELEASE), "--report", str(report)]
+    result = CliRunner().invoke(quorate_command, arguments)
+    assert result.exit_code == 0, result.output
+    assert str(report / "index.html") in result.output.splitlines()[-1]
     one_broker_cluster(lab)
     one_primary_component(lab)
 
@@ -87,7 +77,7 @@ def test_writers_wait_less_for_a_killed_member_than_galera_s_own_patience(lab: L
     password = prepare_database(lab)
     before = instances(lab, ("n1",))
     with database(lab, "n2", password) as link, link.cursor() as cursor:
-        kill(lab, "galera", "n1")
+        kill_service(lab, "galera", "n1")
         killed = time.monotonic()
         cursor.execute("INSERT INTO rows_written (node) VALUES ('n2')")
         waited = time.monotonic() - killed
@@ -105,7 +95,9 @@ def test_a_total_outage_of_database_and_broker_loses_nothing(lab: Lab, messages:
     written = rows(lab, "n1", password)
     before = instances(lab, lab.nodes)
     with ThreadPoolExecutor(6) as pool:
-        strikes = [pool.submit(kill, lab, service, node) for service in ("galera", "rabbitmq") for node in lab.nodes]
+        strikes = [
+            pool.submit(kill_service, lab, service, node) for service in ("galera", "rabbitmq") for node in lab.nodes
+        ]
         for strike in strikes:
             strike.result()
     await_new_instances(lab, before, ("galera", "rabbitmq"))
@@ -119,7 +111,6 @@ def test_a_total_outage_of_database_and_broker_loses_nothing(lab: Lab, messages:
     assert same == [], "the APIs were restarted although only their database and broker were gone"
 
 
-@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_ten_single_failures_in_a_row_cost_a_queue_no_copy(lab: Lab) -> None:
     """A broker that came back without its data would leave a quorum queue a member less each time."""
@@ -134,7 +125,7 @@ def test_ten_single_failures_in_a_row_cost_a_queue_no_copy(lab: Lab) -> None:
     for number in range(10):
         node = lab.nodes[number % len(lab.nodes)]
         before = instances(lab, (node,))
-        kill(lab, "rabbitmq", node)
+        kill_service(lab, "rabbitmq", node)
         await_new_instances(lab, before, ("rabbitmq",))
         until = time.monotonic() + 30
         while (found := copies(node)) != full:
@@ -144,7 +135,6 @@ def test_ten_single_failures_in_a_row_cost_a_queue_no_copy(lab: Lab) -> None:
     one_broker_cluster(lab)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
     """The power of all nodes is cut in the same instant, each time with a few more messages in the queues."""
@@ -166,7 +156,6 @@ def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
     one_broker_cluster(lab)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(900)
 def test_a_measured_recovery_leaves_the_lab_as_it_was(lab: Lab) -> None:
     """Each case once. The brokers begin without any data, so the services' user has to be made again."""

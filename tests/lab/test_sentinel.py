@@ -18,8 +18,7 @@ from quorate.lab.faults.partitions import bridge, isolate
 from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
 from quorate.lab.services import SERVICES
-from quorate.lab.workloads.probes import prepare_database
-from tests.support.lab.tables import database
+from tests.support.lab.tables import database, prepare_database
 
 NAMES = tuple(service.name for service in SERVICES if not service.name.startswith("ndb-"))
 FOREIGN = "haproxy"
@@ -156,7 +155,6 @@ def test_while_the_sentinel_is_held_polling_recovers_the_service(ready: Lab) -> 
     sentinels.await_watching(ready, [node])
 
 
-@pytest.mark.long
 def test_writers_hardly_wait_for_a_database_that_died(ready: Lab) -> None:
     password = prepare_database(ready)
     dies, asked, _ = ready.nodes

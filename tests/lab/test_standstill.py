@@ -69,7 +69,6 @@ def test_a_broker_that_outlived_the_others_does_not_wait_for_what_they_know(stop
     assert left(lab, lab.nodes[0], QUEUE) == MESSAGES
 
 
-@pytest.mark.long
 def test_a_broker_that_waits_for_what_another_one_knows_is_told(maintenance: Lab) -> None:
     """One is killed first, with an older copy; the others at the same moment: neither is sure to be the last."""
     lab, old = maintenance, maintenance.nodes[0]

@@ -10,10 +10,10 @@ from threading import Event
 import pika
 import pytest
 
-from quorate.lab.bench import drill
 from quorate.lab.cluster.lab import Lab
 from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
+from tests.support.lab.tables import kill_service
 
 BEFORE, AFTER = 3.0, 10.0
 """Seconds for which the clients work before the kill, and after it."""
@@ -87,7 +87,7 @@ def test_clients_of_the_others_feel_no_more_than_a_pause(lab: Lab, kind: str) ->
         }
         try:
             time.sleep(BEFORE)
-            drill.KillService("rabbitmq").inject(lab, killed)
+            kill_service(lab, "rabbitmq", killed)
             time.sleep(AFTER)
         finally:
             traffic.ended.set()

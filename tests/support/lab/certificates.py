@@ -9,7 +9,7 @@ import pymysql
 
 from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.workloads.probes import DATABASE
+from tests.support.lab.tables import DATABASE
 
 FOLDER = "/etc/mysql/tls"
 AUTHORITY = "/root/tls"

@@ -8,10 +8,25 @@ from contextlib import AbstractContextManager
 
 import pymysql
 
-from quorate.lab.bench import drill
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults import operations
-from quorate.lab.workloads.probes import DATABASE
+from quorate.lab.faults.process import Processes
+from quorate.lab.services import service
+from quorate.lab.workloads.sql import make_database
+
+DATABASE = "labtest"
+
+
+def prepare_database(lab: Lab) -> str:
+    """Recreate the test database with an empty table, and return the new password of its user."""
+    table = "CREATE TABLE rows_written (id BIGINT AUTO_INCREMENT PRIMARY KEY, node VARCHAR(64))"
+    return make_database(lab, DATABASE, f"{table};\n")
+
+
+def kill_service(lab: Lab, name: str, node: str) -> None:
+    """Send SIGKILL to all processes of the service *name* on *node*."""
+    target = service(name)
+    Processes(target.user, target.commands).send_signal(lab, node, "KILL", again=0)
 
 
 def database(lab: Lab, node: str, password: str) -> pymysql.connections.Connection[pymysql.cursors.Cursor]:
@@ -54,7 +69,7 @@ def one_primary_component(lab: Lab) -> None:
 def kill(lab: Lab, *nodes: str, name: str = "galera") -> None:
     """The databases of *nodes* at once, or what *name* is there."""
     with ThreadPoolExecutor(len(nodes)) as pool:
-        list(pool.map(lambda node: drill.KillService(name).inject(lab, node), nodes))
+        list(pool.map(lambda node: kill_service(lab, name, node), nodes))
 
 
 def stopped(lab: Lab) -> AbstractContextManager[object]:
