@@ -200,6 +200,8 @@ def config(peers: Mapping[str, str], settings: Settings) -> str:
         )
     # An API node reads and writes every table without logging in, and a slot without HostName admits any host.
     slots = [address for address in (*peers.values(), *map(_api_host, s.api_hosts)) for _ in range(SPARE)]
+    if s.api_hosts and "127.0.0.1" in slots and len(set(slots)) > 1:
+        raise ValueError("api_hosts is invalid: NDB does not allow mixing 127.0.0.1 with other addresses")
     if TOOLS + len(slots) - 1 > MAX_NODE_ID:
         raise ValueError(f"api_hosts has too many entries: NDB node ids end at {MAX_NODE_ID}")
     for number, address in enumerate(slots, TOOLS):

@@ -57,7 +57,7 @@ def test_every_api_slot_is_bound_to_a_host() -> None:
     assert [each["HostName"] for kind, each in found if kind == "api"] == sorted([*PEERS.values(), "10.0.0.9"] * 2)
 
 
-@pytest.mark.parametrize("hosts", [["0.0.0.0"], ["*"], ["10.0.0.0/24"], ["backup"], ["10.0.0.9"] * 200])
+@pytest.mark.parametrize("hosts", [["0.0.0.0"], ["127.0.0.1"], ["10.0.0.0/24"], ["backup"], ["10.0.0.9"] * 200])
 def test_invalid_api_hosts_are_refused(hosts: list[str]) -> None:
     with pytest.raises(ValueError, match="api_hosts"):
         config(PEERS, Settings(api_hosts=hosts))
