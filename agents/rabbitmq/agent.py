@@ -223,7 +223,7 @@ class RabbitMQ(Clustered):
 
         answer = tcp_check(self.host, (address, self.params.number("port")), PEER_TIMEOUT)
         if answer is not False:
-            return RUN_DIR if answer else ""
+            return "run" if answer else ""
         # Where the Erlang machine below the broker lives and lets no client in, it waits because it does not see the
         # majority of its cluster, and goes on by itself when it does.
         return PAUSED if accepts(self.host, (address, self.params.number("distribution_port")), PEER_TIMEOUT) else ""
@@ -345,7 +345,7 @@ class RabbitMQ(Clustered):
         self.host.files.remove(self.disconnected_path())
         self.absent().reset()
         self._try_to_synchronise_membership()
-        self.publish(RUN_DIR)
+        self.publish("run")
 
     # --- the stop
 
@@ -452,7 +452,7 @@ class RabbitMQ(Clustered):
                 from quorate.agents.rabbitmq.monitor import after_pause
 
                 waited = self.track_disconnection()
-                self.mark_connected(RUN_DIR)
+                self.mark_connected("run")
                 # RabbitMQ pauses whoever does not see most of the others: that side yields.
                 self.log.info(f"monitor: the broker, which had lost most of the others, goes on after {waited:.0f} s")
                 after_pause(self)
