@@ -40,7 +40,6 @@ RELEASE = click.option(
     "--release", default=apt.DEFAULT_RELEASE, show_default=True, help="The Debian release of the nodes."
 )
 COMMANDS = {
-    "drill": "lab.drill:drill",
     "bench": "lab.drill:bench",
     "reaction": "lab.bench:reaction_",
     "calm": "lab.bench:calm",
