@@ -55,7 +55,7 @@ def status(name: str, node: str, as_json: bool) -> int:
         except Failed as failure:
             silent[each] = str(failure)
     if as_json:
-        click.echo(json.dumps({"nodes": [asdict(one) for one in found], "silent": silent}, indent=2))
+        click.echo(json.dumps({"nodes": [asdict(one) for one in found], "errors": silent}, indent=2))
     else:
         console = Console(width=None if Console().is_terminal else 150)
         if found:
@@ -77,7 +77,7 @@ def table(found: list[Status]) -> Table:
         for watch in one.watched:
             look = "-" if watch.last_check is None else f"{watch.last_check:.1f} s ago"
             agent = watch.agent or "(by pid file)"
-            cells = (one.node, watch.instance, agent, watch.pid, watch.state, watch.misses, look, watch.reports)
+            cells = (one.node, watch.instance, agent, watch.pid, watch.state, watch.failed_checks, look, watch.reports)
             grid.add_row(*map(str, cells), escape(watch.detail))
         grid.add_section()
     return grid
@@ -87,7 +87,7 @@ def lines(found: list[Status], now: float) -> list[str]:
     """Each daemon in a line, and under it what it reported."""
     said = []
     for one in found:
-        late = f", late {one.late} times" if one.late else ""
+        late = f", late {one.stalls} times" if one.stalls else ""
         hours = max(0.0, now - one.since) / 3600
         said.append(f"{one.node}: pid {one.pid}, for {hours:.1f} h{late}, {one.reported} failures reported")
         for told in one.reports:

@@ -46,13 +46,13 @@ _BEFORE_COUNTING = 10.0
 
 @dataclass(frozen=True)
 class Watch:
-    """One instance that a daemon watches. *agent* is empty for another provider's; *last_look* is seconds ago."""
+    """One instance that a daemon watches. *agent* is empty for another provider's; *last_check* is seconds ago."""
 
     instance: str
     agent: str
     pid: int
     state: str
-    misses: int
+    failed_checks: int
     detail: str
     last_check: float | None
     reports: int
@@ -75,7 +75,7 @@ class Status:
     node: str
     pid: int
     since: float
-    late: int
+    stalls: int
     watched: tuple[Watch, ...]
     reports: tuple[FailureReport, ...]
     reported: int
@@ -93,10 +93,10 @@ def parse_status(text: str) -> Status:
             str(said["node"]),
             int(said["pid"]),
             float(said["since"]),
-            int(said["late"]),
+            int(said["stalls"]),
             tuple(_watch(each) for each in said["watched"]),
             tuple(
-                FailureReport(float(one["at"]), str(one["instance"]), str(one["why"]), str(one["told"]))
+                FailureReport(float(one["at"]), str(one["instance"]), str(one["reason"]), str(one["outcome"]))
                 for one in said["reports"]
             ),
             int(said["reported"]),
@@ -107,14 +107,14 @@ def parse_status(text: str) -> Status:
 
 
 def _watch(said: dict[str, Any]) -> Watch:
-    look = said["last_look"]
+    look = said["last_check"]
     return Watch(
         str(said["instance"]),
         str(said["agent"]),
         int(said["pid"]),
         str(said["state"]),
-        int(said["misses"]),
-        str(said["seen"]),
+        int(said["failed_checks"]),
+        str(said["detail"]),
         None if look is None else float(look),
         int(said["reports"]),
     )

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
         deadline: Deadline
 
-        def glance(self, deadline: Deadline) -> str: ...
-        def well(self) -> bool: ...
+        def sentinel_check(self, deadline: Deadline) -> str: ...
+        def is_healthy(self) -> bool: ...
 
 
 # For an agent that does not say how long its monitor bears silence (seconds).
@@ -101,9 +101,9 @@ class Looker:
                 deadline = Deadline(clock, length)
                 # An agent's own deadline is that of its action, and this one's action is the look.
                 agent.deadline = deadline
-                seen = agent.glance(deadline)
+                seen = agent.sentinel_check(deadline)
                 silent = bool(seen) and deadline.remaining() < 0.01
-                well = not seen and agent.well()
+                well = not seen and agent.is_healthy()
             except Exception as error:
                 self._complain(error)
                 return None

@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-FOLDER = "/run/quorate/well"
+FOLDER = "/run/quorate/leases"
 # Whole seconds that a word lasts at most. It is renewed at every look, about once a second.
 LASTS = 4
 

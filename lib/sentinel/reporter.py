@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from quorate.lib.sentinel.state_machine import Incident
     from quorate.lib.system.host import Clock
 
-TOLD, WITHHELD, FAILED, DROPPED = "told", "withheld", "failed", "dropped"
+TOLD, WITHHELD, FAILED, DROPPED = "reported", "suppressed", "failed", "cancelled"
 # The node's name is asked for this often while the cluster does not say it (seconds).
 ASK_NAME = 10.0
 # Nobody announces another provider's planned stop. Pacemaker writes the operation down before it begins, but what this

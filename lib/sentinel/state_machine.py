@@ -10,7 +10,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     Key = tuple[str, int, int]
 
-ALIVE, SUSPECT, FAILED, WITHDRAWN, HELD = "alive", "suspect", "failed", "withdrawn", "held"
+ALIVE, SUSPECT, FAILED, WITHDRAWN, HELD = "alive", "suspect", "failed", "unwatched", "suppressed"
 
 # Consecutive looks that must have seen something wrong; one alone is a moment's trouble.
 MISSES = 3

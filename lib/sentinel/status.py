@@ -22,7 +22,7 @@ class Entry:
     def __init__(self, at: float, incident: Incident) -> None:
         self.at = at
         self.incident = incident
-        self.told = "under way"
+        self.told = "pending"
 
 
 def document(
@@ -44,9 +44,9 @@ def document(
                 "agent": agents.get(instance, ""),
                 "pid": subject.key[1],
                 "state": judgement.state(instance, now),
-                "misses": subject.misses,
-                "seen": subject.seen,
-                "last_look": None if subject.looked is None else round(max(0.0, now - subject.looked), 3),
+                "failed_checks": subject.misses,
+                "detail": subject.seen,
+                "last_check": None if subject.looked is None else round(max(0.0, now - subject.looked), 3),
                 "reports": judgement.counts.get(instance, 0),
             }
         )
@@ -55,10 +55,15 @@ def document(
         "pid": pid,
         "node": node,
         "since": round(since, 3),
-        "late": judgement.late_count,
+        "stalls": judgement.late_count,
         "watched": watched,
         "reports": [
-            {"at": round(entry.at, 3), "instance": entry.incident.key[0], "why": entry.incident.why, "told": entry.told}
+            {
+                "at": round(entry.at, 3),
+                "instance": entry.incident.key[0],
+                "reason": entry.incident.why,
+                "outcome": entry.told,
+            }
             for entry in list(entries)[-KEPT:]
         ],
         "reported": sum(judgement.counts.values()),
@@ -74,12 +79,12 @@ def table(status: dict[str, Any]) -> str:
 
     lines = [
         f"sentinel on {status['node'] or 'a node whose name the cluster does not say'}: pid {status['pid']}, since "
-        f"{moment(status['since'])}, {status['reported']} reported, late {status['late']} times"
+        f"{moment(status['since'])}, {status['reported']} reported, late {status['stalls']} times"
     ]
     rows = [("INSTANCE", "AGENT", "PID", "STATE", "MISSES", "LAST LOOK", "REPORTS", "SEEN")]
     for each in status["watched"]:
-        ago = "-" if each["last_look"] is None else f"{each['last_look']:.1f} s ago"
-        agent, misses = each["agent"] or "-", str(each["misses"])
+        ago = "-" if each["last_check"] is None else f"{each['last_check']:.1f} s ago"
+        agent, misses = each["agent"] or "-", str(each["failed_checks"])
         row = (
             each["instance"],
             agent,
@@ -88,7 +93,7 @@ def table(status: dict[str, Any]) -> str:
             misses,
             ago,
             str(each["reports"]),
-            each["seen"],
+            each["detail"],
         )
         rows.append(row)
     widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
@@ -101,7 +106,8 @@ def table(status: dict[str, Any]) -> str:
     if status["reports"]:
         lines.append("reports:")
         lines += [
-            f"  {moment(each['at'])}  {each['instance']}: {each['why']} ({each['told']})" for each in status["reports"]
+            f"  {moment(each['at'])}  {each['instance']}: {each['reason']} ({each['outcome']})"
+            for each in status["reports"]
         ]
     return "\n".join(lines) + "\n"
 
@@ -116,12 +122,12 @@ def metrics(status: dict[str, Any], counts: dict[str, int]) -> str:
     lines.append("# TYPE quorate_sentinel_reports_total counter")
     for instance in sorted({*counts, *(each["instance"] for each in status["watched"])}):
         lines.append(f"quorate_sentinel_reports_total{{{_label('instance', instance)}}} {counts.get(instance, 0)}")
-    lines += ["# TYPE quorate_sentinel_late_total counter", f"quorate_sentinel_late_total {status['late']}"]
-    lines.append("# TYPE quorate_sentinel_last_look_seconds gauge")
+    lines += ["# TYPE quorate_sentinel_stalls_total counter", f"quorate_sentinel_stalls_total {status['stalls']}"]
+    lines.append("# TYPE quorate_sentinel_last_check_seconds gauge")
     for each in status["watched"]:
-        if each["last_look"] is not None:
+        if each["last_check"] is not None:
             label = _label("instance", each["instance"])
-            lines.append(f"quorate_sentinel_last_look_seconds{{{label}}} {each['last_look']}")
+            lines.append(f"quorate_sentinel_last_check_seconds{{{label}}} {each['last_check']}")
     return "\n".join(lines) + "\n"
 
 

@@ -223,7 +223,7 @@ class Node:
         return document
 
     def state(self, instance: str) -> str:
-        return next((each["state"] for each in self.status()["watched"] if each["instance"] == instance), "withdrawn")
+        return next((each["state"] for each in self.status()["watched"] if each["instance"] == instance), "unwatched")
 
     def told(self) -> list[str]:
         """What crm_resource was called with, one entry for each call."""

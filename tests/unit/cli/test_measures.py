@@ -170,5 +170,5 @@ def test_the_status_of_all_nodes_and_of_one_that_is_silent(monkeypatch: pytest.M
     one = run("sentinel", "status", "--node", "n1", "--json")
     assert one.return_value == 0
     said = json.loads(one.stdout)
-    assert said["silent"] == {}
+    assert said["errors"] == {}
     assert said["nodes"][0]["watched"][0]["state"] == "alive"

@@ -21,9 +21,9 @@ WATCHED = {
     "agent": "keystone",
     "pid": 123,
     "state": "alive",
-    "misses": 0,
-    "seen": "",
-    "last_look": 0.4,
+    "failed_checks": 0,
+    "detail": "",
+    "last_check": 0.4,
     "reports": 1,
 }
 STATUS: dict[str, Any] = {
@@ -31,9 +31,9 @@ STATUS: dict[str, Any] = {
     "pid": 99,
     "node": "n1",
     "since": 1790000000.5,
-    "late": 2,
-    "watched": [WATCHED, {**WATCHED, "instance": "haproxy", "agent": "", "last_look": None, "reports": 0}],
-    "reports": [{"at": 1790000100.25, "instance": "keystone", "why": "the process ended", "told": "told"}],
+    "stalls": 2,
+    "watched": [WATCHED, {**WATCHED, "instance": "haproxy", "agent": "", "last_check": None, "reports": 0}],
+    "reports": [{"at": 1790000100.25, "instance": "keystone", "reason": "the process ended", "outcome": "reported"}],
     "reported": 1,
 }
 
@@ -58,11 +58,11 @@ WANTED = cib(
 
 def test_a_status_is_read() -> None:
     seen = sentinels.parse_status(json.dumps(STATUS))
-    assert (seen.node, seen.pid, seen.since, seen.late, seen.reported) == ("n1", 99, 1790000000.5, 2, 1)
+    assert (seen.node, seen.pid, seen.since, seen.stalls, seen.reported) == ("n1", 99, 1790000000.5, 2, 1)
     assert seen.of("keystone") == Watch("keystone", "keystone", 123, "alive", 0, "", 0.4, 1)
     assert seen.of("haproxy") == Watch("haproxy", "", 123, "alive", 0, "", None, 0)
     assert seen.of("galera") is None
-    assert seen.reports == (FailureReport(1790000100.25, "keystone", "the process ended", "told"),)
+    assert seen.reports == (FailureReport(1790000100.25, "keystone", "the process ended", "reported"),)
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_what_is_no_status_is_refused_in_a_sentence(text: str) -> None:
 
 
 def test_what_is_not_watched_as_alive_is_named() -> None:
-    suspect = {**WATCHED, "state": "suspect", "seen": "connection refused"}
+    suspect = {**WATCHED, "state": "suspect", "detail": "connection refused"}
     seen = sentinels.parse_status(json.dumps({**STATUS, "watched": [suspect]}))
     assert sentinels.unwatched(seen, ["keystone", "galera"]) == [
         "node n1: to the sentinel keystone is suspect (connection refused)",

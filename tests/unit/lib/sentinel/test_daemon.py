@@ -98,7 +98,7 @@ def test_a_death_is_told_once_and_at_once(node: Node) -> None:
     status = node.status()
     assert status["reported"] == 1
     assert status["node"] == "n1"
-    assert status["reports"][0]["told"] == "told"
+    assert status["reports"][0]["outcome"] == "reported"
     quiet(node, 1.5)
     assert node.asked() == 1
 
@@ -141,7 +141,7 @@ def test_a_reused_pid_is_the_death_of_the_recorded_process(node: Node) -> None:
     stranger.kill()
     quiet(node, 0.5)
     assert node.told() == []
-    assert node.state("a") == "held"
+    assert node.state("a") == "suppressed"
 
 
 def test_a_queued_incident_is_not_told_of_the_next_incarnation(node: Node) -> None:
@@ -156,7 +156,7 @@ def test_a_queued_incident_is_not_told_of_the_next_incarnation(node: Node) -> No
     until(lambda: node.status()["reports"])
     node.register("a", second.pid)
     gate.touch()
-    until(lambda: node.status()["reports"][0]["told"] != "under way")
+    until(lambda: node.status()["reports"][0]["outcome"] != "pending")
     quiet(node, 0.5)
     assert node.told() == []
     assert node.state("a") == "alive"
@@ -173,7 +173,7 @@ def test_a_withdrawal_reaches_what_is_queued_even_if_the_daemon_was_not_told(nod
     until(lambda: node.status()["reports"])
     (node.records / "a").unlink()
     gate.touch()
-    until(lambda: node.status()["reports"][0]["told"] != "under way")
+    until(lambda: node.status()["reports"][0]["outcome"] != "pending")
     quiet(node, 0.3)
     assert node.told() == []
 
@@ -183,12 +183,12 @@ def test_a_held_process_is_told_within_three_and_a_half_seconds(node: Node) -> N
     node.start()
     child = node.child()
     node.register("a", child.pid)
-    until(lambda: node.status()["watched"][0]["last_look"] is not None)
+    until(lambda: node.status()["watched"][0]["last_check"] is not None)
     child.send_signal(signal.SIGSTOP)
     begun = time.monotonic()
     until(node.told, 6.0)
     assert time.monotonic() - begun < 10
-    assert "held stopped by a signal" in node.status()["reports"][0]["why"]
+    assert "held stopped by a signal" in node.status()["reports"][0]["reason"]
 
 
 def test_a_short_hold_is_forgotten(node: Node) -> None:
@@ -212,7 +212,7 @@ def test_a_wrong_answer_is_told_and_a_right_one_is_not(node: Node, service: Serv
     service.status = 500
     until(node.told)
     report = node.status()["reports"][0]
-    assert (report["instance"], report["why"]) == ("a", "answered 500")
+    assert (report["instance"], report["reason"]) == ("a", "answered 500")
 
 
 def test_a_silent_service_gets_its_monitors_patience_and_delays_nobody(node: Node, service: Service) -> None:
@@ -227,7 +227,7 @@ def test_a_silent_service_gets_its_monitors_patience_and_delays_nobody(node: Nod
     node.register("b", other.pid)
     while not node.told():
         assert time.monotonic() - begun < 9
-        looks = {each["instance"]: each["last_look"] for each in node.status()["watched"]}
+        looks = {each["instance"]: each["last_check"] for each in node.status()["watched"]}
         assert looks["b"] is None or looks["b"] < 3
         time.sleep(0.1)
     assert time.monotonic() - begun >= 4
@@ -267,7 +267,7 @@ def test_a_look_that_raises_is_said_once_and_counts_as_nothing(node: Node) -> No
     time.sleep(2.5)
     assert len(node.logged("broken agent")) == 1
     assert node.state("a") == "alive"
-    assert {each["instance"]: each["last_look"] for each in node.status()["watched"]}["b"] < 1.6
+    assert {each["instance"]: each["last_check"] for each in node.status()["watched"]}["b"] < 1.6
     # Its process is watched all the same.
     child.kill()
     until(node.told)
@@ -300,7 +300,7 @@ def test_a_pause_of_the_daemon_forgets_what_it_saw(node: Node, service: Service)
         daemon.send_signal(signal.SIGCONT)
     until(lambda: node.state("a") == "alive")
     assert node.told() == []
-    assert node.status()["late"] >= 3
+    assert node.status()["stalls"] >= 3
 
 
 def test_a_death_during_the_pause_is_still_a_death(node: Node) -> None:
@@ -321,8 +321,8 @@ def test_maintenance_withholds_and_is_asked_about_again(node: Node) -> None:
     child = node.child()
     node.register("a", child.pid)
     child.kill()
-    until(lambda: node.state("a") == "held")
-    assert node.status()["reports"][0]["told"] == "withheld: the cluster is in maintenance mode"
+    until(lambda: node.state("a") == "suppressed")
+    assert node.status()["reports"][0]["outcome"] == "suppressed: the cluster is in maintenance mode"
     assert node.told() == []
     node.cluster("a")
     until(node.told)
@@ -337,7 +337,7 @@ def test_what_pacemaker_does_not_believe_to_run_is_not_asked_about_again(node: N
     child = node.child()
     node.register("a", child.pid)
     child.kill()
-    until(lambda: node.state("a") == "held")
+    until(lambda: node.state("a") == "suppressed")
     time.sleep(2.8)
     assert node.asked() == 1
     assert node.told() == []
@@ -350,7 +350,7 @@ def test_a_cluster_that_is_absent_is_one_line_and_no_crash(node: Node) -> None:
     child = node.child()
     node.register("a", child.pid)
     child.kill()
-    until(lambda: node.state("a") == "held")
+    until(lambda: node.state("a") == "suppressed")
     time.sleep(2.5)
     assert node.ask("ping") == "pong\n"
     assert node.status()["node"] == ""
@@ -375,7 +375,7 @@ def test_telling_that_fails_is_tried_three_times(node: Node) -> None:
     quiet(node, 2.0)
     assert len(node.logged("telling Pacemaker failed: Transport endpoint is gone")) == 1
     assert node.status()["reported"] == 0
-    assert node.state("a") == "held"
+    assert node.state("a") == "suppressed"
 
 
 def test_a_crash_loop_is_left_to_pacemaker(node: Node) -> None:
@@ -387,7 +387,7 @@ def test_a_crash_loop_is_left_to_pacemaker(node: Node) -> None:
         child.kill()
         if count < 4:
             until(lambda count=count: node.status()["reported"] == count)
-    until(lambda: node.state("a") == "held")
+    until(lambda: node.state("a") == "suppressed")
     quiet(node, 0.5)
     assert len(node.told()) == 3
     assert len(node.logged("a crash loop")) == 1
@@ -469,7 +469,7 @@ def test_a_record_that_nobody_mentioned_is_found(node: Node) -> None:
     node.register("a", child.pid, tell=False)
     until(lambda: node.state("a") == "alive")
     (node.records / "a").unlink()
-    until(lambda: node.state("a") == "withdrawn")
+    until(lambda: node.state("a") == "unwatched")
     child.kill()
     quiet(node, 0.5)
 
@@ -496,7 +496,7 @@ def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
     pending = STARTED + operation("stop", -1, 193, status=-1)
     node.cluster("proxy", operations=pending)
     second.terminate()
-    until(lambda: node.state("proxy") == "held")
+    until(lambda: node.state("proxy") == "suppressed")
     node.cluster("proxy", operations=STARTED + operation("stop", 22))
     quiet(node, 3.0)
     assert len(node.told()) == 1

@@ -137,7 +137,7 @@ def test_a_withdrawn_one_is_over_wherever_it_is() -> None:
     [incident] = taken(judgement)
     judgement.forget("a")
     assert incident.over
-    assert judgement.state("a", 1.0) == "withdrawn"
+    assert judgement.state("a", 1.0) == "unwatched"
     judgement.died(A, 1.1)
     miss(judgement, 1.2)
     judgement.dropped(incident)
@@ -201,7 +201,7 @@ def test_withheld_is_asked_again_for_half_a_minute() -> None:
     now, asked = 0.0, 1
     while now < 60:
         judgement.withheld(incident, now, again=True)
-        assert judgement.state("a", now) == "held"
+        assert judgement.state("a", now) == "suppressed"
         now += AGAIN
         judgement.tick(now)
         if not taken(judgement):
@@ -210,7 +210,7 @@ def test_withheld_is_asked_again_for_half_a_minute() -> None:
     assert now == AGAIN_MOST + AGAIN
     judgement.tick(1000.0)
     assert taken(judgement) == []
-    assert judgement.state("a", 1000.0) == "held"
+    assert judgement.state("a", 1000.0) == "suppressed"
 
 
 def test_withheld_for_good_is_not_asked_again_but_a_death_is() -> None:
@@ -257,12 +257,12 @@ def test_a_crash_loop_is_held_until_it_is_quiet() -> None:
         judgement.watch(key, now)
         judgement.died(key, now + 1)
         assert taken(judgement) == []
-        assert judgement.state("a", now + 1) == "held"
+        assert judgement.state("a", now + 1) == "suppressed"
         now += LOOP_SECONDS - 10
     assert len(judgement.notices) == 1
     last = now - (LOOP_SECONDS - 10) + 1
     judgement.watch(A, now)
-    assert judgement.state("a", now) == "held"
+    assert judgement.state("a", now) == "suppressed"
     judgement.tick(last + LOOP_SECONDS)
     assert judgement.state("a", last + LOOP_SECONDS) == "alive"
     judgement.died(A, last + LOOP_SECONDS + 1)
@@ -495,7 +495,7 @@ class Orders(RuleBasedStateMachine):
         for name in ("a", "b"):
             state = self.judgement.state(name, self.now)
             key = self.live.get(name)
-            assert (state == "withdrawn") == (key is None)
+            assert (state == "unwatched") == (key is None)
             if key is not None and key in self.heard:
                 assert state == "failed"
             if key is not None and state in ("alive", "suspect"):

@@ -20,7 +20,7 @@ def judged() -> tuple[Judgement, list[Entry]]:
     judgement.died(B, 6.0)
     entries = [Entry(1000.0, incident) for incident in judgement.reports]
     judgement.told(judgement.reports.pop(), 6.1)
-    entries[0].told = "told"
+    entries[0].told = "reported"
     return judgement, entries
 
 
@@ -36,16 +36,16 @@ def test_the_document() -> None:
         "pid": 77,
         "node": "n1",
         "since": 900.0,
-        "late": 0,
+        "stalls": 0,
         "watched": [
             {
                 "instance": "a",
                 "agent": "keystone",
                 "pid": 100,
                 "state": "suspect",
-                "misses": 1,
-                "seen": "answered 500",
-                "last_look": 2.5,
+                "failed_checks": 1,
+                "detail": "answered 500",
+                "last_check": 2.5,
                 "reports": 0,
             },
             {
@@ -53,9 +53,9 @@ def test_the_document() -> None:
                 "agent": "galera",
                 "pid": 200,
                 "state": "failed",
-                "misses": 0,
-                "seen": "",
-                "last_look": None,
+                "failed_checks": 0,
+                "detail": "",
+                "last_check": None,
                 "reports": 1,
             },
             {
@@ -63,13 +63,13 @@ def test_the_document() -> None:
                 "agent": "",
                 "pid": 300,
                 "state": "alive",
-                "misses": 0,
-                "seen": "",
-                "last_look": 2.5,
+                "failed_checks": 0,
+                "detail": "",
+                "last_check": 2.5,
                 "reports": 0,
             },
         ],
-        "reports": [{"at": 1000.0, "instance": "b", "why": "its process has ended", "told": "told"}],
+        "reports": [{"at": 1000.0, "instance": "b", "reason": "its process has ended", "outcome": "reported"}],
         "reported": 1,
     }
 
@@ -88,7 +88,7 @@ def test_the_table() -> None:
     assert lines[1].split() == ["INSTANCE", "AGENT", "PID", "STATE", "MISSES", "LAST", "LOOK", "REPORTS", "SEEN"]
     assert lines[2].split() == ["a", "keystone", "100", "suspect", "1", "2.5", "s", "ago", "0", "answered", "500"]
     assert lines[4].split()[:2] == ["proxy", "-"]
-    assert lines[6].endswith("b: its process has ended (told)")
+    assert lines[6].endswith("b: its process has ended (reported)")
 
 
 def test_the_table_of_nothing() -> None:
@@ -108,9 +108,9 @@ def test_the_metrics() -> None:
         'quorate_sentinel_reports_total{instance="b"} 1',
         'quorate_sentinel_reports_total{instance="gone"} 4',
         'quorate_sentinel_reports_total{instance="proxy"} 0',
-        "quorate_sentinel_late_total 0",
-        'quorate_sentinel_last_look_seconds{instance="a"} 2.5',
-        'quorate_sentinel_last_look_seconds{instance="proxy"} 2.5',
+        "quorate_sentinel_stalls_total 0",
+        'quorate_sentinel_last_check_seconds{instance="a"} 2.5',
+        'quorate_sentinel_last_check_seconds{instance="proxy"} 2.5',
     ]
     assert text.endswith("\n")
 

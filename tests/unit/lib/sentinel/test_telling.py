@@ -78,14 +78,14 @@ def incident(name: str = "a", over: bool = False) -> Incident:
 def test_one_question_is_asked_for_all_and_each_gets_its_own_answer() -> None:
     desk = Desk(cib(("a", STARTED), ("b", operation("stop", 3)), ("c", STARTED), ("d", STARTED)))
     answers = desk.handle(incident("a"), incident("b"), incident("c", over=True), incident("d"))
-    assert [what for what, _, _ in answers] == ["told", "withheld", "dropped", "told"]
+    assert [what for what, _, _ in answers] == ["reported", "suppressed", "cancelled", "reported"]
     assert desk.cluster.told == ["a", "d"]
     assert desk.cluster.queries == 1
 
 
 def test_nothing_is_asked_about_what_is_over() -> None:
     desk = Desk(cib(("a", STARTED)))
-    assert desk.handle(incident(over=True)) == [("dropped", "", False)]
+    assert desk.handle(incident(over=True)) == [("cancelled", "", False)]
     assert desk.cluster.queries == 0
 
 
@@ -97,14 +97,14 @@ def test_what_is_over_by_the_time_of_the_answer_is_not_told() -> None:
         made.over = True
 
     desk.cluster.while_asked = withdraw
-    assert desk.handle(made) == [("dropped", "", False)]
+    assert desk.handle(made) == [("cancelled", "", False)]
     assert desk.cluster.told == []
 
 
 def test_what_the_disk_does_not_say_any_more_is_not_told() -> None:
     desk = Desk(cib(("a", STARTED)), stands=False)
     [(what, _, again)] = desk.handle(incident())
-    assert (what, again) == ("withheld", False)
+    assert (what, again) == ("suppressed", False)
     assert desk.cluster.told == []
 
 
@@ -118,7 +118,7 @@ def test_an_unreadable_cib_is_asked_for_again_and_said_once() -> None:
     desk = Desk("<cib")
     for _ in range(3):
         [(what, _, again)] = desk.handle(incident())
-        assert (what, again) == ("withheld", True)
+        assert (what, again) == ("suppressed", True)
     assert len(desk.log.lines) == 1
 
 
@@ -131,7 +131,7 @@ def test_an_error_nobody_thought_of_leaves_no_incident_without_an_outcome() -> N
     desk.cluster.while_asked = surprise
     for _ in range(3):
         answers = desk.handle(incident("a"), incident("b", over=True))
-        assert answers == [("failed", "ZeroDivisionError: oh", False), ("dropped", "", False)]
+        assert answers == [("failed", "ZeroDivisionError: oh", False), ("cancelled", "", False)]
     assert len(desk.log.lines[0].splitlines()) > 1
 
 
@@ -142,4 +142,4 @@ def test_what_must_settle_is_asked_about_later_than_the_others() -> None:
     desk.telling.put(incident())
     until(lambda: desk.outcomes)
     assert time.monotonic() - begun >= SETTLE
-    assert desk.outcomes[0].what == "told"
+    assert desk.outcomes[0].what == "reported"

@@ -84,7 +84,7 @@ class Node:
 
     def told(self) -> list[str]:
         """What the cluster was told."""
-        path = self._cluster / "told"
+        path = self._cluster / "reported"
         return path.read_text().splitlines() if path.exists() else []
 
     @property
@@ -154,7 +154,7 @@ def test_from_a_start_on_the_service_is_watched_and_a_planned_end_is_no_failure(
     seen = node.watched()[node.instance]
     assert (seen["agent"], seen["pid"], seen["state"]) == ("service", node.pid, "alive")
     # Asked as the record says: at this very port.
-    await_(lambda: node.watched()[node.instance]["last_look"] is not None)
+    await_(lambda: node.watched()[node.instance]["last_check"] is not None)
     assert node.watched()[node.instance]["state"] == "alive"
     for _ in range(5):
         assert node.act("stop") == SUCCESS
@@ -172,7 +172,11 @@ def test_a_killed_service_is_seen_at_once_and_its_next_start_is_another_story(no
     await_(node.told)
     await_(lambda: node.watched()[node.instance]["state"] == "failed")
     report = node.status()["reports"][-1]
-    assert (report["instance"], report["why"], report["told"]) == (node.instance, "its process has ended", "told")
+    assert (report["instance"], report["reason"], report["outcome"]) == (
+        node.instance,
+        "its process has ended",
+        "reported",
+    )
     # What Pacemaker would do next.
     assert node.act("monitor") in (NOT_RUNNING, ERR_GENERIC)
     assert node.act("stop") == SUCCESS
@@ -208,7 +212,7 @@ def test_a_sentinel_that_hangs_holds_nobody_up_and_forgets_in_time(node: Node) -
         node._sentinel.send_signal(signal.SIGCONT)
     await_(lambda: node.watched() == {})
     # It saw the end late, of what was withdrawn meanwhile: that is not told.
-    await_(lambda: not [each for each in node.status()["reports"] if each["told"] == "under way"])
+    await_(lambda: not [each for each in node.status()["reports"] if each["outcome"] == "pending"])
     assert node.told() == []
 
 
