@@ -36,7 +36,7 @@ export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
 .NOTPARALLEL:
-AGENTS := dashboard galera keystone ndb-data ndb-mgmd ndb-sql nova-api rabbitmq sentinel
+AGENTS = $(or $(shell python3 -IS agents/registry.py),$(error Cannot list the agents: python3 is required))
 
 .PHONY: help
 help: ## List the targets

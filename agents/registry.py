@@ -1,27 +1,46 @@
-"""The explicit list of agents."""
+"""The list of agents. Run as a script, it prints their names for ``make install``.
+
+Importing this module imports no agent, so an OCF action pays only for the one that it loads. ``AGENTS`` (every class,
+in start order) and ``BY_NAME`` import all of them when accessed.
+"""
 
 from __future__ import annotations
 
-from quorate.agents.galera.agent import Galera
-from quorate.agents.ndb.data import NdbData
-from quorate.agents.ndb.mgmd import NdbMgmd
-from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.keystone import Keystone
-from quorate.agents.openstack.nova_api import NovaApi
-from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.sentinel import Sentinel
-from quorate.lib.ocf.agent import Agent
+# Agent name -> (module, class). Generated configurations list the services in this order.
+CLASSES = {
+    "galera": ("quorate.agents.galera.agent", "Galera"),
+    "ndb-mgmd": ("quorate.agents.ndb.mgmd", "NdbMgmd"),
+    "ndb-data": ("quorate.agents.ndb.data", "NdbData"),
+    "ndb-sql": ("quorate.agents.ndb.sql", "NdbSql"),
+    "rabbitmq": ("quorate.agents.rabbitmq.agent", "RabbitMQ"),
+    "keystone": ("quorate.agents.openstack.keystone", "Keystone"),
+    "nova-api": ("quorate.agents.openstack.nova_api", "NovaApi"),
+    "dashboard": ("quorate.agents.openstack.dashboard", "Dashboard"),
+    "sentinel": ("quorate.agents.sentinel", "Sentinel"),
+}
 
-AGENTS: tuple[type[Agent], ...] = (
-    Galera,
-    NdbMgmd,
-    NdbData,
-    NdbSql,
-    RabbitMQ,
-    Keystone,
-    NovaApi,
-    Dashboard,
-    Sentinel,
-)
-BY_NAME = {agent.name: agent for agent in AGENTS}
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.ocf.agent import Agent
+
+    AGENTS: tuple[type[Agent], ...]
+    BY_NAME: dict[str, type[Agent]]
+else:
+
+    def __getattr__(attribute: str) -> object:
+        if attribute == "AGENTS":
+            return tuple(map(load, CLASSES))
+        if attribute == "BY_NAME":
+            return {name: load(name) for name in CLASSES}
+        raise AttributeError(f"module {__name__!r} has no attribute {attribute!r}")
+
+
+def load(name: str) -> type[Agent]:
+    """Import and return the class of agent *name*. Raises KeyError for an unknown name."""
+    module, class_name = CLASSES[name]
+    agent: type[Agent] = getattr(__import__(module, fromlist=["*"]), class_name)
+    return agent
+
+
+if __name__ == "__main__":
+    print(*CLASSES)

@@ -28,7 +28,7 @@ DEAD_PEER_TIMEOUT = 3.0
 def absent_node_timeout_parameter(longdesc: str, default: str = "10m") -> Parameter:
     """How long a service that lost all its nodes waits for one that stays away; *longdesc* says what happens then."""
     return Parameter(
-        "patience",
+        "absent_node_timeout",
         "time",
         default,
         shortdesc="Patience with an absent node",
@@ -40,10 +40,10 @@ def absent_node_timeout_parameter(longdesc: str, default: str = "10m") -> Parame
     )
 
 
-def disconnection_timeout_parameter(shortdesc: str, longdesc: str) -> Parameter:
+def disconnection_timeout_parameter(name: str, shortdesc: str, longdesc: str) -> Parameter:
     """How long a service that runs outside its cluster gets to be taken in again before it counts as failed."""
     return Parameter(
-        "grace", "time", "30s", shortdesc=shortdesc, minimum=0, maximum=3600, longdesc=longdesc, reloadable=True
+        name, "time", "30s", shortdesc=shortdesc, minimum=0, maximum=3600, longdesc=longdesc, reloadable=True
     )
 
 

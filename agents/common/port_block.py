@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.port_block import PortBlock
 
 GATE = Parameter(
-    "gate",
+    "block_port",
     "boolean",
     "true",
     reloadable=True,

@@ -111,6 +111,7 @@ class Galera(Clustered):
             reloadable=True,
         ),
         disconnection_timeout_parameter(
+            "non_primary_timeout",
             "Patience with a non-primary component",
             "A node outside the primary component is reported as degraded for this long, so that the members "
             "can find each other again, and as failed after it.",
@@ -210,7 +211,7 @@ class Galera(Clustered):
         return Data(self.host.files, p.text("datadir"), p.text("user"))
 
     def absent(self) -> AbsentPeers:
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("patience"))
+        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
 
     def recovery(self) -> RecoveryState:
         from quorate.agents.common.recovery import RecoveryState
@@ -383,7 +384,7 @@ class Galera(Clustered):
             return OcfError(ERR_GENERIC, f"{error.detail}: it has left its cluster, and does not come back by itself")
         if self._bereft(said):
             return OcfError(ERR_GENERIC, f"{error.detail}, and the servers of all its peers are dead")
-        if for_seconds < self.params.seconds("grace"):
+        if for_seconds < self.params.seconds("non_primary_timeout"):
             return OcfError(DEGRADED, f"{error.detail} for {for_seconds:.0f} s")
         return super().diagnose(error)
 

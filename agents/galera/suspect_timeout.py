@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.params import Params
 
 SILENCE = Parameter(
-    "silence",
+    "suspect_timeout",
     "time",
     "2s",
     shortdesc="Patience with a silent member",

@@ -28,7 +28,7 @@ TLS = ("allow", "prefer", "require")
 _TLS_SETTINGS = {"prefer": ("RequireCertificate",), "require": ("RequireCertificate", "RequireTls")}
 
 # For one smaller value (ms) NDB refuses the whole configuration, and says only that a line could not be parsed.
-_LEAST = {"heartbeat": 100, "arbitration_timeout": 10, "checkpoint": 20}
+_LEAST = {"heartbeat_interval": 100, "arbitration_timeout": 10, "gcp_interval": 20}
 
 # What no parameter decides, and why it is so.
 FIXED = (
@@ -58,11 +58,11 @@ class Settings:
     __slots__ = (
         "api_hosts",
         "arbitration_timeout",
-        "checkpoint",
         "data_folder",
         "data_memory",
         "data_port",
-        "heartbeat",
+        "gcp_interval",
+        "heartbeat_interval",
         "log",
         "management_folder",
         "options",
@@ -80,9 +80,9 @@ class Settings:
         data_memory: str = "256M",
         transaction_memory: str = "64M",
         redo_files: int = 8,
-        heartbeat: int = 1500,
+        heartbeat_interval: int = 1500,
         arbitration_timeout: int = 3000,
-        checkpoint: int = 1000,
+        gcp_interval: int = 1000,
         port: int = MANAGEMENT_PORT,
         data_port: int = DATA_PORT,
         management_folder: str = MANAGEMENT_FOLDER,
@@ -97,9 +97,9 @@ class Settings:
         self.data_memory = data_memory
         self.transaction_memory = transaction_memory
         self.redo_files = redo_files
-        self.heartbeat = heartbeat
+        self.heartbeat_interval = heartbeat_interval
         self.arbitration_timeout = arbitration_timeout
-        self.checkpoint = checkpoint
+        self.gcp_interval = gcp_interval
         self.port = port
         self.data_port = data_port
         self.management_folder = management_folder
@@ -165,10 +165,10 @@ def config(peers: Mapping[str, str], settings: Settings) -> str:
         ("DataMemory", s.data_memory),
         ("TransactionMemory", s.transaction_memory),
         ("NoOfFragmentLogFiles", str(s.redo_files)),
-        ("HeartbeatIntervalDbDb", str(s.heartbeat)),
-        ("HeartbeatIntervalDbApi", str(s.heartbeat)),
+        ("HeartbeatIntervalDbDb", str(s.heartbeat_interval)),
+        ("HeartbeatIntervalDbApi", str(s.heartbeat_interval)),
         ("ArbitrationTimeout", str(s.arbitration_timeout)),
-        ("TimeBetweenGlobalCheckpoints", str(s.checkpoint)),
+        ("TimeBetweenGlobalCheckpoints", str(s.gcp_interval)),
         *tls,
         *FIXED,
     ]

@@ -23,6 +23,7 @@ SECOND_LOOK = 0.5
 
 class NdbData(NdbNode):
     name = "ndb-data"
+    starts_after = ("ndb-mgmd",)
     shortdesc = "Manages the data node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
         "Runs ndbmtd on every node, as a plain clone. A node whose peers serve joins them, however long it takes to "
@@ -178,7 +179,7 @@ class NdbData(NdbNode):
     def absent(self) -> AbsentPeers:
         from quorate.agents.common.absent_peers import AbsentPeers
 
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("patience"))
+        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
 
     def recovery(self) -> RecoveryState:
         from quorate.agents.common.recovery import RecoveryState

@@ -22,6 +22,7 @@ WAIT_CONNECTED, WAIT_SETUP = 10, 20
 
 class NdbSql(NdbNode):
     name = "ndb-sql"
+    starts_after = ("ndb-data",)
     shortdesc = "Manages the SQL node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
         "Runs mysqld with the storage engine ndbcluster on every node, as a plain clone: each serves the same tables, "
@@ -86,7 +87,7 @@ class NdbSql(NdbNode):
             "line is public.",
         ),
         Parameter(
-            "grace",
+            "disconnected_timeout",
             "time",
             "30s",
             shortdesc="Patience with a server without data nodes",
@@ -212,7 +213,7 @@ class NdbSql(NdbNode):
             return OcfError(DEGRADED, f"{error.detail}: none has started")
         now = self.host.clock.monotonic()
         for_seconds = now - self._alone_since(now)
-        if for_seconds < self.params.seconds("grace"):
+        if for_seconds < self.params.seconds("disconnected_timeout"):
             return OcfError(
                 ERR_GENERIC if self.context.action == "start" else DEGRADED, f"{error.detail} for {for_seconds:.0f} s"
             )

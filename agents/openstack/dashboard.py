@@ -19,6 +19,7 @@ DUMP_SETTINGS = '. "$1" && exec "$2" -f "$3" -t -DDUMP_RUN_CFG'
 
 class Dashboard(Daemon):
     name = "dashboard"
+    starts_after = ("nova-api",)
     shortdesc = "Manages OpenStack's dashboard (horizon) in Apache"
     longdesc = (
         "Runs the Apache server that serves the dashboard, active on every node. The monitor asks for the login page, "

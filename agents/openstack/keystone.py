@@ -7,6 +7,7 @@ from quorate.agents.openstack.uwsgi import UwsgiApi, actions, parameters
 
 class Keystone(UwsgiApi):
     name = "keystone"
+    starts_after = ("galera", "ndb-sql", "rabbitmq")
     shortdesc = "Manages OpenStack's identity service (keystone)"
     longdesc = (
         "Runs keystone under uWSGI, active on every node. The monitor asks for the version document, which needs no "

@@ -7,6 +7,7 @@ from quorate.agents.openstack.uwsgi import UwsgiApi, actions, parameters
 
 class NovaApi(UwsgiApi):
     name = "nova-api"
+    starts_after = ("keystone",)
     shortdesc = "Manages OpenStack's compute API (nova-api)"
     longdesc = (
         "Runs nova-api under uWSGI, active on every node. The monitor asks for the list of API versions, which needs "

@@ -274,7 +274,7 @@ class RabbitMQ(Clustered):
     def absent(self) -> AbsentPeers:
         from quorate.agents.common.absent_peers import AbsentPeers
 
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("patience"))
+        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
 
     def note_end(self) -> None:
         """Remember when the data were written last, now that the broker does not serve: later starts write there too.
@@ -477,7 +477,7 @@ class RabbitMQ(Clustered):
         peers = self.peers()
         # A broker that boots looks the same.
         waiting = 1 + sum(self.state_of(address) == PAUSED for name, address in peers.items() if name != self.node())
-        patience = self.params.seconds("grace") * (2 if 2 * waiting > len(peers) else 1)
+        patience = self.params.seconds("pause_timeout") * (2 if 2 * waiting > len(peers) else 1)
         outside = self.track_disconnection()
         if outside >= patience:
             return None

@@ -129,13 +129,14 @@ PARAMETERS = (
         "comes back. 0 waits for ever."
     ),
     disconnection_timeout_parameter(
+        "pause_timeout",
         "Patience with a broker that pauses",
         "A broker that pauses itself, because it does not see most of the others (partition_handling), goes on by "
         "itself when they are back. It is reported as degraded for this long, and for twice as long while most of them "
         "boot; then as failed.",
     ),
     Parameter(
-        "handover",
+        "stop_sync_timeout",
         "time",
         "20s",
         shortdesc="Patience of a planned stop",

@@ -67,7 +67,7 @@ def wait(agent: RabbitMQ) -> None:
 
 def _wait(agent: RabbitMQ) -> None:
     clock = agent.host.clock
-    limit = min(agent.params.seconds("handover"), SHARE * agent.deadline.remaining())
+    limit = min(agent.params.seconds("stop_sync_timeout"), SHARE * agent.deadline.remaining())
     if limit < POLL or not _serves(agent):
         return
     deadline = Deadline(clock, limit)

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from quorate.agents.registry import AGENTS
+
 Edges = Mapping[str, tuple[str, ...]]
 
-DEFAULT: Edges = {
-    "ndb-data": ("ndb-mgmd",),
-    "ndb-sql": ("ndb-data",),
-    "keystone": ("galera", "ndb-sql", "rabbitmq"),
-    "nova-api": ("keystone",),
-    "dashboard": ("nova-api",),
-}
+DEFAULT: Edges = {agent.name: agent.starts_after for agent in AGENTS if agent.starts_after}
 """What starts after what when the topology does not say."""
 
 

@@ -28,7 +28,7 @@ services:
       data_memory: 128M
       redo_files: "4"
       # The services and the workloads commit durably (docs/ndb.md), and wait for three of these each time.
-      checkpoint: 50ms
+      gcp_interval: 50ms
   ndb-data: {}
   ndb-sql:
     parameters:

@@ -63,6 +63,8 @@ class Agent:
     longdesc: str
     parameters: tuple[Parameter, ...] = ()
     actions: tuple[Action, ...] = ()
+    # Agents that this one starts after, unless the topology file sets another order.
+    starts_after: tuple[str, ...] = ()
     # Meta attributes that the agent advises for its clone; a topology's own come before them.
     meta: tuple[tuple[str, str], ...] = ()
 

@@ -116,7 +116,7 @@ class Daemon(Agent):
     def port_block(self) -> PortBlock | None:
         """What keeps clients away while the service boots, for one that listens before it can answer.
 
-        It is closed only where the parameter ``gate`` is set, and opened in any case.
+        It is closed only where the parameter ``block_port`` is set, and opened in any case.
         """
         return None
 
@@ -258,7 +258,7 @@ class Daemon(Agent):
         gate = self.port_block()
         if gate is not None:
             gate.open(self.deadline)
-        if gate is None or not self.params.flag("gate"):
+        if gate is None or not self.params.flag("block_port"):
             self.launch()
         else:
             if not gate.close(self.deadline):
@@ -410,7 +410,7 @@ class Daemon(Agent):
     def _let_clients_finish(self, gate: PortBlock, record: PidRecord | None) -> None:
         """Refuse new clients, and wait until those who are connected have gone; not if nobody would answer them."""
         process = processes.read_recorded_process(self.host, record) if record else None
-        if process is None or process.stopped or not self.params.flag("gate"):
+        if process is None or process.stopped or not self.params.flag("block_port"):
             return
         try:
             self.check_health(Deadline(self.host.clock, self.deadline.at_most(SIGN_OF_LIFE)))

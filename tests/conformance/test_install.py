@@ -21,8 +21,7 @@ from pathlib import Path
 import pytest
 
 from quorate import __version__
-from quorate.agents.launch import CLASSES, load
-from quorate.agents.registry import AGENTS, BY_NAME
+from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, load
 from quorate.lib.sentinel.health_lease import FOLDER, Vouching
 from quorate.lib.sentinel.records import SOCKET, read
 from quorate.lib.system.host import RealHost
@@ -297,7 +296,7 @@ if run:
     if path.endswith('/sentinel'):
         import quorate.lib.sentinel.records
         quorate.lib.sentinel.records.SOCKET = run + '/sentinel.sock'
-program = root + '/lib/quorate/agents/program.py'
+program = root + '/lib/quorate/agents/__main__.py'
 sys.argv = [program, path, *argv]
 try:
     exec(compile(open(program).read(), program, 'exec'), {'__name__': '__main__', '__file__': program})
@@ -559,7 +558,7 @@ def test_the_command_loads_what_is_installed_and_no_agent(tree: Path) -> None:
         [PYTHON, "-I", "-S", "-c", program], env={}, capture_output=True, text=True, cwd="/", check=False, timeout=60
     )
     loaded = set(done.stdout.split())
-    assert {"quorate.agents.launch", "quorate.lib.sentinel.daemon"} <= loaded
+    assert {"quorate.agents.registry", "quorate.lib.sentinel.daemon"} <= loaded
     assert not {CLASSES[n][0] for n in NAMES} & loaded
 
 

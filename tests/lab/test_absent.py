@@ -141,7 +141,10 @@ def test_nobody_waits_for_a_node_that_was_gone_before(unpowered: Lab, password: 
 def test_a_node_that_does_not_come_back_is_given_up(unpowered: Lab, password: str) -> None:
     lab = unpowered
     before = history(lab, "n1")
-    lab.exec("n1", ["crm_resource", "-r", "galera", "--set-parameter", "patience", "--parameter-value", f"{ABSENCE}s"])
+    lab.exec(
+        "n1",
+        ["crm_resource", "-r", "galera", "--set-parameter", "absent_node_timeout", "--parameter-value", f"{ABSENCE}s"],
+    )
     try:
         lab.settle()
         lab.power_off(GONE)
@@ -159,7 +162,7 @@ def test_a_node_that_does_not_come_back_is_given_up(unpowered: Lab, password: st
         assert rows(lab, GONE, password) == 200
         one_primary_component(lab)
     finally:
-        lab.exec("n1", ["crm_resource", "-r", "galera", "--delete-parameter", "patience"])
+        lab.exec("n1", ["crm_resource", "-r", "galera", "--delete-parameter", "absent_node_timeout"])
 
 
 @pytest.mark.timeout(900)
@@ -170,7 +173,16 @@ def test_a_broker_that_does_not_come_back_is_forgotten(unpowered: Lab) -> None:
     for queue, kind in queues.items():
         fill(lab, "n1" if queue == "led-by-another" else GONE, queue, MESSAGES, kind)
     lab.exec(
-        "n1", ["crm_resource", "-r", "rabbitmq", "--set-parameter", "patience", "--parameter-value", f"{ABSENCE}s"]
+        "n1",
+        [
+            "crm_resource",
+            "-r",
+            "rabbitmq",
+            "--set-parameter",
+            "absent_node_timeout",
+            "--parameter-value",
+            f"{ABSENCE}s",
+        ],
     )
     try:
         lab.settle()
@@ -192,7 +204,7 @@ def test_a_broker_that_does_not_come_back_is_forgotten(unpowered: Lab) -> None:
         remove_the_kept(lab)
         one_broker_cluster(lab)
     finally:
-        lab.exec("n1", ["crm_resource", "-r", "rabbitmq", "--delete-parameter", "patience"])
+        lab.exec("n1", ["crm_resource", "-r", "rabbitmq", "--delete-parameter", "absent_node_timeout"])
 
 
 @pytest.mark.timeout(600)

@@ -7,7 +7,7 @@ import syslog
 
 import pytest
 
-from quorate.agents.launch import CLASSES, load
+from quorate.agents.registry import CLASSES, load
 from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.log import Log

@@ -77,8 +77,8 @@ def test_all_nodes_compute_the_same_fork(recorded: tuple[str, ...]) -> None:
 @pytest.mark.parametrize("agent", ["galera", "ndb-data", "rabbitmq"])
 @pytest.mark.parametrize("value", ["48h", "never", "-1"])
 def test_an_invalid_timeout_never_forces_a_start(agent: str, value: str) -> None:
-    params = Params(BY_NAME[agent].parameters, {"peers": "n1=a", "patience": value}, tolerant=True)
-    assert params.seconds("patience") == 0
+    params = Params(BY_NAME[agent].parameters, {"peers": "n1=a", "absent_node_timeout": value}, tolerant=True)
+    assert params.seconds("absent_node_timeout") == 0
     assert len(params.ignored) == 1
 
 

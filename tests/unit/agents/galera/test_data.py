@@ -25,7 +25,7 @@ member: d9ebe839-faf5-11f1-8a87-1ad28211fd64 0
 #vwend
 """
 """As Galera 26.4 writes it."""
-PARAMETERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3", "patience": "60s"}
+PARAMETERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3", "absent_node_timeout": "60s"}
 
 
 def saved(uuid: str, seqno: int, safe: int = 0) -> str:

@@ -136,8 +136,8 @@ def test_the_management_node_writes_the_same_configuration_everywhere(site: Site
     [
         ({"replicas": "2"}, "cannot hold 2"),
         ({"options": "x"}, "Name=Value"),
-        ({"heartbeat": "50ms"}, "heartbeat must be at least 100 ms, not 50"),
-        ({"checkpoint": "0"}, "checkpoint must be at least 20 ms, not 0"),
+        ({"heartbeat_interval": "50ms"}, "heartbeat_interval must be at least 100 ms, not 50"),
+        ({"gcp_interval": "0"}, "gcp_interval must be at least 20 ms, not 0"),
     ],
 )
 def test_a_configuration_that_cannot_be_is_refused(site: Site, given: dict[str, str], reason: str) -> None:
@@ -212,7 +212,7 @@ def test_one_that_may_hold_more_is_waited_for_as_long_as_the_operator_says(site:
     site.says("n2", "wait:1:90::")
     attempts = 0
     began = site.cluster.clock.now
-    while site.act(NdbData, "start", patience="50s")[0] != SUCCESS:
+    while site.act(NdbData, "start", absent_node_timeout="50s")[0] != SUCCESS:
         attempts += 1
         assert site.hosts["n1"].spawned == []
         assert attempts < 9
@@ -241,10 +241,10 @@ def test_one_that_comes_back_just_now_is_not_given_up(site: Site) -> None:
     """It was away for longer than anybody wants to wait, and its start begins a few seconds after the others'."""
     site.holds("n1", 90)
     site.says("n2", "wait:1:90::")
-    assert site.act(NdbData, "start", patience="60s")[0] == ERR_GENERIC
+    assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
     site.cluster.clock.sleep(60)
     site.cluster.clock.at(HEARING - 2, lambda: site.says("n3", "wait:1:200:n1=90,n2=90:"))
-    assert site.act(NdbData, "start", patience="60s") == (SUCCESS, "")
+    assert site.act(NdbData, "start", absent_node_timeout="60s") == (SUCCESS, "")
     assert "--nowait-nodes" not in " ".join(site.hosts["n1"].spawned[0])
 
 
@@ -419,7 +419,7 @@ def test_a_node_whose_every_start_fails_is_given_up_by_the_others(site: Site) ->
     def tries() -> None:
         assert site.act(NdbData, "start", "n2")[0] == ERR_GENERIC
 
-    while site.act(NdbData, "start", patience="60s", timeout=600)[0] != SUCCESS:
+    while site.act(NdbData, "start", absent_node_timeout="60s", timeout=600)[0] != SUCCESS:
         assert site.cluster.clock.now - began < 200
         tries()
     assert any("no longer waiting for n2" in line for line in site.log.lines)
@@ -429,10 +429,10 @@ def test_a_node_whose_every_start_fails_is_given_up_by_the_others(site: Site) ->
 def test_an_absence_of_long_ago_does_not_count(site: Site) -> None:
     site.holds("n1", 90)
     site.says("n2", "wait:1:90::")
-    assert site.act(NdbData, "start", patience="60s")[0] == ERR_GENERIC
+    assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
     site.act(NdbData, "stop")
     site.cluster.clock.sleep(7 * 86400)
-    assert site.act(NdbData, "start", patience="60s")[0] == ERR_GENERIC
+    assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
     assert site.hosts["n1"].spawned == []
 
 
@@ -452,7 +452,7 @@ def test_a_diverged_data_node_neither_starts_nor_joins_until_it_is_discarded(sit
     assert any("ndb_11_fs.discarded-" in path for path in host.files.content)
 
 
-@pytest.mark.parametrize("given", [{}, {"patience": "48h"}, {"patience": "soon"}])
+@pytest.mark.parametrize("given", [{}, {"absent_node_timeout": "48h"}, {"patience": "soon"}])
 def test_data_nodes_wait_for_an_absent_node_unless_a_valid_timeout_is_set(site: Site, given: dict[str, str]) -> None:
     site.holds("n1", 90)
     site.says("n2", "wait:1:90::")

@@ -173,13 +173,13 @@ def test_a_node_that_stays_away_is_given_up_and_forgotten(cluster: FakeCluster) 
     publish_states(cluster, n2="data")
     began = cluster.clock.now
     while cluster.clock.now - began < 60:
-        rc, reason = node.act("start", timeout=240, patience="60s")
+        rc, reason = node.act("start", timeout=240, absent_node_timeout="60s")
         assert rc == ERR_GENERIC
         assert "nobody has started n3" in reason
         assert node.act("stop") == (SUCCESS, "")
-    assert node.act("start", timeout=240, patience="60s")[0] == ERR_GENERIC, "n2 still waits for it"
+    assert node.act("start", timeout=240, absent_node_timeout="60s")[0] == ERR_GENERIC, "n2 still waits for it"
     publish_states(cluster, n2=claim(999.0))
-    assert node.act("start", timeout=240, patience="60s") == (SUCCESS, "")
+    assert node.act("start", timeout=240, absent_node_timeout="60s") == (SUCCESS, "")
     assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
     assert removed(node, "n3")
     assert any("n3 is forgotten as a member" in line for line in node.log.lines)
@@ -522,7 +522,7 @@ def test_data_of_a_broker_that_went_over_to_khepri_are_data(cluster: FakeCluster
 def test_whose_data_are_older_lets_the_other_one_go_first(cluster: FakeCluster) -> None:
     node = dead(cluster, written=1000.0)
     publish_states(cluster, n2=claim(1001.0))
-    node.act("start", timeout=240, patience="1s")
+    node.act("start", timeout=240, absent_node_timeout="1s")
     node.act("stop")
 
     def comes_up() -> None:
@@ -531,7 +531,7 @@ def test_whose_data_are_older_lets_the_other_one_go_first(cluster: FakeCluster) 
         node.host.on_spawn = node.come_up
 
     cluster.clock.at(8, comes_up)
-    assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
+    assert node.act("start", timeout=240, absent_node_timeout="1s") == (SUCCESS, "")
     assert not node.calls_to("forget_cluster_node")
 
 
@@ -539,7 +539,7 @@ def test_two_that_go_first_at_once_look_again(cluster: FakeCluster) -> None:
     """The other one's word comes after this node has decided: whoever reads both lets go."""
     node = dead(cluster, written=1000.0)
     publish_states(cluster, n2=claim(999.0))
-    node.act("start", timeout=240, patience="1s")
+    node.act("start", timeout=240, absent_node_timeout="1s")
     node.act("stop")
     publish = cluster.write
 
@@ -551,7 +551,7 @@ def test_two_that_go_first_at_once_look_again(cluster: FakeCluster) -> None:
 
     cluster.write = write  # type: ignore[method-assign]
     began = cluster.clock.now
-    node.act("start", timeout=15, patience="1s")
+    node.act("start", timeout=15, absent_node_timeout="1s")
     assert cluster.clock.now - began >= 10
     assert not node.calls_to("forget_cluster_node")
     assert any("not going first after all: n2 is forming the cluster" in line for line in node.log.lines)
@@ -585,19 +585,19 @@ def test_a_forgotten_node_keeps_nobody_from_going_on(cluster: FakeCluster) -> No
     assert {word for name, key, word in cluster.history if key != MARK and name == "n2"} == {LEFT, None}
     node = dead(cluster, written=1000.0)
     publish_states(cluster, n2=LEFT)
-    node.act("start", timeout=240, patience="1s")
+    node.act("start", timeout=240, absent_node_timeout="1s")
     node.act("stop")
-    assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
+    assert node.act("start", timeout=240, absent_node_timeout="1s") == (SUCCESS, "")
     assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
 
 
 def test_a_node_is_forgotten_once_though_the_start_that_did_it_got_no_further(cluster: FakeCluster) -> None:
     node = dead(cluster, written=1000.0)
     publish_states(cluster, n2=claim(999.0))
-    node.act("start", timeout=240, patience="1s")
+    node.act("start", timeout=240, absent_node_timeout="1s")
     node.act("stop")
     node.members.remove("rabbit@n3")
-    assert node.act("start", timeout=240, patience="1s") == (SUCCESS, "")
+    assert node.act("start", timeout=240, absent_node_timeout="1s") == (SUCCESS, "")
     assert len(node.calls_to("force_boot")) == 1
     assert removed(node, "n3")
 
@@ -606,11 +606,11 @@ def test_without_patience_s_end_or_quorum_nobody_is_forgotten(cluster: FakeClust
     node = dead(cluster, written=1000.0)
     publish_states(cluster, n2=claim(999.0))
     for _ in range(30):
-        node.act("start", timeout=240, patience="0")
+        node.act("start", timeout=240, absent_node_timeout="0")
         node.act("stop")
     cluster.partition(["n1"], ["n2"], ["n3"])
     for _ in range(30):
-        node.act("start", timeout=240, patience="60s")
+        node.act("start", timeout=240, absent_node_timeout="60s")
         node.act("stop")
     assert not node.calls_to("forget_cluster_node")
 

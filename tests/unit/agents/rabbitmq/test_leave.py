@@ -87,7 +87,9 @@ def test_a_stop_waits_until_a_mirror_is_filled(cluster: FakeCluster) -> None:
     assert said[1].endswith("no queue needs this broker now")
 
 
-@pytest.mark.parametrize(("given", "longest"), [({}, 20), ({"handover": "5s"}, 5), ({"handover": "10m"}, 36)])
+@pytest.mark.parametrize(
+    ("given", "longest"), [({}, 20), ({"stop_sync_timeout": "5s"}, 5), ({"stop_sync_timeout": "10m"}, 36)]
+)
 def test_a_stop_that_waits_in_vain_ends_in_time_and_says_so(
     cluster: FakeCluster, given: dict[str, str], longest: int
 ) -> None:
@@ -135,7 +137,7 @@ def test_what_waits_for_nothing(cluster: FakeCluster, why: str) -> None:
         assert node.act("monitor", depth=10)[0] == ERR_GENERIC
         node.host.ran.clear()
     # A broker that accepts and does not answer costs the half second that it is given for a sign of life.
-    assert stop(node, **({"handover": "0"} if why == "no wait" else {})) < 3
+    assert stop(node, **({"stop_sync_timeout": "0"} if why == "no wait" else {})) < 3
     assert not [argv for argv in node.host.ran if "rabbitmq-queues" in argv[0]]
 
 

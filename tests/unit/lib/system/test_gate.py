@@ -103,7 +103,7 @@ def test_without_a_packet_filter_the_service_starts_all_the_same(host: FakeHost)
 
 
 def test_it_can_be_turned_off(host: FakeHost, filter_: Filter) -> None:
-    assert run_action(Keystone, host, "start", {"gate": "false"}) == (SUCCESS, "")
+    assert run_action(Keystone, host, "start", {"block_port": "false"}) == (SUCCESS, "")
     assert filter_.events == ["spawn"]
 
 
@@ -169,7 +169,7 @@ def test_a_service_that_will_not_answer_is_stopped_at_once(host: FakeHost, filte
     if state == "dead":
         process.end(-9)
     begun = host.clock.now
-    assert run_action(Keystone, host, "stop", {"gate": "false"} if state == "no gate" else None) == (SUCCESS, "")
+    assert run_action(Keystone, host, "stop", {"block_port": "false"} if state == "no gate" else None) == (SUCCESS, "")
     assert "close" not in filter_.events
     assert host.clock.now - begun < 2
 
@@ -303,5 +303,5 @@ def test_rules_are_removed_after_parameters_changed(host: FakeHost, filter_: Fil
         ("ip6tables", "INPUT", "--dport", "1", "--comment", f"quorate:{name}", "-j", "REJECT") for name in ("r1", "r10")
     )
     filter_.rules += [ours, other, ours]
-    assert run_action(Keystone, host, action, {"gate": "false"}) == (SUCCESS, "")
+    assert run_action(Keystone, host, action, {"block_port": "false"}) == (SUCCESS, "")
     assert filter_.rules == [other]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.launch import CLASSES, load
+from quorate.agents.registry import CLASSES, load
 from quorate.lib.ocf.daemon import RUN_DIR, Daemon
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost, Result
