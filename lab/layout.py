@@ -10,6 +10,7 @@ from pathlib import Path
 
 from quorate.cib.topology import reader
 from quorate.cib.topology.model import Node, Topology
+from quorate.lab import paths
 from quorate.lib.errors import Problem
 
 DEFAULT_NAME = "quorate"
@@ -138,3 +139,12 @@ def _address(node: Node) -> ipaddress.IPv4Address:
         return ipaddress.IPv4Address(node.address)
     except ValueError:
         raise Problem(f"node {node.name!r}: a lab needs an IPv4 address, not {node.address!r}") from None
+
+
+def state_dir(name: str) -> Path:
+    """Return the directory with the secrets, record and disks of lab *name*. Raises Problem for an invalid name.
+
+    The name is validated because this directory is deleted with the lab: an empty name would select every lab.
+    """
+    check_name(name)
+    return paths.state() / "labs" / name

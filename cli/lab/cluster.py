@@ -168,7 +168,7 @@ def shell(name: str, node: str) -> None:
     Examples:
       quorate lab shell n2
     """
-    from quorate.lab.docker.terminal import interactive
+    from quorate.lab.cluster.terminal import interactive
 
     opened = _open(name)
     sys.exit(interactive(opened, node or opened.nodes[0], ["bash", "-l"]))

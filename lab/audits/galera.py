@@ -6,12 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorate.lab.audits.evidence import Answer, Audit, Evidence, Opinion, Question
+from quorate.lab.cluster.database import CLIENT, GALERA_STATUS, parse_rows
 
-CLIENT = ("mariadb", "--batch", "--skip-column-names")
-STATUS = """\
-SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN
- ('WSREP_CLUSTER_STATUS', 'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID', 'WSREP_LOCAL_STATE_COMMENT', 'WSREP_READY');
-"""
 _COMMITTED = """\
 SELECT '{}', VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED';
 """
@@ -28,7 +24,7 @@ EXECUTE look;
 STATE = Question(
     "galera",
     CLIENT,
-    stdin=STATUS + _COMMITTED.format("before") + _CHECKSUMS + _COMMITTED.format("after"),
+    stdin=GALERA_STATUS + _COMMITTED.format("before") + _CHECKSUMS + _COMMITTED.format("after"),
     timeout=18,
 )
 
@@ -45,7 +41,7 @@ class State:
 
 def parse(text: str) -> State:
     """The rows that :data:`STATE`, or :data:`STATUS` alone, prints. A node that broke off has nothing *after* (-1)."""
-    rows = dict(line.split("\t", 1) for line in text.splitlines() if "\t" in line)
+    rows = parse_rows(text)
     status = {name.lower(): value for name, value in rows.items() if name.startswith("WSREP_")}
     tables = {name: value for name, value in rows.items() if "." in name}
     return State(status, int(rows.get("before", -1)), int(rows.get("after", -1)), tables)

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
+from quorate.lab.chaos.restore import reset_brokers
 from quorate.lab.cluster import health, ndb, sentinels
 from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
@@ -176,7 +177,7 @@ def _cases(
         health.wait_serving(lab)
         # Brokers that began without data lack the monitors' login, too. Pacemaker begins monitors whose first result
         # was "degraded" anew whenever it does anything, and the node that recovers has to share the machine with them.
-        health.reset_brokers(lab)
+        reset_brokers(lab)
         lab.cleanup()
         health.wait_serving(lab)
         if watched:
@@ -299,4 +300,4 @@ def _restore(lab: Lab, former: str) -> None:
     helpers.retry(partial(lab.load_cib, former))
     helpers.retry(lab.cleanup)
     health.wait_serving(lab, 2 * RECOVERY_TIMEOUT)
-    health.reset_brokers(lab)
+    reset_brokers(lab)

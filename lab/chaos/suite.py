@@ -7,11 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from quorate.lab.chaos import runner
+from quorate.lab.chaos.restore import LabRestorer
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import health, state
+from quorate.lab.cluster import state
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
@@ -49,7 +50,7 @@ def run_all(
     left_out = skipped(scenarios, lab)
     if len(scenarios) == 1 and left_out:
         raise Problem("; ".join(f"scenario {name}: {why}" for name, why in left_out.items()))
-    keeper = health.LabRestorer(lab, mend, progress)
+    keeper = LabRestorer(lab, mend, progress)
     before, clean, last = "", False, ""
     for scenario in scenarios:
         if scenario.name in left_out:

@@ -18,13 +18,13 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
-from quorate.lab.cluster import config, provision, state
-from quorate.lab.cluster.config import File, gateway_files, node_files
+from quorate.lab.cluster import config, iptables, provision, state
+from quorate.lab.cluster.config import gateway_files, node_files
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.state import Record
 from quorate.lab.docker import archive, containers, disks
-from quorate.lab.faults import firewall
+from quorate.lab.docker.archive import File
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.layout import read_topology
 from quorate.lab.progress import Progress
@@ -238,9 +238,9 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
                     lab.container(node).unpause()
                 lab.power_on(node)
             lab.wait_online(FORM)
-    for node in firewall.nodes_with_rules(lab):
+    for node in iptables.nodes_with_rules(lab):
         with progress.step(f"{node}: removing what a run that was killed left of its cut"):
-            lab.exec(node, ["sh", "-s"], stdin=firewall.REMOVE)
+            lab.exec(node, ["sh", "-s"], stdin=iptables.REMOVE)
     outdated = [node for node in lab.nodes if _code_of(lab, node) != image]
     if outdated:
         with progress.step(f"new agents for {', '.join(outdated)}"):

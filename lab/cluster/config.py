@@ -6,10 +6,11 @@ Pure. A file that holds a secret is readable by root and its service alone, and 
 from __future__ import annotations
 
 import base64
-from dataclasses import dataclass
 
 from quorate.cib.topology.model import Node
 from quorate.lab.cluster.secrets import Secrets
+from quorate.lab.docker.archive import File
+from quorate.lab.docker.containers import ACCEPT_QUEUE, GATEWAY_PROGRAM, GATEWAY_SECRET
 from quorate.lab.layout import Layout
 
 TOKEN_MS = 1000
@@ -23,25 +24,10 @@ CHECK_USER = "haproxy"
 AMQP_USER = "openstack"
 FENCING_SECRET = "/etc/quorate/fencing.secret"
 AMQP_LOGIN = "/etc/quorate/rabbitmq.login"
-GATEWAY_SECRET = "/etc/quorate/gateway.secret"
-GATEWAY_PROGRAM = "/usr/lib/quorate-lab/gateway.py"
-ACCEPT_QUEUE = 4096
-"""Connections that may wait for a broker to accept them; the kernel of a node has to allow as many (somaxconn)."""
 SHA2 = "caching_sha2_password"
 """How a user proves itself to MySQL 9, which knows no older way."""
 GALERA_SERVING = (b"4", b"2")
 """``wsrep_local_state``: Synced, and Donor/Desynced, which serves too (a donor may be the last node that does)."""
-
-
-@dataclass(frozen=True)
-class File:
-    """One file of a container. *owner* and *group* are names that the image knows."""
-
-    path: str
-    content: bytes
-    owner: str = "root"
-    group: str = "root"
-    mode: int = 0o644
 
 
 def node_files(layout: Layout, secrets: Secrets, node: Node, *, ndb: bool = False) -> tuple[File, ...]:

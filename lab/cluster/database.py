@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from quorate.lab.audits.galera import CLIENT
 from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-# Galera's and MySQL Cluster's names; a server knows only its own.
+CLIENT = ("mariadb", "--batch", "--skip-column-names")
+GALERA_STATUS = """\
+SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN
+ ('WSREP_CLUSTER_STATUS', 'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID', 'WSREP_LOCAL_STATE_COMMENT', 'WSREP_READY');
+"""
+# Lists both Galera and NDB variables. A server returns only those it has.
 _QUESTION = """\
 SELECT 'version', VERSION();
 SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_local_state_comment', 'wsrep_cluster_status', 'wsrep_cluster_size',
  'Ndb_cluster_node_id', 'Ndb_number_of_ready_data_nodes', 'Ndb_number_of_data_nodes');
 """
+
+
+def parse_rows(output: str) -> dict[str, str]:
+    """Parse two-column, tab-separated output of :data:`CLIENT` into a mapping."""
+    return dict(line.split("\t", 1) for line in output.splitlines() if "\t" in line)
 
 
 def places(lab: Lab) -> dict[str, str]:
@@ -35,7 +43,7 @@ def places(lab: Lab) -> dict[str, str]:
 
 def place(said: str) -> str:
     """The rows that a server has *said*, in words."""
-    status: Mapping[str, str] = dict(line.split("\t", 1) for line in said.splitlines() if "\t" in line)
+    status = parse_rows(said)
     words = status.get("version", "?")
     if "Ndb_cluster_node_id" in status:
         ready, all_of_them = status.get("Ndb_number_of_ready_data_nodes"), status.get("Ndb_number_of_data_nodes")

@@ -21,12 +21,12 @@ from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import secrets as secret_store
 from quorate.lab.cluster import state
-from quorate.lab.cluster.config import File
 from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon, pending_operations
 from quorate.lab.docker import archive, containers, engine
 from quorate.lab.docker import exec as remote
+from quorate.lab.docker.archive import File
 from quorate.lab.docker.exec import ExecResult
-from quorate.lab.layout import Layout, make_layout, read_topology
+from quorate.lab.layout import Layout, make_layout, read_topology, state_dir
 from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class Lab:
         self.topology = topology
         self.client = client
         self.layout: Layout = make_layout(name, topology.nodes)
-        self.folder: Path = state.folder(name)
+        self.folder: Path = state_dir(name)
 
     # -- who is there ------------------------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ from quorate.lab import layout, paths
 from quorate.lab.cluster import health
 from quorate.lab.cluster import state as record
 from quorate.lab.cluster.crm_mon import clones_of
-from quorate.lab.faults import helpers
+from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES
@@ -184,10 +184,9 @@ def kill(lab: Lab, node: str) -> int:
     pid = await_status(lab, node).pid
     lab.exec(node, ["kill", "-KILL", str(pid)], timeout=10)
     # One that nobody has waited for yet is gone too.
-    gone = ["sh", "-c", f"! grep -qs '^State:.[^ZX]' /proc/{pid}/status"]
-    helpers.wait_until(
-        f"node {node}: the sentinel (pid {pid}) gone", lambda: not lab.exec(node, gone, timeout=10, check=False).rc, 10
-    )
+    alive = ["grep", "-qs", "^State:.[^ZX]", f"/proc/{pid}/status"]
+    problem = f"node {node}: the sentinel (pid {pid}) is still running"
+    _await(lambda: [] if lab.exec(node, alive, timeout=10, check=False).rc else [problem], 10)
     return pid
 
 
@@ -253,7 +252,7 @@ def loaded(lab: Lab, progress: Progress | None = None) -> Iterator[None]:
     for node in lab.nodes:
         if lab.exec(node, ["test", "-x", PROGRAM], timeout=10, check=False).rc:
             raise Problem(f"node {node} has no {PROGRAM}: run `quorate lab up --name {lab.name}`")
-    with helpers.healed_by(partial(_restore, lab, former)):
+    with healed_by(partial(_restore, lab, former)):
         with progress.step("loading the CIB with the sentinel"):
             lab.load_cib(wanted)
             lab.wait_healthy(_WHOLE)
@@ -266,10 +265,10 @@ def _restore(lab: Lab, former: str) -> None:
     """The configuration of *former*, no daemon, and no failure that a measurement left."""
     # While the sentinel's failures still have a resource that they belong to. Pacemaker knows the daemons again
     # afterwards: those that it does not know it would not stop.
-    helpers.retry(lab.cleanup)
-    helpers.retry(partial(lab.load_cib, former))
+    retry(lab.cleanup)
+    retry(partial(lab.load_cib, former))
     _await(partial(_left, lab), _GONE)
-    helpers.retry(lab.cleanup)
+    retry(lab.cleanup)
     lab.wait_healthy(_WHOLE)
 
 

@@ -10,8 +10,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from quorate.lab import paths
-from quorate.lab.layout import check_name
+from quorate.lab.layout import state_dir
 from quorate.lib.errors import Failed
 
 _FILE = "record.json"
@@ -27,19 +26,10 @@ class Record:
     provisioned: bool = False
 
 
-def folder(name: str) -> Path:
-    """The folder of the lab *name*: secrets and record, for its owner's eyes. A :class:`Problem` if none has the name.
-
-    The check stands here because the folder is removed with the lab: an empty name's would hold every lab.
-    """
-    check_name(name)
-    return paths.state() / "labs" / name
-
-
 def read(name: str) -> Record | None:
     """The record of the lab *name*; None when there is none, or none that can be read."""
     try:
-        kept = json.loads((folder(name) / _FILE).read_text(encoding="utf-8"))
+        kept = json.loads((state_dir(name) / _FILE).read_text(encoding="utf-8"))
         return Record(**{**kept, "containers": tuple(kept["containers"])})
     except (OSError, ValueError, TypeError, KeyError):
         return None
@@ -47,12 +37,12 @@ def read(name: str) -> Record | None:
 
 def write(name: str, record: Record) -> None:
     """Keep *record* as that of the lab *name*."""
-    _write(folder(name) / _FILE, json.dumps(asdict(record), indent=1))
+    _write(state_dir(name) / _FILE, json.dumps(asdict(record), indent=1))
 
 
 def topology_file(name: str) -> Path:
     """Where the topology that the lab *name* was made from is kept."""
-    return folder(name) / _TOPOLOGY
+    return state_dir(name) / _TOPOLOGY
 
 
 def save_topology(name: str, text: str) -> None:
@@ -62,9 +52,9 @@ def save_topology(name: str, text: str) -> None:
 
 def forget(name: str) -> None:
     """Remove the lab's folder, and the folder of labs when it was the last one."""
-    shutil.rmtree(folder(name), ignore_errors=True)
+    shutil.rmtree(state_dir(name), ignore_errors=True)
     try:
-        folder(name).parent.rmdir()
+        state_dir(name).parent.rmdir()
     except OSError:
         pass
 
@@ -75,7 +65,7 @@ def locked(name: str, file: str = "lock", busy: str = "being changed") -> Iterat
 
     Raises :class:`Failed` when somebody does already; *busy* says what.
     """
-    home = folder(name)
+    home = state_dir(name)
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (home / file).open("w") as held:
         try:

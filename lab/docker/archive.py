@@ -9,11 +9,21 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.lab.cluster.config import File
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
+
+
+@dataclass(frozen=True)
+class File:
+    """A file to write into a container. *owner* and *group* must be account names in the image."""
+
+    path: str
+    content: bytes
+    owner: str = "root"
+    group: str = "root"
+    mode: int = 0o644
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,6 @@ import docker.types
 
 from quorate.cib.topology.model import Node
 from quorate.lab import paths
-from quorate.lab.cluster.config import ACCEPT_QUEUE, GATEWAY_PROGRAM, GATEWAY_SECRET
 from quorate.lab.docker import disks, engine
 from quorate.lab.layout import Layout, kernel_routes, overlapping
 from quorate.lib.errors import Failed, Problem
@@ -25,6 +24,10 @@ IMAGE_TAG_LABEL = "quorate.layer"
 """Label of a container: what a code update cannot change (the image layer below our code, our configuration)."""
 
 BOOT = "/usr/lib/quorate-lab/boot"
+GATEWAY_SECRET = "/etc/quorate/gateway.secret"
+GATEWAY_PROGRAM = "/usr/lib/quorate-lab/gateway.py"
+ACCEPT_QUEUE = 4096
+"""RabbitMQ's listen backlog. The node's ``net.core.somaxconn`` must be at least this large."""
 NODE_MEMORY = "4g"
 GATEWAY_MEMORY = "128m"
 _ROUTES = Path("/proc/net/route")

@@ -17,9 +17,8 @@ from pathlib import Path
 import docker
 import docker.errors
 
-from quorate.lab.cluster import state as record
 from quorate.lab.docker import engine
-from quorate.lab.layout import Layout
+from quorate.lab.layout import Layout, state_dir
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed
 
@@ -198,7 +197,7 @@ def _mount_point(path: Path) -> Path:
 
 
 def _folder(lab: str) -> Path:
-    return record.folder(lab) / "disks"
+    return state_dir(lab) / "disks"
 
 
 def _command(*argv: str) -> None:

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.lab.cluster.iptables import CHAIN, REMOVE
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.partitions import Pair
@@ -26,7 +27,6 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-CHAIN = "QUORATE-CHAOS"
 _SAVED = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([\d.]+)/32 (.*)")
 _LOOK = 0.5
 _ASK = 10.0
@@ -75,14 +75,6 @@ def install_script(rules: Sequence[str]) -> str:
     lines = ["*filter", f":{CHAIN} - [0:0]", *rules, f"-I INPUT 1 -j {CHAIN}", "COMMIT"]
     body = "\n".join(lines)
     return f"{REMOVE}iptables-restore -w --noflush <<'EOF'\n{body}\nEOF\n"
-
-
-REMOVE = f"""\
-set -e
-while iptables -w -C INPUT -j {CHAIN} 2>/dev/null; do iptables -w -D INPUT -j {CHAIN}; done
-if iptables -w -n -L {CHAIN} >/dev/null 2>&1; then iptables -w -F {CHAIN}; iptables -w -X {CHAIN}; fi
-"""
-"""The shell commands that leave nothing of the chain; nothing there is fine."""
 
 
 def dropped_packets(saved: str) -> dict[str, int]:
@@ -272,8 +264,3 @@ def dropping(lab: Lab, drops: Drops) -> Iterator[str]:
     cut = Cut(lab, drops)
     with helpers.healed_by(cut.remove):
         yield cut.install()
-
-
-def nodes_with_rules(lab: Lab) -> tuple[str, ...]:
-    """The running nodes that hold anything of our chain."""
-    return tuple(node for node in lab.running() if CHAIN in lab.exec(node, ["iptables-save"], timeout=_ASK).out)

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-import docker.errors
-import requests.exceptions
-
 from quorate.lab.faults.base import NotInjected
+from quorate.lab.healing import HEALING_TIMEOUT
+from quorate.lab.healing import healed_by as healed_by
+from quorate.lab.healing import retry as retry
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -24,11 +23,6 @@ ALL = 0
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
 _WORDS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
 _OFF = ("created", "exited", "dead")
-_PAUSE = 0.5
-ENGINE_ERRORS = (docker.errors.APIError, requests.exceptions.RequestException)
-"""How the engine says that it does not do something, or is not there."""
-_HEALING = 20.0
-"""Seconds that one step of healing gets: more than an engine needs to come back."""
 
 
 def suffix(which: Which) -> str:
@@ -102,19 +96,6 @@ def unfreeze(lab: Lab, node: str) -> None:
     retry(step)
 
 
-def retry(step: Callable[[], object], patience: float = _HEALING) -> None:
-    """Do *step* until it succeeds; after *patience* seconds raises what it raised."""
-    until = time.monotonic() + patience
-    while True:
-        try:
-            step()
-            return
-        except (Failed, *ENGINE_ERRORS):
-            if time.monotonic() > until:
-                raise
-            time.sleep(_PAUSE)
-
-
 def wait_until(what: str, seen: Callable[[], bool], patience: float, pause: float = 0.1) -> None:
     """Until *seen*, at most *patience* seconds; then :class:`NotInjected` says that *what* did not happen."""
     until = time.monotonic() + patience
@@ -124,7 +105,7 @@ def wait_until(what: str, seen: Callable[[], bool], patience: float, pause: floa
         time.sleep(pause)
 
 
-def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], patience: float = _HEALING) -> None:
+def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], patience: float = HEALING_TIMEOUT) -> None:
     """Do *step* on *node* until it succeeds, as long as the node's power is on.
 
     A node that is fenced while it is being healed loses what its memory held, and a booting one answers late.
@@ -139,30 +120,3 @@ def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], patienc
                 raise
 
     retry(unless_off, patience)
-
-
-@contextmanager
-def healed_by(*steps: Callable[[], object]) -> Iterator[None]:
-    """Leaving the context does every one of *steps*, whatever happened inside and whichever of them fail.
-
-    A failed step is a :class:`Failed` at the end; when something is on its way out already it only adds to that.
-    """
-    try:
-        yield
-    except BaseException as error:
-        for trouble in _all(steps):
-            error.add_note(f"healing: {trouble}")
-        raise
-    troubles = _all(steps)
-    if troubles:
-        raise Failed(f"healing is incomplete: {'; '.join(troubles)}")
-
-
-def _all(steps: Sequence[Callable[[], object]]) -> list[str]:
-    troubles = []
-    for step in steps:
-        try:
-            step()
-        except Exception as error:
-            troubles.append(str(error) or type(error).__name__)
-    return troubles

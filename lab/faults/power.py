@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.healing import ENGINE_ERRORS
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ class Power:
             raise NotInjected(f"node {node}: it is {before[0]} already, it cannot be hurt")
         try:
             return self._do(lab, node, before)
-        except helpers.ENGINE_ERRORS as error:
+        except ENGINE_ERRORS as error:
             raise NotInjected(f"node {node}: {self.kind}: the engine did not do it: {error}") from error
 
     def _do(self, lab: Lab, node: str, before: tuple[str, str]) -> str:

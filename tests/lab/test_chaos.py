@@ -26,9 +26,9 @@ from quorate.lab import history
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN
+from quorate.lab.cluster import iptables
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import engine
-from quorate.lab.faults import firewall
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.process import Signal
 
@@ -77,14 +77,14 @@ def test_an_interrupted_run_heals_and_reports(lab: Lab, tmp_path: Path, number: 
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
         wait_for(folder / name / "history.jsonl", '"name":"injected"')
-        cut = firewall.nodes_with_rules(lab)
+        cut = iptables.nodes_with_rules(lab)
         process.send_signal(number)
         out, _ = process.communicate(timeout=60)
     finally:
         process.kill()
     assert len(cut) == 2, "the fault was not there when the run was interrupted"
     assert process.returncode == 130, out
-    assert firewall.nodes_with_rules(lab) == ()
+    assert iptables.nodes_with_rules(lab) == ()
     assert verdicts(folder) == {name: UNKNOWN}
     assert name in (folder / "index.html").read_text()
     seen = history.read_history(folder / name / "history.jsonl")

@@ -21,6 +21,7 @@ from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import containers, engine
 from quorate.lab.docker.exec import ExecTimeout
 from quorate.lab.images import layers
+from quorate.lab.layout import state_dir
 from quorate.lab.logs import collect
 from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support.lab.release import RELEASE, TOPOLOGY
@@ -245,7 +246,7 @@ def second() -> Iterator[str]:
     client = engine.connect()
     try:
         assert not containers.of_lab(client, name)
-        assert not state.folder(name).exists()
+        assert not state_dir(name).exists()
     finally:
         bringup.down(name, client)
 
@@ -276,7 +277,7 @@ def test_a_lab_that_runs_is_not_given_up_for_one_that_cannot_be(lab: Lab, monkey
         patch.setenv("QUORATE_STATE", elsewhere)
         with pytest.raises(Problem, match=f"the lab '{lab.name}' is running and belongs to another checkout"):
             bring_up_second(lab.name, None)
-        assert not state.folder(lab.name).exists()
+        assert not state_dir(lab.name).exists()
     assert lab.running() == lab.nodes
     assert lab.health_problems() == ()
 

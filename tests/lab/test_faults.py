@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from quorate.lab import services
+from quorate.lab.cluster import iptables
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import disks
 from quorate.lab.faults import firewall, helpers
@@ -39,10 +40,10 @@ def reaches(lab: Lab, source: str, destination: str, port: int) -> bool:
 
 def nothing_left(lab: Lab) -> None:
     """No rule of ours, and no process of a service that is stopped."""
-    assert firewall.nodes_with_rules(lab) == ()
+    assert iptables.nodes_with_rules(lab) == ()
     for node in lab.nodes:
         rules = lab.exec(node, ["iptables-save"]).out
-        assert firewall.CHAIN not in rules
+        assert iptables.CHAIN not in rules
         for service in services.SERVICES:
             states = lab.exec(node, ["ps", "-o", "stat=", "-C", ",".join(service.commands)], check=False).out.split()
             assert not [state for state in states if state.startswith("T")], f"{service.name} on {node} is stopped"

@@ -9,6 +9,7 @@ import docker
 import pytest
 
 from quorate.lab.cluster import bringup, secrets, state
+from quorate.lab.layout import state_dir
 from quorate.lab.logs import collect
 from quorate.lib.errors import Failed, Problem
 
@@ -19,7 +20,7 @@ def _own_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_secrets_are_made_once_and_kept_closed() -> None:
-    home = state.folder("alpha")
+    home = state_dir("alpha")
     first = secrets.load_or_generate(home)
     assert secrets.load_or_generate(home).values() == first.values()
     assert home.stat().st_mode & 0o777 == 0o700
@@ -27,7 +28,7 @@ def test_secrets_are_made_once_and_kept_closed() -> None:
 
 
 def test_broken_secrets_are_one_sentence() -> None:
-    home = state.folder("alpha")
+    home = state_dir("alpha")
     secrets.load_or_generate(home)
     (home / secrets.FILE).write_text("{}")
     with pytest.raises(Failed, match="does not hold a lab's secrets"):
@@ -42,7 +43,7 @@ def test_a_record_is_read_back() -> None:
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"release": 12}', '{"containers": [], "what": 1}'])
 def test_a_record_that_cannot_be_read_is_none(text: str) -> None:
-    home = state.folder("alpha")
+    home = state_dir("alpha")
     home.mkdir(parents=True)
     (home / "record.json").write_text(text)
     assert state.read("alpha") is None

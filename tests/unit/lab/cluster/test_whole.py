@@ -15,8 +15,8 @@ import pytest
 from quorate.lab import services
 from quorate.lab.audits import runner
 from quorate.lab.audits.runner import Finding
+from quorate.lab.chaos import restore, suite
 from quorate.lab.chaos import runner as run
-from quorate.lab.chaos import suite
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.cluster import health
@@ -46,7 +46,7 @@ class Lab:
         self.asked: list[str] = []
         """The CIB that each round of audits compared with."""
 
-    def missing(self) -> tuple[str, ...]:
+    def health_problems(self) -> tuple[str, ...]:
         return self.lacks
 
     def clones(self) -> dict[str, int]:
@@ -82,7 +82,7 @@ def lab(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
 
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     monkeypatch.setattr(runner, "audit", audited)
-    monkeypatch.setattr(services.Service, "silent", lambda self, address, timeout=2.0: "")
+    monkeypatch.setattr(services.Service, "connection_problem", lambda self, address, timeout=2.0: "")
     monkeypatch.setattr(health, "PATIENCE", 0.0)
     return made
 
@@ -105,7 +105,9 @@ def test_a_service_that_is_silent_is_wanting_before_the_cluster_has_noticed(
 ) -> None:
     assert health.health_problems(lab) == ()
     silent = {"n2": "does not answer (timed out)"}
-    monkeypatch.setattr(services.Service, "silent", lambda self, address, timeout=2.0: silent.get(address, ""))
+    monkeypatch.setattr(
+        services.Service, "connection_problem", lambda self, address, timeout=2.0: silent.get(address, "")
+    )
     assert health.health_problems(lab) == ("galera on n2 does not answer (timed out)",)
     with pytest.raises(Failed, match="'fake' is not whole after 0 s: galera on n2 does not answer"):
         health.wait_serving(lab, 0.0)
@@ -126,11 +128,11 @@ def test_a_cluster_that_stops_answering_in_between_is_wanting(lab: Any, monkeypa
 
 def test_what_the_audits_cannot_see_is_no_finding(lab: Any) -> None:
     lab.found = (FINE, UNSEEN, DIFFERS)
-    assert health.findings(lab) == {"galera data": "table a differs"}
+    assert restore.findings(lab) == {"galera data": "table a differs"}
 
 
 def test_a_lab_that_is_whole_is_left_alone(lab: Any) -> None:
-    keeper = health.LabRestorer(lab, lab.mend)
+    keeper = restore.LabRestorer(lab, lab.mend)
     assert keeper.restore("before") == ""
     assert keeper.restore("before", audited=True) == ""
     assert lab.done == ["cleanup", "cleanup"]
@@ -142,9 +144,9 @@ def test_no_queue_of_a_former_run_is_there_to_expire_in_the_next_one(
     lab: Any, monkeypatch: pytest.MonkeyPatch, audited: bool, done: list[str]
 ) -> None:
     monkeypatch.setattr(Lab, "clones", lambda of: {"rabbitmq-clone": 0})
-    monkeypatch.setattr(health, "forget_queues", lambda of: of.done.append("queues"))
-    monkeypatch.setattr(health.provision, "amqp_user", lambda of, node: of.done.append("user"))
-    assert health.LabRestorer(lab, lab.mend).restore(audited=audited) == ""
+    monkeypatch.setattr(restore, "delete_old_queues", lambda of: of.done.append("queues"))
+    monkeypatch.setattr(restore.provision, "amqp_user", lambda of, node: of.done.append("user"))
+    assert restore.LabRestorer(lab, lab.mend).restore(audited=audited) == ""
     assert lab.done == ["cleanup", *done]
 
 
@@ -152,7 +154,7 @@ def test_no_queue_of_a_former_run_is_there_to_expire_in_the_next_one(
 def test_a_lab_that_does_not_serve_is_made_anew(lab: Any, audited: bool) -> None:
     lab.lacks = ("node n2 is offline",)
     told = Told()
-    why = health.LabRestorer(lab, lab.mend, told).restore(audited=audited)
+    why = restore.LabRestorer(lab, lab.mend, told).restore(audited=audited)
     assert why == "the lab 'fake' is not whole after 0 s: node n2 is offline"
     assert lab.done == ["cleanup", "made anew"]
     assert told.steps == ["seeing that the lab is whole", f"making the lab anew: {why}"]
@@ -160,7 +162,7 @@ def test_a_lab_that_does_not_serve_is_made_anew(lab: Any, audited: bool) -> None
 
 def test_a_lab_that_serves_but_differs_is_made_anew(lab: Any) -> None:
     lab.found = (FINE, DIFFERS)
-    keeper = health.LabRestorer(lab, lab.mend)
+    keeper = restore.LabRestorer(lab, lab.mend)
     assert keeper.restore() == "galera data: table a differs"
     assert lab.done == ["cleanup", "made anew"]
 
@@ -173,7 +175,7 @@ def test_what_is_found_in_a_lab_just_made_is_no_reason_to_make_it_again(lab: Any
         lab.found = (stray,)
 
     lab.found = (stray, DIFFERS)
-    keeper = health.LabRestorer(lab, mend)
+    keeper = restore.LabRestorer(lab, mend)
     assert keeper.restore() == "processes: a process of nobody; galera data: table a differs"
     assert keeper.restore() == ""
     lab.found = (stray, DIFFERS)
@@ -184,12 +186,12 @@ def test_what_is_found_in_a_lab_just_made_is_no_reason_to_make_it_again(lab: Any
 def test_without_means_to_make_it_anew_it_is_a_failure(lab: Any) -> None:
     lab.found = (DIFFERS,)
     with pytest.raises(Failed, match="the lab 'fake' is not whole: galera data: table a differs"):
-        health.LabRestorer(lab).restore()
+        restore.LabRestorer(lab).restore()
 
 
 def test_at_the_end_it_has_to_serve_and_keeps_what_was_found(lab: Any) -> None:
     lab.found = (DIFFERS,)
-    keeper = health.LabRestorer(lab, lab.mend)
+    keeper = restore.LabRestorer(lab, lab.mend)
     keeper.settle()
     assert lab.done == ["cleanup"]
     lab.lacks = ("no quorum",)
@@ -301,11 +303,11 @@ def test_a_signal_while_logs_are_collected_ends_the_suite(
 
     monkeypatch.setattr(run._Run, "go", lambda *given: None)
     monkeypatch.setattr(run, "_collect_evidence", look_back)
-    monkeypatch.setattr(run.collect, "note_logs", lambda of: {})
+    monkeypatch.setattr(run.collect, "log_offsets", lambda of: {})
     monkeypatch.setattr(health, "wait_serving", lambda *given: None)
     monkeypatch.setattr(Lab, "cib", lambda of: "<cib/>", raising=False)
     faults = [Scenario(name, "", Breaks(name), workloads=()) for name in "ab"]
-    monkeypatch.setattr(run, "fitting", lambda scenario, topology: scenario)
+    monkeypatch.setattr(run, "adapt_to_topology", lambda scenario, topology: scenario)
     monkeypatch.setattr(Lab, "topology", None, raising=False)
     (outcome,) = suite.run_all(faults, lab, tmp_path)
     assert outcome.interrupted

@@ -1,0 +1,18 @@
+"""The iptables chain used by network faults, and how to find and remove it."""
+
+from __future__ import annotations
+
+from quorate.lab.cluster.lab import Lab
+
+CHAIN = "QUORATE-CHAOS"
+REMOVE = f"""\
+set -e
+while iptables -w -C INPUT -j {CHAIN} 2>/dev/null; do iptables -w -D INPUT -j {CHAIN}; done
+if iptables -w -n -L {CHAIN} >/dev/null 2>&1; then iptables -w -F {CHAIN}; iptables -w -X {CHAIN}; fi
+"""
+"""The shell commands that leave nothing of the chain; nothing there is fine."""
+
+
+def nodes_with_rules(lab: Lab) -> tuple[str, ...]:
+    """The running nodes that hold anything of our chain."""
+    return tuple(node for node in lab.running() if CHAIN in lab.exec(node, ["iptables-save"], timeout=10).out)
