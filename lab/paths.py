@@ -12,6 +12,8 @@ LAB = Path(__file__).resolve().parent
 IMAGE = LAB / "image"
 DEFAULT_TOPOLOGY = LAB / "topology.yaml"
 QUORUM_TOPOLOGY = LAB / "topologies" / "quorum.yaml"
+POLLING_TOPOLOGY = LAB / "topologies" / "polling.yaml"
+HEARTBEAT_TOPOLOGY = LAB / "topologies" / "heartbeat.yaml"
 NDB_TOPOLOGY = LAB / "topologies" / "ndb.yaml"
 DATABASES = ("galera", "ndb")
 """What a lab's database can be; the first is the default."""

@@ -1,4 +1,7 @@
-# The default lab: three controllers, every service active on each of them.
+# The default lab: three controllers, each running every service and a sentinel.
+#
+# HAProxy is an ocf:heartbeat resource. The sentinel watches its process through the pid file, so its monitor is only
+# a fallback and runs every 30 s (5 s in topologies/polling.yaml).
 cluster:
   name: quorate
   options:
@@ -28,6 +31,8 @@ services:
   keystone: {}
   nova-api: {}
   dashboard: {}
+  sentinel:
+    parameters: {watch: haproxy=/run/haproxy.pid}
 
 # The services reach the database, keystone and nova-api through a haproxy on the loopback of their own node.
 # It is not one of our agents: raw resources go in as they are.
@@ -46,7 +51,7 @@ extra:
           <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
         </instance_attributes>
         <operations>
-          <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
+          <op id="haproxy-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
           <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
           <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
         </operations>

@@ -54,7 +54,7 @@ services:
   nova-api: {}
   dashboard: {}
   # Reports failures to Pacemaker when they happen; the monitors above then come every 30 s. docs/sentinel.md
-  # sentinel: {}
+  sentinel: {}
 
 # optional: an order counts when two services start or stop together; a database that fails restarts nothing.
 # mandatory: what depends on a service is stopped with it, on the same node.

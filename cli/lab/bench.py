@@ -198,14 +198,14 @@ def recovery_(
 
     \b
     Examples:
-      quorate lab recovery lab/topologies/sentinel.yaml lab/topologies/heartbeat.yaml --markdown out/recovery.md
+      quorate lab recovery lab/topology.yaml lab/topologies/heartbeat.yaml --markdown out/recovery.md
       quorate lab recovery --case "a node without power" --no-firmware
     """
     opened = open_lab(name, engine.connect())
     chosen = service(wanted)
     contenders = [recovery_time.contender(opened, path, chosen) for path in topologies or recovery_time.TOPOLOGIES]
     progress = ConsoleProgress(Console(stderr=as_json))
-    with sentinels.measuring(opened, False, progress):
+    with sentinels.measuring(opened, None, progress):
         how = recovery_time.Rounds(rounds, cases or recovery_time.CASES, firmware=not no_firmware)
         seen = recovery_time.measure(opened, chosen, contenders, how, progress)
     if as_json:

@@ -92,7 +92,7 @@ def swarm(
     )
     opened = open_lab(name, engine.connect())
     progress = ConsoleProgress(Console(stderr=as_json))
-    with sentinels.measuring(opened, False, progress):
+    with sentinels.measuring(opened, None, progress):
         report = run.measure(opened, settings, progress)
     if as_json:
         click.echo(json.dumps(report.as_json(), indent=2))

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
+from quorate.lab import paths
 from quorate.lab.chaos.restore import reset_brokers
 from quorate.lab.cluster import health, ndb, sentinels
 from quorate.lab.cluster.bringup import remove_clones
@@ -39,7 +40,7 @@ POWER_OFF, OUTAGE = "a node without power", "all without power"
 CASES = (START, KILL, RESTART, POWER_OFF, OUTAGE)
 """What happens to the service in each round, in this order. Power that nobody gives back at once is given by fencing;
 all nodes get it back together."""
-TOPOLOGIES = (sentinels.TOPOLOGY, sentinels.TOPOLOGY.with_name("heartbeat.yaml"))
+TOPOLOGIES = (paths.DEFAULT_TOPOLOGY, paths.HEARTBEAT_TOPOLOGY)
 """Who is compared unless somebody says whom: our agents with the sentinel, and the other provider's."""
 RECOVERY_TIMEOUT = 300.0
 """Seconds in which the service must be whole again."""
@@ -123,7 +124,8 @@ def contender(lab: Lab, topology: Path, service: Service) -> Contender:
     if service.clone not in clones:
         raise Problem(f"{topology}: it has no {service.name}")
     needed = _NDB if service.clone in _NDB else {service.clone}
-    return Contender(topology.stem, remove_clones(xml, set(clones) - {*needed, sentinels.CLONE}))
+    label = "sentinel" if topology.resolve() == paths.DEFAULT_TOPOLOGY else topology.stem
+    return Contender(label, remove_clones(xml, set(clones) - {*needed, sentinels.CLONE}))
 
 
 def measure(

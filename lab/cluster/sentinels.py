@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -14,8 +14,7 @@ from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab import layout, paths
-from quorate.lab.cluster import health
-from quorate.lab.cluster import state as record
+from quorate.lab.cluster import health, state
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
@@ -26,7 +25,6 @@ from quorate.lib.errors import Failed, Problem
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-TOPOLOGY = paths.LAB / "topologies" / "sentinel.yaml"
 PROGRAM = "/usr/sbin/quorate-sentinel"
 RESOURCE = "sentinel"
 CLONE = f"{RESOURCE}-clone"
@@ -212,7 +210,7 @@ def conflicts(held: str, wanted: str) -> list[str]:
     return [
         f"{name} is run by {agent}, {'not by ' + ours[name] if name in ours else 'which it does not have'}"
         for name, agent in theirs.items()
-        if ours.get(name) != agent
+        if name != RESOURCE and ours.get(name) != agent
     ]
 
 
@@ -225,71 +223,84 @@ def _agents(xml: str) -> dict[str, str]:
     }
 
 
-def cib_xml(lab: Lab) -> str:
-    """The CIB of the sentinel's topology, with this lab's addresses and what it says of the services that it has."""
-    watched = layout.read_topology(TOPOLOGY, lab.layout.subnet)
-    own = {service.name: service for service in lab.topology.services}
-    services = tuple(own.get(service.name, service) for service in watched.services)
-    return render_cib(build(replace(watched, services=services)))
+def cib_xml(lab: Lab, sentinel: bool = True) -> str:
+    """Return the CIB for the lab's own services with or without the sentinel, and the matching monitor intervals."""
+    template = layout.read_topology(paths.DEFAULT_TOPOLOGY if sentinel else paths.POLLING_TOPOLOGY, lab.layout.subnet)
+    services = [service for service in lab.topology.services if service.name != RESOURCE]
+    services += [service for service in template.services if service.name == RESOURCE]
+    return render_cib(build(replace(lab.topology, services=tuple(services), extra=template.extra)))
+
+
+def loaded(lab: Lab, progress: Progress | None = None) -> AbstractContextManager[None]:
+    """Run the block with the sentinel watching every service, then restore the previous CIB.
+
+    No service is restarted, and a CIB that already has the sentinel is left alone. Raises Problem, without changing
+    anything, if the services use other agents than ocf:quorate or the sentinel is not installed.
+    """
+    return _switched(lab, True, progress or Progress())
+
+
+def polling(lab: Lab, progress: Progress | None = None) -> AbstractContextManager[None]:
+    """Run the block without the sentinel and with short monitor intervals. The counterpart of :func:`loaded`."""
+    return _switched(lab, False, progress or Progress())
 
 
 @contextmanager
-def loaded(lab: Lab, progress: Progress | None = None) -> Iterator[None]:
-    """The sentinel runs and watches every service within; on leaving, the former configuration is loaded again.
-
-    No service is restarted for it. A lab that has the sentinel anyhow keeps it. Raises :class:`Problem` and changes
-    nothing when the lab's services are run by other agents than ours, or its nodes do not have the program yet.
-    """
-    progress = progress or Progress()
-    former = lab.cib()
-    if CLONE in clones_of(former):
-        await_watching(lab)
+def _switched(lab: Lab, sentinel: bool, progress: Progress) -> Iterator[None]:
+    previous = lab.cib()
+    if (CLONE in clones_of(previous)) == sentinel:
+        if sentinel:
+            await_watching(lab)
         yield
         return
-    wanted = cib_xml(lab)
-    if other := conflicts(former, wanted):
-        raise Problem(f"the lab {lab.name!r} cannot be given the sentinel's topology: {'; '.join(other)}")
+    target = cib_xml(lab, sentinel)
+    if problems := conflicts(previous, target):
+        raise Problem(f"cannot switch the sentinel on or off in lab {lab.name!r}: {'; '.join(problems)}")
     for node in lab.nodes:
         if lab.exec(node, ["test", "-x", PROGRAM], timeout=10, check=False).rc:
             raise Problem(f"node {node} has no {PROGRAM}: run `quorate lab up --name {lab.name}`")
-    with healed_by(partial(_restore, lab, former)):
-        with progress.step("loading the CIB with the sentinel"):
-            lab.load_cib(wanted)
-            lab.wait_healthy(_WHOLE)
-            await_watching(lab, patience=_WATCHING)
+    with healed_by(partial(_load, lab, previous, cleanup=True)):
+        with progress.step(f"loading the CIB {'with' if sentinel else 'without'} the sentinel"):
+            _load(lab, target, cleanup=not sentinel)
             time.sleep(_BEFORE_COUNTING)
         yield
 
 
-def _restore(lab: Lab, former: str) -> None:
-    """The configuration of *former*, no daemon, and no failure that a measurement left."""
-    # While the sentinel's failures still have a resource that they belong to. Pacemaker knows the daemons again
-    # afterwards: those that it does not know it would not stop.
-    retry(lab.cleanup)
-    retry(partial(lab.load_cib, former))
-    _await(partial(_left, lab), _GONE)
-    retry(lab.cleanup)
+def _load(lab: Lab, xml: str, *, cleanup: bool) -> None:
+    """Load the CIB *xml* and wait until it is in effect. With *cleanup*, clear failures before and afterwards."""
+    sentinel = CLONE in clones_of(xml)
+    if cleanup:
+        # Clear the sentinel's failures while it is still configured, so that Pacemaker probes it again.
+        # Pacemaker would not stop a daemon for which it has no history.
+        retry(lab.cleanup)
+    retry(partial(lab.load_cib, xml))
+    if not sentinel:
+        _await(partial(_remaining_instances, lab), _GONE)
+    if cleanup:
+        retry(lab.cleanup)
     lab.wait_healthy(_WHOLE)
+    if sentinel:
+        _await(partial(wanting, lab), _WATCHING)
 
 
-def _left(lab: Lab) -> tuple[str, ...]:
-    """Where anything of the sentinel is still there: as an orphan it is in no clone any more."""
+def _remaining_instances(lab: Lab) -> tuple[str, ...]:
+    """Describe the sentinel instances that are still active. Matches by resource, because orphans have no clone."""
     try:
-        where = {each.node for each in lab.health().instances if each.resource == RESOURCE and each.node}
+        nodes = {each.node for each in lab.health().instances if each.resource == RESOURCE and each.node}
     except Failed as failure:
         return (str(failure),)
-    return tuple(f"the sentinel is still on {node}" for node in sorted(where))
+    return tuple(f"the sentinel is still active on {node}" for node in sorted(nodes))
 
 
 @contextmanager
-def measuring(lab: Lab, sentinel: bool, progress: Progress) -> Iterator[None]:
-    """The lab is whole and nobody else's within; with *sentinel* it is given one (:func:`loaded`).
+def measuring(lab: Lab, sentinel: bool | None, progress: Progress) -> Iterator[None]:
+    """Lock the lab for a benchmark and wait until it is serving.
 
-    Ctrl-C or a signal ends the measurement, and what it loaded is taken back first. Raises :class:`Failed` when
-    somebody is hurting the lab already, or it does not become whole.
+    *sentinel* selects :func:`loaded` (True), :func:`polling` (False) or the current CIB (None). The previous CIB is
+    restored on exit, also after Ctrl-C or SIGTERM. Raises Failed if the lab is locked or does not become healthy.
     """
-    with terminable(), record.exclusive_lock(lab.name):
-        with progress.step("waiting until the lab is whole"):
+    with terminable(), state.exclusive_lock(lab.name):
+        with progress.step("waiting until the lab is healthy"):
             health.wait_serving(lab)
-        with loaded(lab, progress) if sentinel else nullcontext():
+        with nullcontext() if sentinel is None else _switched(lab, sentinel, progress):
             yield

@@ -1,5 +1,5 @@
-# The lab with a sentinel (sentinel.yaml) on MySQL Cluster (NDB) instead of Galera: a management, a data and a SQL node on each
-# controller.
+# The default lab (lab/topology.yaml) with MySQL NDB Cluster instead of Galera. Each controller runs a management node,
+# a data node and an SQL node.
 cluster:
   name: quorate
   options:

@@ -1,5 +1,5 @@
-# The default lab (lab/topology.yaml) with quorum queues, and no other difference: for releases whose RabbitMQ has no
-# mirrored queues. `--release 13` takes it by itself.
+# The default lab (lab/topology.yaml) with quorum queues, for RabbitMQ versions without classic mirrored queues.
+# `--release 13` selects it automatically.
 cluster:
   name: quorate
   options:
@@ -28,6 +28,8 @@ services:
   keystone: {}
   nova-api: {}
   dashboard: {}
+  sentinel:
+    parameters: {watch: haproxy=/run/haproxy.pid}
 
 # The services reach the database, keystone and nova-api through a haproxy on the loopback of their own node.
 # It is not one of our agents: raw resources go in as they are.
@@ -46,7 +48,7 @@ extra:
           <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
         </instance_attributes>
         <operations>
-          <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
+          <op id="haproxy-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
           <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
           <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
         </operations>

@@ -20,7 +20,7 @@ LAB = Path(__file__).parents[3] / "lab"
 TOPOLOGIES = {
     "lab": LAB / "topology.yaml",
     "heartbeat": LAB / "topologies" / "heartbeat.yaml",
-    "sentinel": LAB / "topologies" / "sentinel.yaml",
+    "polling": LAB / "topologies" / "polling.yaml",
 }
 
 

@@ -49,7 +49,7 @@ def properties(root: etree._Element) -> dict[str, str]:
 def test_starter_generates_and_verifies_without_a_warning() -> None:
     topology = parse_topology(starter())
     assert topology.warnings == ()
-    assert [service.name for service in topology.services] == list(SERVICES)
+    assert [service.name for service in topology.services] == [*SERVICES, "sentinel"]
     verify(render_cib(build(topology)))
 
 

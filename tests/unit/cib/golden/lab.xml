@@ -36,6 +36,7 @@
           <nvpair id="galera-clone-meta_attributes-failure-timeout" name="failure-timeout" value="120s"/>
           <nvpair id="galera-clone-meta_attributes-interleave" name="interleave" value="true"/>
           <nvpair id="galera-clone-meta_attributes-migration-threshold" name="migration-threshold" value="60"/>
+          <nvpair id="galera-clone-meta_attributes-notify" name="notify" value="true"/>
         </meta_attributes>
         <primitive id="galera" class="ocf" provider="quorate" type="galera">
           <instance_attributes id="galera-instance_attributes">
@@ -92,10 +93,10 @@
           <operations>
             <op id="keystone-start-0s" name="start" interval="0s" timeout="90s"/>
             <op id="keystone-stop-0s" name="stop" interval="0s" timeout="30s"/>
-            <op id="keystone-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
-            <op id="keystone-monitor-30s" name="monitor" interval="30s" timeout="30s">
-              <instance_attributes id="keystone-monitor-30s-instance_attributes">
-                <nvpair id="keystone-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+            <op id="keystone-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
+            <op id="keystone-monitor-120s" name="monitor" interval="120s" timeout="30s">
+              <instance_attributes id="keystone-monitor-120s-instance_attributes">
+                <nvpair id="keystone-monitor-120s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
               </instance_attributes>
             </op>
             <op id="keystone-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
@@ -110,10 +111,10 @@
           <operations>
             <op id="nova-api-start-0s" name="start" interval="0s" timeout="120s"/>
             <op id="nova-api-stop-0s" name="stop" interval="0s" timeout="30s"/>
-            <op id="nova-api-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
-            <op id="nova-api-monitor-30s" name="monitor" interval="30s" timeout="30s">
-              <instance_attributes id="nova-api-monitor-30s-instance_attributes">
-                <nvpair id="nova-api-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+            <op id="nova-api-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
+            <op id="nova-api-monitor-120s" name="monitor" interval="120s" timeout="30s">
+              <instance_attributes id="nova-api-monitor-120s-instance_attributes">
+                <nvpair id="nova-api-monitor-120s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
               </instance_attributes>
             </op>
             <op id="nova-api-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
@@ -128,8 +129,27 @@
           <operations>
             <op id="dashboard-start-0s" name="start" interval="0s" timeout="90s"/>
             <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="30s"/>
-            <op id="dashboard-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
+            <op id="dashboard-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
             <op id="dashboard-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
+          </operations>
+        </primitive>
+      </clone>
+      <clone id="sentinel-clone">
+        <meta_attributes id="sentinel-clone-meta_attributes">
+          <nvpair id="sentinel-clone-meta_attributes-failure-timeout" name="failure-timeout" value="60s"/>
+          <nvpair id="sentinel-clone-meta_attributes-interleave" name="interleave" value="true"/>
+          <nvpair id="sentinel-clone-meta_attributes-migration-threshold" name="migration-threshold" value="10"/>
+        </meta_attributes>
+        <primitive id="sentinel" class="ocf" provider="quorate" type="sentinel">
+          <instance_attributes id="sentinel-instance_attributes">
+            <nvpair id="sentinel-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
+            <nvpair id="sentinel-instance_attributes-watch" name="watch" value="haproxy=/run/haproxy.pid"/>
+          </instance_attributes>
+          <operations>
+            <op id="sentinel-start-0s" name="start" interval="0s" timeout="20s"/>
+            <op id="sentinel-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="sentinel-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
+            <op id="sentinel-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
           </operations>
         </primitive>
       </clone>
@@ -146,7 +166,7 @@
             <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
           </instance_attributes>
           <operations>
-            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
+            <op id="haproxy-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
             <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
             <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
           </operations>
@@ -162,7 +182,7 @@
     </constraints>
     <rsc_defaults>
       <meta_attributes id="rsc-options">
-        <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="120s"/>
+        <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="600s"/>
         <nvpair id="rsc-options-migration-threshold" name="migration-threshold" value="5"/>
         <nvpair id="rsc-options-resource-stickiness" name="resource-stickiness" value="100"/>
       </meta_attributes>

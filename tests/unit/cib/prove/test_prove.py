@@ -92,7 +92,7 @@ def test_interchangeable_nodes_are_asked_once(proof: Proof) -> None:
     assert sum(result.weight for result in proof.results if result.case.kind == "split") == 3
 
 
-@pytest.mark.parametrize("name", ["topology.yaml", "topologies/sentinel.yaml", "topologies/heartbeat.yaml"])
+@pytest.mark.parametrize("name", ["topology.yaml", "topologies/polling.yaml", "topologies/heartbeat.yaml"])
 def test_the_lab_is_proven(name: str) -> None:
     """Losses and failures here; splits and failed starts, and what follows on what, by `make prove`."""
     root = parse(render_cib(build(read_topology(Path("lab", name)))))

@@ -8,7 +8,7 @@ from quorate.lab import paths
 from quorate.lab.bench import recovery_time
 from quorate.lab.bench.recovery_time import KILL, OUTAGE, Recovery
 from quorate.lab.cluster.crm_mon import clones_of
-from quorate.lab.cluster.sentinels import CLONE, TOPOLOGY
+from quorate.lab.cluster.sentinels import CLONE
 from quorate.lab.layout import make_layout, read_topology
 from quorate.lab.services import service
 from quorate.lib.errors import Problem
@@ -16,7 +16,7 @@ from quorate.lib.errors import Problem
 
 class Double:
     nodes = ("n1", "n2", "n3")
-    layout = make_layout("quorate", read_topology(TOPOLOGY).nodes)
+    layout = make_layout("quorate", read_topology(paths.DEFAULT_TOPOLOGY).nodes)
 
 
 def test_a_contender_has_the_service_and_what_watches_it_alone() -> None:

@@ -142,7 +142,7 @@ class Double:
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sentinels, "_LOOK", 0.01)
     monkeypatch.setattr(sentinels, "_BEFORE_COUNTING", 0.0)
-    monkeypatch.setattr(sentinels, "cib_xml", lambda lab: WANTED)
+    monkeypatch.setattr(sentinels, "cib_xml", lambda lab, sentinel: WANTED if sentinel else FORMER)
 
 
 @contextmanager
@@ -196,7 +196,7 @@ def test_other_agents_are_not_replaced() -> None:
         "web is run by ocf:heartbeat:apache, which it does not have",
     ]
     lab = Double(held)
-    with pytest.raises(Problem, match="cannot be given the sentinel's topology"), loaded(lab):
+    with pytest.raises(Problem, match="cannot switch the sentinel"), loaded(lab):
         pytest.fail("it must not get here")
     assert lab.loaded == []
 
@@ -207,3 +207,11 @@ def test_nodes_with_older_agents_are_refused() -> None:
     with pytest.raises(Problem, match=r"node n1 has no /usr/sbin/quorate-sentinel: run `quorate lab up"), loaded(lab):
         pytest.fail("it must not get here")
     assert lab.loaded == []
+
+
+@pytest.mark.parametrize(("initial", "loads"), [(WANTED, [FORMER, WANTED]), (FORMER, [])])
+def test_polling_removes_the_sentinel_and_restores_the_cib(initial: str, loads: list[str]) -> None:
+    lab = Double(initial)
+    with sentinels.polling(lab):  # type: ignore[arg-type]
+        assert lab.held == FORMER
+    assert lab.loaded == loads

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -15,14 +16,15 @@ from quorate.cib.verify import verify
 from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
+from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.provision import STATEFUL
 from quorate.lab.services import SERVICES
 
-WATCHED = paths.LAB / "topologies" / "sentinel.yaml"
+WATCHED = paths.DEFAULT_TOPOLOGY
 TOPOLOGIES = (
-    paths.DEFAULT_TOPOLOGY,
+    paths.POLLING_TOPOLOGY,
     paths.LAB / "topologies" / "heartbeat.yaml",
     WATCHED,
     paths.QUORUM_TOPOLOGY,
@@ -95,7 +97,7 @@ def test_the_watched_lab_is_the_default_one_with_a_sentinel() -> None:
 def test_a_release_without_mirrored_queues_gets_the_default_lab_with_quorum_queues() -> None:
     assert paths.default_topology(12) == paths.DEFAULT_TOPOLOGY
     assert paths.default_topology(13) == paths.QUORUM_TOPOLOGY
-    default, quorum = (yaml.safe_load(path.read_text(encoding="utf-8")) for path in (TOPOLOGIES[0], TOPOLOGIES[3]))
+    default, quorum = (yaml.safe_load(path.read_text(encoding="utf-8")) for path in (WATCHED, paths.QUORUM_TOPOLOGY))
     shared = default["services"].pop("rabbitmq")["parameters"]
     queues = {"mirror": "none", "default_queue_type": "quorum"}
     assert quorum["services"].pop("rabbitmq") == {"parameters": {**queues, **shared}}
@@ -120,3 +122,18 @@ def test_the_sentinel_watches_the_front_end_by_its_own_pid_file() -> None:
 def test_a_lab_without_some_services_keeps_its_sentinel() -> None:
     first = remove_clones(cib(WATCHED), [service.clone for service in SERVICES])
     assert set(clones_of(first)) == {"haproxy-clone", "sentinel-clone"}
+
+
+@pytest.mark.parametrize(
+    ("start", "sentinel", "expected"),
+    [
+        (paths.DEFAULT_TOPOLOGY, False, paths.POLLING_TOPOLOGY),
+        (paths.POLLING_TOPOLOGY, True, paths.DEFAULT_TOPOLOGY),
+        (paths.NDB_TOPOLOGY, True, paths.NDB_TOPOLOGY),
+    ],
+)
+def test_switching_the_sentinel_gives_the_cib_of_the_matching_topology(
+    start: Path, sentinel: bool, expected: Path
+) -> None:
+    lab = Mock(topology=layout.read_topology(start), layout=Mock(subnet="172.30.77.0/24"))
+    assert sentinels.cib_xml(lab, sentinel) == cib(expected)

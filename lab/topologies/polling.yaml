@@ -1,9 +1,6 @@
-# The default lab (lab/topology.yaml) with a sentinel on every node:
+# The default lab (lab/topology.yaml) without the sentinel: only Pacemaker's recurring monitors detect failures.
 #
-#   quorate lab up --name watched --subnet 172.30.81.0/24 --topology lab/topologies/sentinel.yaml
-#
-# The front end is another provider's resource. The sentinel knows its process by its pid file, so that its monitor, which
-# looks at nothing else, has become the safety net, too: every 30 s instead of 5 s.
+#   quorate lab up --topology lab/topologies/polling.yaml
 cluster:
   name: quorate
   options:
@@ -33,8 +30,6 @@ services:
   keystone: {}
   nova-api: {}
   dashboard: {}
-  sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid}
 
 # The services reach the database, keystone and nova-api through a haproxy on the loopback of their own node.
 # It is not one of our agents: raw resources go in as they are.
@@ -53,7 +48,7 @@ extra:
           <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
         </instance_attributes>
         <operations>
-          <op id="haproxy-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
+          <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
           <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
           <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
         </operations>
