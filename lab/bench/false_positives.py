@@ -284,10 +284,8 @@ def _gone(lab: Lab, clone: str, node: str) -> bool:
 
 def _restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
     for number in range(settings.restarts):
-        with operations.RollingRestart().inject(lab, random.Random(settings.seed + number)) as injected:
+        with operations.RollingRestart(strict=True).inject(lab, random.Random(settings.seed + number)) as injected:
             progress.detail(injected.message)
-            if "was not whole" in injected.message:
-                raise Failed(f"the rolling restart did harm: {injected.message}")
     return f"{settings.restarts} rolling restart{'s' if settings.restarts > 1 else ''}"
 
 

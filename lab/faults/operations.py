@@ -55,12 +55,21 @@ def _in_topology(lab: Lab, name: str) -> str:
     return "" if service(name).clone in lab.clones() else f"{name} is not in the lab's topology"
 
 
+class RecoveryFailed(Failed):
+    """The cluster did not become healthy again after a node left standby."""
+
+
 @dataclass(frozen=True)
 class RollingRestart:
-    """Every node in turn into standby and back, the next one when all is whole."""
+    """Put each node in standby and back, waiting for the cluster to recover before the next one.
+
+    If it does not recover, the restart ends early. With *strict* that raises :class:`RecoveryFailed`. Otherwise the
+    fault counts as injected, and the checkers decide the verdict.
+    """
 
     name: str = "rolling-restart"
-    description: str = "every node in turn in standby, seen without services, and back; the next one when all is whole"
+    description: str = "put each node in standby and back, waiting for full recovery before the next"
+    strict: bool = False
 
     def unavailable_reason(self, lab: Lab) -> str:
         return "" if len(lab.nodes) > 1 else "one node alone cannot be restarted without an outage"
@@ -79,9 +88,10 @@ class RollingRestart:
                     lab.wait_healthy(_WHOLE)
                     _await_answers(lab, clones)
                 except Failed as failure:
-                    # It happened, and did harm: whether the cluster gets over it is for others to judge.
-                    first = str(failure).splitlines()[0]
-                    yield Injected(lab.nodes, f"{_listed(took)}; after {node} it was not whole: {first}", took)
+                    message = f"{_listed(took)}; no recovery after {node}: {str(failure).splitlines()[0]}"
+                    if self.strict:
+                        raise RecoveryFailed(f"rolling restart failed: {message}") from failure
+                    yield Injected(lab.nodes, message, took)
                     return
                 took[node] = round(time.monotonic() - begun, 1)
             yield Injected(lab.nodes, _listed(took), took)

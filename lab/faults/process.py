@@ -159,7 +159,8 @@ class Signal:
 
     @property
     def name(self) -> str:
-        return f"{self.signal.lower()}-{self.service}{helpers.suffix(self.which)}"
+        verb = "hang" if self.signal == "STOP" else self.signal.lower()
+        return f"{verb}-{self.service}{helpers.suffix(self.which)}"
 
     @property
     def description(self) -> str:

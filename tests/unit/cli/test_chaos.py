@@ -132,7 +132,7 @@ def test_groups_are_scenarios_and_each_is_run_once() -> None:
 
 
 def test_the_estimate_counts_what_is_held() -> None:
-    short, long = scenarios.find("kill-keystone"), scenarios.find("stop-keystone")
+    short, long = scenarios.find("kill-keystone"), scenarios.find("hang-keystone")
     assert suite.estimate([short, long]) == pytest.approx(2 * suite.estimate([short]) + long.hold)
 
 

@@ -43,7 +43,7 @@ def test_faults_cannot_be_changed() -> None:
 
 def test_every_service_is_killed_ended_and_stopped() -> None:
     listed = set(names(scenarios.SCENARIOS))
-    assert {f"{signal}-{service.name}" for signal in ("kill", "term", "stop") for service in SERVICES} <= listed
+    assert {f"{signal}-{service.name}" for signal in ("kill", "term", "hang") for service in SERVICES} <= listed
 
 
 def test_every_load_exists() -> None:
@@ -116,7 +116,7 @@ def test_every_subset_of_three_nodes_has_every_end() -> None:
     for service in scenarios.LOADS:
         found = names(scenarios.subsets(service))
         assert len(set(found)) == 7 * 4
-        assert {f"kill-{service}-on-1", f"stop-{service}-on-1-3", f"ban-{service}-on-2-3", "power-off-on-1-2-3"} < {
+        assert {f"kill-{service}-on-1", f"hang-{service}-on-1-3", f"ban-{service}-on-2-3", "power-off-on-1-2-3"} < {
             *found
         }
     assert scenarios.select(["galera-subsets", "power-off-on-2"]) == list(scenarios.subsets("galera"))
