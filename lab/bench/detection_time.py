@@ -23,6 +23,7 @@ from quorate.lab.cluster import health as whole
 from quorate.lab.cluster import sentinels
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
+from quorate.lab.healing import healed_by
 from quorate.lab.logs import actions
 from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.progress import Progress
@@ -302,7 +303,7 @@ def measure_detection(lab: Lab, target: Target, node: str, *, stop: bool = False
     healing = (
         [partial(helpers.retry_while_powered, lab, node, partial(target.processes.resume, lab, node))] if stop else []
     )
-    with helpers.healed_by(*healing):
+    with healed_by(*healing):
         # Hardly waiting for more of them: what is started anew is started soon.
         strike = target.processes.send_signal(lab, node, signal, again=_AGAIN)
         origin = strike.sent if stop else strike.over

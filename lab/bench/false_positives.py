@@ -24,6 +24,7 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health, sentinels
 from quorate.lab.faults import helpers, operations
+from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
 from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
@@ -212,9 +213,7 @@ def fencing_off(lab: Lab) -> Iterator[None]:
     """No node is fenced within; on leaving, fencing is as the CIB had it."""
     option = ["crm_attribute", "--type", "crm_config", "--name", "stonith-enabled"]
     before = operations.run_on_any_node(lab, [*option, "--query", "--quiet", "--default", "true"]).strip()
-    with helpers.healed_by(
-        partial(helpers.retry, partial(operations.run_on_any_node, lab, [*option, "--update", before]))
-    ):
+    with healed_by(partial(retry, partial(operations.run_on_any_node, lab, [*option, "--update", before]))):
         operations.run_on_any_node(lab, [*option, "--update", "false"])
         yield
 
@@ -224,7 +223,7 @@ def _pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
         for number, seconds in enumerate(settings.lengths()):
             node = lab.nodes[number % len(lab.nodes)]
             progress.detail(f"{node} for {seconds:.2f} s")
-            with helpers.healed_by(partial(helpers.unfreeze, lab, node)):
+            with healed_by(partial(helpers.unfreeze, lab, node)):
                 helpers.freeze(lab, node)
                 frozen = time.monotonic()
                 if helpers.boot_state(lab, node)[0] != "paused":
@@ -266,7 +265,7 @@ def draw(clones: Sequence[str], nodes: Sequence[str], number: int, rng: random.R
 
 def stop_and_start(lab: Lab, instances: Instances) -> None:
     """Stop these by plan, all at once, see each gone, and start them again; returns when all is healthy."""
-    with helpers.healed_by(*(partial(helpers.retry, partial(_allow, lab, *each)) for each in instances)):
+    with healed_by(*(partial(retry, partial(_allow, lab, *each)) for each in instances)):
         for clone, node in instances:
             operations.run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
         for clone, node in instances:

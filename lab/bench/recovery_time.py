@@ -26,6 +26,7 @@ from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
+from quorate.lab.healing import healed_by, retry
 from quorate.lab.layout import read_topology
 from quorate.lab.logs import actions
 from quorate.lab.progress import Progress
@@ -143,7 +144,7 @@ def measure(
     progress = progress or Progress()
     former = lab.cib()
     found: list[Recovery] = []
-    with helpers.healed_by(partial(_tell_boots, lab, "rm -f"), partial(_restore, lab, former)):
+    with healed_by(partial(_tell_boots, lab, "rm -f"), partial(_restore, lab, former)):
         if not rounds.firmware:
             _tell_boots(lab, "touch")
         for number in range(rounds.number):
@@ -299,7 +300,7 @@ def _tell_boots(lab: Lab, command: str) -> None:
 
 def _restore(lab: Lab, former: str) -> None:
     """The configuration of *former*, whole, with the services' user that emptied brokers have lost."""
-    helpers.retry(partial(lab.load_cib, former))
-    helpers.retry(lab.cleanup)
+    retry(partial(lab.load_cib, former))
+    retry(lab.cleanup)
     health.wait_serving(lab, 2 * RECOVERY_TIMEOUT)
     reset_brokers(lab)

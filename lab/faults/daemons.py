@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.process import Processes, moments
+from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -59,7 +60,7 @@ class KillDaemon:
         before = helpers.boot_state(lab, node)
         if before[0] != "running":
             raise NotInjected(f"node {node}: it is {before[0]}, {self.daemon} cannot be killed there")
-        with helpers.healed_by(
+        with healed_by(
             partial(helpers.power_on_if_off, lab, node),
             partial(helpers.retry_while_powered, lab, node, partial(_stack, lab, node)),
         ):

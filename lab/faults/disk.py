@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from quorate.lab.docker import disks
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
@@ -71,7 +72,7 @@ class DiskFull:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         nodes = helpers.choose(lab, rng, self.count)
         # The space is taken from outside: healing needs nothing of the node, which may be off by then.
-        with helpers.healed_by(*(partial(self._relieve, lab, node) for node in nodes)):
+        with healed_by(*(partial(self._relieve, lab, node) for node in nodes)):
             said = []
             for node in nodes:
                 disk = self._disk(lab, node)

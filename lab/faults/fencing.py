@@ -14,6 +14,7 @@ import docker.errors
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ class LostFencing:
         gateway = _gateway(lab)
         if gateway is None:
             raise NotInjected("the lab has no gateway to stop")
-        with helpers.healed_by(partial(_start, gateway), partial(_power, lab, node)):
+        with healed_by(partial(_start, gateway), partial(_power, lab, node)):
             gateway.stop(timeout=1)
             gateway.reload()
             if gateway.status == "running":

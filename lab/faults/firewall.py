@@ -22,6 +22,7 @@ from quorate.lab.cluster.iptables import CHAIN, REMOVE
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.partitions import Pair
+from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -153,7 +154,7 @@ class Cut:
             partial(helpers.retry_while_powered, self._lab, node, partial(self._clear, node))
             for node in self._lab.nodes
         ]
-        with helpers.healed_by(*steps):
+        with healed_by(*steps):
             pass
 
     def _everywhere(self, act: Callable[[str], object]) -> None:
@@ -262,5 +263,5 @@ class Cut:
 def dropping(lab: Lab, drops: Drops) -> Iterator[str]:
     """*drops* while inside; gives what was seen."""
     cut = Cut(lab, drops)
-    with helpers.healed_by(cut.remove):
+    with healed_by(cut.remove):
         yield cut.install()

@@ -8,9 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.healing import HEALING_TIMEOUT
-from quorate.lab.healing import healed_by as healed_by
-from quorate.lab.healing import retry as retry
+from quorate.lab.healing import HEALING_TIMEOUT, retry
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.healing import healed_by, retry
 from quorate.lab.services import SERVICES, service
 from quorate.lib.errors import Failed
 
@@ -78,7 +79,7 @@ class RollingRestart:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         clones = tuple(lab.clones())
         took: dict[str, float] = {}
-        with helpers.healed_by(*(partial(helpers.retry, partial(self._online, lab, node)) for node in lab.nodes)):
+        with healed_by(*(partial(retry, partial(self._online, lab, node)) for node in lab.nodes)):
             for node in lab.nodes:
                 begun = time.monotonic()
                 run_on_any_node(lab, ["crm_standby", "--node", node, "--update", "on"])
@@ -150,7 +151,7 @@ class Move:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         (node,) = helpers.choose(lab, rng, 1)
         clone = service(self.service).clone
-        with helpers.healed_by(partial(helpers.retry, partial(_clear, lab, clone))):
+        with healed_by(partial(retry, partial(_clear, lab, clone))):
             run_on_any_node(lab, ["crm_resource", "--move", "--resource", clone, "--node", node])
             if not (constraint := _constraint(lab, "cli-prefer", clone)):
                 raise NotInjected(f"no constraint prefers {node} for {clone}")
@@ -179,7 +180,7 @@ class Ban:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         nodes = helpers.choose(lab, rng, self.which)
         clone = service(self.service).clone
-        with helpers.healed_by(partial(helpers.retry, partial(_clear, lab, clone))):
+        with healed_by(partial(retry, partial(_clear, lab, clone))):
             for node in nodes:
                 run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
             await_state(f"{clone} gone from {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(lab, clone))
@@ -251,7 +252,7 @@ class Maintenance:
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        with helpers.healed_by(partial(helpers.retry, partial(_leave_maintenance, lab))):
+        with healed_by(partial(retry, partial(_leave_maintenance, lab))):
             run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"])
             await_state("every resource unmanaged", lambda: _managed(lab) == 0)
             yield Injected(lab.nodes, "maintenance mode: no resource is managed")
@@ -291,8 +292,8 @@ class Restart:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         clone = service(self.service).clone
         role = ["crm_resource", "--resource", clone, "--meta"]
-        with helpers.healed_by(
-            partial(helpers.retry, partial(run_on_any_node, lab, [*role, "--delete-parameter", "target-role"])),
+        with healed_by(
+            partial(retry, partial(run_on_any_node, lab, [*role, "--delete-parameter", "target-role"])),
         ):
             run_on_any_node(lab, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
             await_state(f"{clone} inactive everywhere", lambda: not active_nodes(lab, clone))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.healing import ENGINE_ERRORS
+from quorate.lab.healing import ENGINE_ERRORS, healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ class Power:
         nodes = list(helpers.choose(lab, rng, self.which))
         rng.shuffle(nodes)
         healing = [partial(step, lab, node) for node in nodes for step in (helpers.unfreeze, helpers.power_on_if_off)]
-        with helpers.healed_by(*healing):
+        with healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
                 seen = list(pool.map(lambda turn: self._hit(lab, turn[1], turn[0] * self.apart), enumerate(nodes)))
             said = dict(zip(nodes, seen, strict=True))

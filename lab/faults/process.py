@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 
 if TYPE_CHECKING:
@@ -182,7 +183,7 @@ class Signal:
             for node in nodes
             if self.signal == "STOP"
         ]
-        with helpers.healed_by(*healing):
+        with healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
                 taken = list(pool.map(lambda node: processes.send_signal(lab, node, self.signal), nodes))
             strikes = dict(zip(nodes, taken, strict=True))

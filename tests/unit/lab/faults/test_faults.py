@@ -12,6 +12,7 @@ import pytest
 from quorate.lab import faults, workloads
 from quorate.lab.chaos import scenarios
 from quorate.lab.faults import helpers
+from quorate.lab.healing import healed_by
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem
 
@@ -70,7 +71,7 @@ def test_healing_goes_on_after_a_part_of_it_failed() -> None:
 
     with (
         pytest.raises(Failed, match="healing is incomplete: n1 does not answer"),
-        helpers.healed_by(fails, lambda: done.append("second")),
+        healed_by(fails, lambda: done.append("second")),
     ):
         done.append("hurt")
     assert done == ["hurt", "second"]
@@ -81,7 +82,7 @@ def test_failed_healing_does_not_hide_why_the_run_ended(ending: BaseException) -
     def fails() -> None:
         raise Failed("n1 does not answer")
 
-    with pytest.raises(type(ending)) as caught, helpers.healed_by(fails):
+    with pytest.raises(type(ending)) as caught, healed_by(fails):
         raise ending
     assert caught.value is ending
     assert ending.__notes__ == ["healing: n1 does not answer"]
