@@ -12,12 +12,12 @@ from lxml import etree
 
 from quorate.cib.crmsh.commands import READERS
 from quorate.cib.crmsh.parser import read_crm
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import SCHEMA, render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.source_line import mark
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
-from quorate.cib.topology.yaml_source import read_text
+from quorate.cib.yaml_source import read_text
 from quorate.lib.errors import Problem, Unavailable
 
 LIVE = "live"

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from quorate.cib import duration
 from quorate.cib.generate.model import Pairs
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 
 BOOLEAN = ("true", "false", "yes", "no", "on", "off", "y", "n", "1", "0")
 

@@ -9,7 +9,7 @@ from typing import Any, TypeVar, cast
 
 from lxml import etree
 
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 from quorate.lib.redact import REDACTED, find_secrets, is_secret, redact, redact_known
 
 T = TypeVar("T")

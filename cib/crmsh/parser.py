@@ -15,7 +15,7 @@ from quorate.cib.crmsh.lexer import Command, Cursor, commands
 from quorate.cib.generate.xml import BOOTSTRAP_OPTIONS, SCHEMA
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.source_line import mark
-from quorate.cib.topology.yaml_source import suggest
+from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
 _CONTENT = ("primitive", "group", "clone", "master", "bundle")

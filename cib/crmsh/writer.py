@@ -1,6 +1,6 @@
 """An element of a configuration as the crmsh command that makes it: what :mod:`quorate.cib.crmsh.commands` reads.
 
-Nothing is checked here. What a command cannot say is left out of it; :mod:`quorate.cib.generate.crm` notices.
+Nothing is checked here. What a command cannot say is left out of it; :mod:`quorate.cib.crmsh.render` notices.
 """
 
 from __future__ import annotations

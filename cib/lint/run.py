@@ -14,7 +14,7 @@ from quorate.cib.lint.rule import Rule, Severity, Subject
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.secret import Redactor
-from quorate.cib.topology.yaml_source import suggest
+from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
 

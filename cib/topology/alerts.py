@@ -9,7 +9,7 @@ from quorate.cib.generate.model import Alert, Pairs, Recipient, Tag
 from quorate.cib.topology import keys
 from quorate.cib.topology.names import identifier, parameter_name, plain_value
 from quorate.cib.topology.nodes import attribute_pairs
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 _EVENTS = ("nodes", "fencing", "resources", "attributes")
 

@@ -10,7 +10,7 @@ from quorate.cib.generate.model import Calendar, Condition, Defaults, ForOperati
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
 from quorate.cib.topology import keys
 from quorate.cib.topology.names import identifier
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 
 _AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb|stonith):([A-Za-z0-9_.@\\-]+)")
 _LIMITS = {

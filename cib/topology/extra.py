@@ -10,7 +10,7 @@ from lxml import etree
 from quorate.cib import secret
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.names import valid_id
-from quorate.cib.topology.yaml_source import Entry, Place
+from quorate.cib.yaml_source import Entry, Place
 
 PLACES = {
     "resources": ("primitive", "group", "clone", "bundle", "template"),

@@ -11,7 +11,7 @@ from quorate.cib.topology.fencing_templates import TEMPLATES, WATCHDOG, WATCHDOG
 from quorate.cib.topology.model import FencingDevice
 from quorate.cib.topology.names import fence_agent, identifier, parameter_name, plain_value, valid_id
 from quorate.cib.topology.nodes import expand
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 # A power switch is asked once a minute whether it is there: an operator learns that it is gone before it is
 # needed. Seconds: interval, least timeout.

@@ -10,7 +10,7 @@ from quorate.cib.topology import keys
 from quorate.cib.topology.fencing import Fencing
 from quorate.cib.topology.fencing_templates import WATCHDOG
 from quorate.cib.topology.nodes import expand
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 _PLAIN = re.compile(r"[A-Za-z0-9_-]+")
 """What crmsh's text can carry as an attribute's name and value in a level."""

@@ -15,7 +15,7 @@ from quorate.cib.topology.model import SENTINEL, Node, Part, Placement, Resource
 from quorate.cib.topology.names import plain_value, valid_id
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.resources import read_primitive
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 HAPROXY = "haproxy"
 _AGENT = "systemd:haproxy"

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from quorate.cib import options
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import Invariants
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 DEFAULT = "default"
 

@@ -13,7 +13,7 @@ from quorate.agents.sentinel import Sentinel
 from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Tag
 from quorate.cib.topology.extra import Fragment
 from quorate.cib.topology.order import reach
-from quorate.cib.topology.yaml_source import suggest
+from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
 SERVICE_NAMES = tuple(agent.name for agent in AGENTS)

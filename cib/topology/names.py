@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 
 _ID = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 _NODE = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?")

@@ -12,7 +12,7 @@ from quorate.cib.generate.model import Operation, Pairs
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import Node, Remote
 from quorate.cib.topology.names import node_name, parameter_name, plain_value, valid_id
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 
 MAX_REMOTES = 20_000
 """More would be a slip of the pen: Pacemaker's own scheduler gives up long before."""

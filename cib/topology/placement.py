@@ -12,7 +12,7 @@ from collections.abc import Collection
 from quorate.cib import options
 from quorate.cib.generate.model import Expression, Location, Pairs, Rule
 from quorate.cib.topology.model import Node, Placement, Remote
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 MEMBERS = "members"
 REMOTES = "remotes"

@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate.cib import options, secret
-from quorate.cib.generate.ids import refuse_duplicate_ids
-from quorate.cib.generate.interleave import refuse_unpaired
+from quorate.cib import options, secret, yaml_source
 from quorate.cib.generate.model import Pairs
-from quorate.cib.topology import keys, overlay, yaml_source
+from quorate.cib.topology import keys, overlay
 from quorate.cib.topology.alerts import read_alerts, read_tags
 from quorate.cib.topology.defaults import read_defaults
 from quorate.cib.topology.extra import Fragment, read_extra
@@ -17,6 +15,8 @@ from quorate.cib.topology.fencing import NO_FENCING, Fencing, read_fencing
 from quorate.cib.topology.fencing_levels import read_levels
 from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
 from quorate.cib.topology.frontend import read_frontend
+from quorate.cib.topology.ids import refuse_duplicate_ids
+from quorate.cib.topology.interleave import refuse_unpaired
 from quorate.cib.topology.invariants import read_promises
 from quorate.cib.topology.model import Invariants, Node, Resource, Service, Topology
 from quorate.cib.topology.names import identifier
@@ -24,7 +24,7 @@ from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, matching
 from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 DEFAULT_NAME = "quorate"
 

@@ -14,7 +14,7 @@ from quorate.cib.topology.names import identifier, parameter_name, plain_value
 from quorate.cib.topology.nodes import utilization_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.services import read_ordering
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 
 _AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb):([A-Za-z0-9_.@\\-]+)")
 _OPERATION = re.compile(r"(monitor)(?:-[A-Za-z0-9_]+)?|[a-z][a-z_-]*")

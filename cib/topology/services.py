@@ -14,7 +14,7 @@ from quorate.cib.topology.model import SENTINEL, Service, ordered
 from quorate.cib.topology.names import identifier, plain_value
 from quorate.cib.topology.nodes import utilization_pairs
 from quorate.cib.topology.placement import Nodes, matching, read_placement
-from quorate.cib.topology.yaml_source import Entry, suggest
+from quorate.cib.yaml_source import Entry, suggest
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.params import parse_time

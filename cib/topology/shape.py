@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 
 Schema = dict[str, Any]
 

@@ -14,10 +14,10 @@ from quorate.cib.query.values import INFINITY, boolean
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.result import Active, NodeState, Simulation, base_id
 from quorate.cib.scheduler.runner import NOON, running, simulate
-from quorate.cib.topology.yaml_source import suggest
 from quorate.cib.why.facts import Facts
 from quorate.cib.why.failures import recorded
 from quorate.cib.why.rules import moment
+from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
 

@@ -70,7 +70,7 @@ def generate_command(
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
     from quorate.cib.files import write_atomically
-    from quorate.cib.generate.build import build
+    from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
     if scope is not None and form != "xml":
@@ -88,7 +88,7 @@ def generate_command(
 
 def _render(made: Cib, form: str, scope: str | None) -> str:
     if form == "crm":
-        from quorate.cib.generate.crm import render_crm
+        from quorate.cib.crmsh.render import render_crm
 
         return render_crm(made)
     if form == "pcs":
@@ -130,11 +130,11 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
     Exit codes: 0 good; 1 crm_verify or the schema objects; 2 bad input; 3 crm_verify is not installed.
     """
     from quorate.cib.document import is_topology, parse_document
-    from quorate.cib.generate.build import build
     from quorate.cib.generate.xml import render_cib
+    from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
-    from quorate.cib.topology.yaml_source import read_text
     from quorate.cib.verify import verify
+    from quorate.cib.yaml_source import read_text
 
     warnings: tuple[str, ...] = ()
     try:

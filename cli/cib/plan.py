@@ -17,7 +17,7 @@ from quorate.cib.plan.diff import Change, differences, leftovers
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.push import WAYS
 from quorate.cib.plan.reloading import Reloadable, declared, read_reloadable_parameters
-from quorate.cib.topology.yaml_source import read_text
+from quorate.cib.yaml_source import read_text
 from quorate.cli.cib.plan_text import change_lines, plan_lines
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.cluster.plan_adapter import LabCluster

@@ -19,7 +19,7 @@ from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import NAMES, Promises, of_topology
 from quorate.cib.prove.proof import BROKEN, HELD, NOT_JUDGED, REMAINS, Counterexample, Proof, Result
 from quorate.cib.topology.reader import read_topology
-from quorate.cib.topology.yaml_source import read_text
+from quorate.cib.yaml_source import read_text
 from quorate.lib.errors import Problem
 
 _STYLE = {HELD: "green", BROKEN: "bold red", REMAINS: "yellow", NOT_JUDGED: "dim"}

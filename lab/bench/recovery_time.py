@@ -16,9 +16,9 @@ from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING
 
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
+from quorate.cib.topology.build import build
 from quorate.lab import paths
 from quorate.lab.chaos.restore import reset_brokers
 from quorate.lab.cluster import health, ndb, sentinels

@@ -13,9 +13,9 @@ import docker.errors
 from lxml import etree
 
 from quorate.cib.canonical.exact import difference
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
+from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
 from quorate.lab.cluster import config, iptables, provision, state

@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
+from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
 from quorate.lab.cluster import health, state
 from quorate.lab.cluster.crm_mon import clones_of

@@ -9,10 +9,10 @@ import pytest
 
 from quorate.cib.canonical.exact import difference
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lab import layout
 from quorate.lab.cluster import bringup

@@ -15,7 +15,7 @@ from quorate.cib.query.cluster import CibView
 from quorate.cib.query.constraints import JOINT, Edge, kind_of, referenced_resources
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import INFINITY, boolean, format_score, score
-from quorate.cib.topology.yaml_source import suggest
+from quorate.cib.yaml_source import suggest
 
 _CONSTRAINTS = ("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")
 

@@ -14,7 +14,7 @@ from quorate.cib.lint.rules.operations import ADDRESSES
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
 from quorate.cib.query.values import boolean
-from quorate.cib.topology.yaml_source import suggest
+from quorate.cib.yaml_source import suggest
 from quorate.lib.ocf.params import problem_with
 
 _DEPRECATED_AGENTS = {

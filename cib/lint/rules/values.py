@@ -12,7 +12,7 @@ from quorate.cib.lint.rules.schema import OLD_PROPERTIES
 from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
 from quorate.cib.query.nvpairs import Pair, every_pair
 from quorate.cib.query.values import boolean, score
-from quorate.cib.topology.yaml_source import suggest
+from quorate.cib.yaml_source import suggest
 
 _ANY = Kind("anything", r"(?s).*")
 _ROLES = one_of("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")

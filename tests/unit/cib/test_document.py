@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.cib.canonical.exact import difference
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.document import document_of, load_document, parse_document
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.starter import starter
 from quorate.lib.errors import Problem, Unavailable

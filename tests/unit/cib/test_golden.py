@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import read_topology
 
 HERE = Path(__file__).parent / "golden"

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import verify
 from quorate.lib.errors import Failed, Unavailable

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.cib.canonical.exact import canonical, difference
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.topologies import LAB

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.cib.canonical.normalize import normalize
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.document import parse_document
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.topologies import LAB, VIP

@@ -14,8 +14,8 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.parser import read_crm
+from quorate.cib.crmsh.render import crm_text
 from quorate.cib.document import load_document
-from quorate.cib.generate.crm import crm_text
 from quorate.cib.scheduler.runner import simulate
 from tests.support.cib.corpus import PORTIONS, sample
 

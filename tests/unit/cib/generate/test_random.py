@@ -11,11 +11,11 @@ from lxml import etree
 
 from quorate.cib.canonical.exact import difference
 from quorate.cib.crmsh.parser import read_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.document import parse_document
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import SCHEMAS, verify
 from quorate.lib.errors import Problem

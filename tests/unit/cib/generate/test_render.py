@@ -19,10 +19,10 @@ from lxml import etree
 from quorate.agents.registry import AGENTS, BY_NAME
 from quorate.cib import duration
 from quorate.cib.canonical.exact import difference
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.model import Order
 from quorate.cib.generate.xml import render_cib, render_configuration
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.starter import starter
 from quorate.cib.verify import verify
@@ -264,8 +264,8 @@ def test_the_order_of_nodes_does_matter() -> None:
 def test_bytes_do_not_depend_on_the_process() -> None:
     program = (
         "import sys; from quorate.cib.topology.reader import parse_topology;"
-        "from quorate.cib.generate.build import build;"
-        "from quorate.cib.generate.xml import render_cib; from quorate.cib.generate.crm import render_crm;"
+        "from quorate.cib.topology.build import build;"
+        "from quorate.cib.generate.xml import render_cib; from quorate.cib.crmsh.render import render_crm;"
         "c = build(parse_topology(sys.stdin.read())); print(render_cib(c) + render_crm(c))"
     )
     outputs = {

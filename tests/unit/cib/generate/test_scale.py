@@ -8,10 +8,10 @@ from collections.abc import Callable
 import pytest
 from lxml import etree
 
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 
 HEAD = """\

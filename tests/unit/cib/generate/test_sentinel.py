@@ -11,9 +11,9 @@ from lxml import etree
 
 from quorate.agents.registry import AGENTS, BY_NAME
 from quorate.cib import options
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib.generate import cib as command
 from quorate.lib.errors import Problem

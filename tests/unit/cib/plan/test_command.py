@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.plan.errors import StalePlan
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib import plan
 from quorate.cli.cib.generate import cib

@@ -12,7 +12,6 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.prove import engine, report, symmetry
 from quorate.cib.prove import html as page
@@ -22,6 +21,7 @@ from quorate.cib.prove.invariants import NAMES, Promises, of_topology
 from quorate.cib.prove.inventory import read_inventory
 from quorate.cib.prove.proof import Proof
 from quorate.cib.scheduler.runner import running
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology, read_topology
 from quorate.cli.main import quorate_command
 from quorate.lib.errors import Problem

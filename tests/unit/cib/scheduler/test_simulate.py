@@ -9,12 +9,12 @@ from lxml import etree
 
 from quorate.agents.registry import BY_NAME
 from quorate.cib.duration import milliseconds
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import as_score
 from quorate.cib.scheduler.runner import op_failed, parse, simulate
 from quorate.cib.scheduler.runner import running as at_rest
 from quorate.cib.scheduler.synthetic_status import FEATURES, forgive, set_running_status
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from tests.support.cib.topologies import LAB, SERVICES, Simulation, actions, started
 

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import INFINITY
 from quorate.cib.scheduler.result import Active, NodeState, Planned, Simulation, Step, parse_simulation
@@ -26,6 +25,7 @@ from quorate.cib.scheduler.runner import (
     simulate,
     ticket_revoke,
 )
+from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support.cib.topologies import LAB

@@ -7,10 +7,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from quorate.cib.generate.build import build
-from quorate.cib.generate.crm import render_crm
+from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology import order
+from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import SCHEMAS

@@ -603,8 +603,8 @@ def test_a_topology_is_asked_as_it_would_be_at_rest() -> None:
 
 
 def _lab() -> etree._Element:
-    from quorate.cib.generate.build import build
     from quorate.cib.generate.xml import render_cib
+    from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import parse_topology
 
     return etree.fromstring(render_cib(build(parse_topology(LAB + VIP, "lab"))).encode())

@@ -10,8 +10,8 @@ import yaml
 from lxml import etree
 
 from quorate.agents.sentinel import parse_watch
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
 from quorate.cib.verify import verify
 from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from quorate.cib.topology.model import Resource, Service
 from quorate.cib.topology.placement import Nodes, matching
-from quorate.cib.topology.yaml_source import Entry
+from quorate.cib.yaml_source import Entry
 
 
 def refuse_unpaired(

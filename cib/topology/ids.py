@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.cib.generate.build import build
 from quorate.cib.generate.xml import configuration
+from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Problem
 
