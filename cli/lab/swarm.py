@@ -14,9 +14,9 @@ from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.docker import engine
 from quorate.lab.progress import ConsoleProgress
-from quorate.lab.swarm import report as reports
-from quorate.lab.swarm import run
-from quorate.lab.swarm.settings import KINDS, Settings
+from quorate.lab.bench.amqp_scale import report as reports
+from quorate.lab.bench.amqp_scale import run
+from quorate.lab.bench.amqp_scale.settings import KINDS, Settings
 
 _DEFAULT = Settings()
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.swarm import run
-from quorate.lab.swarm.settings import Settings
+from quorate.lab.bench.amqp_scale import run
+from quorate.lab.bench.amqp_scale.settings import Settings
 from quorate.lib.admin.rabbitmq.ctl import Ctl
 
 SMALL = Settings(

@@ -9,10 +9,10 @@ import time
 from collections.abc import Callable, Sequence
 
 from quorate.lab.progress import Progress
-from quorate.lab.swarm.service import Service, Surroundings
-from quorate.lab.swarm.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
-from quorate.lab.swarm.tally import DOWN, OK, UP, Tally, connected
-from quorate.lab.swarm.wire import Login, Lost
+from quorate.lab.bench.amqp_scale.service import Service, Surroundings
+from quorate.lab.bench.amqp_scale.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
+from quorate.lab.bench.amqp_scale.counters import DOWN, OK, UP, Tally, connected
+from quorate.lab.bench.amqp_scale.connection import Login, Lost
 from quorate.lib.errors import Problem
 
 DOWN_EVERY = 3

@@ -12,12 +12,12 @@ from click.testing import CliRunner, Result
 
 from quorate.cli.lab import swarm as command
 from quorate.cli.main import quorate_command
-from quorate.lab.swarm import report as reports
-from quorate.lab.swarm import usage
-from quorate.lab.swarm.report import Report
-from quorate.lab.swarm.settings import Exchange, Queue, Settings, compute_queues, reply_queue, topic_queue
-from quorate.lab.swarm.tally import DOWN, OK, TIMEOUT, UP, Call, Change, Latency, connected, latency, recovery
-from quorate.lab.swarm.usage import Sample, Usage
+from quorate.lab.bench.amqp_scale import report as reports
+from quorate.lab.bench.amqp_scale import usage
+from quorate.lab.bench.amqp_scale.report import Report
+from quorate.lab.bench.amqp_scale.settings import Exchange, Queue, Settings, compute_queues, reply_queue, topic_queue
+from quorate.lab.bench.amqp_scale.counters import DOWN, OK, TIMEOUT, UP, Call, Change, Latency, connected, latency, recovery
+from quorate.lab.bench.amqp_scale.usage import Sample, Usage
 from quorate.lib.errors import Problem
 
 # --- queues

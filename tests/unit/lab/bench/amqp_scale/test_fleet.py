@@ -18,11 +18,11 @@ import pytest
 
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.progress import Progress
-from quorate.lab.swarm import run, usage
-from quorate.lab.swarm.settings import Settings, topic_queue
-from quorate.lab.swarm.swarm import Gate, Swarm, allow_descriptors
-from quorate.lab.swarm.tally import DOWN, OK, TIMEOUT, UP, recovery
-from quorate.lab.swarm.wire import Login, Lost, connect
+from quorate.lab.bench.amqp_scale import run, usage
+from quorate.lab.bench.amqp_scale.settings import Settings, topic_queue
+from quorate.lab.bench.amqp_scale.fleet import Gate, Swarm, allow_descriptors
+from quorate.lab.bench.amqp_scale.counters import DOWN, OK, TIMEOUT, UP, recovery
+from quorate.lab.bench.amqp_scale.connection import Login, Lost, connect
 from quorate.lib.errors import Problem
 from tests.support.brokers import Ctl, answering
 from tests.support.fake_broker import Broker

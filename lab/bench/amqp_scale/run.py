@@ -16,13 +16,13 @@ from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
-from quorate.lab.swarm import usage
-from quorate.lab.swarm.report import Report
-from quorate.lab.swarm.settings import Settings
-from quorate.lab.swarm.swarm import Swarm, allow_descriptors
-from quorate.lab.swarm.tally import Latency, Recovery, latency, recovery
-from quorate.lab.swarm.usage import Sample
-from quorate.lab.swarm.wire import Login
+from quorate.lab.bench.amqp_scale import usage
+from quorate.lab.bench.amqp_scale.report import Report
+from quorate.lab.bench.amqp_scale.settings import Settings
+from quorate.lab.bench.amqp_scale.fleet import Swarm, allow_descriptors
+from quorate.lab.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
+from quorate.lab.bench.amqp_scale.usage import Sample
+from quorate.lab.bench.amqp_scale.connection import Login
 from quorate.lib.admin.rabbitmq.collect import policy, read_members, text
 from quorate.lib.admin.rabbitmq.ctl import Ctl
 

@@ -12,9 +12,9 @@ from typing import Any
 
 import pika
 
-from quorate.lab.swarm.settings import EXCHANGE, REPLY, ROLES, SEND, SERVER, Queue, Settings, reply_queue
-from quorate.lab.swarm.tally import OK, TIMEOUT, Call, Change, Tally
-from quorate.lab.swarm.wire import Login, Lost, Wire, connect
+from quorate.lab.bench.amqp_scale.settings import EXCHANGE, REPLY, ROLES, SEND, SERVER, Queue, Settings, reply_queue
+from quorate.lab.bench.amqp_scale.counters import OK, TIMEOUT, Call, Change, Tally
+from quorate.lab.bench.amqp_scale.connection import Login, Lost, Wire, connect
 
 FANOUT_TYPE = "fanout"
 """The AMQP message type of a cast to everybody: nobody answers it."""

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
 from quorate.lab import markdown
-from quorate.lab.swarm.settings import Settings
-from quorate.lab.swarm.tally import Latency, Recovery
-from quorate.lab.swarm.usage import Usage
+from quorate.lab.bench.amqp_scale.settings import Settings
+from quorate.lab.bench.amqp_scale.counters import Latency, Recovery
+from quorate.lab.bench.amqp_scale.usage import Usage
 
 _MIB = 1 << 20
 
