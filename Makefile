@@ -20,13 +20,14 @@ SCENARIOS ?= all
 REPORT ?=
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
 OTHER := lab/topologies/heartbeat.yaml
-# How often `make reaction` kills each service, how much of its hours `make calm` takes, how many seconds `make idle-cost`
-# looks, and the folder that the figures go to.
+# Benchmarks: failures per service (bench-detection), length factor (bench-false-positives), duration (bench-idle-cpu),
+# and the output directory.
 ROUNDS ?= 20
-CALM ?= 1
-IDLE ?= 600
-FIGURES ?=
-FIGURES := $(or $(FIGURES),figures-$(shell date +%Y%m%d-%H%M%S))
+SCALE ?= 1
+IDLE_SECONDS ?= 600
+RESULTS ?=
+RESULTS := $(or $(RESULTS),bench-$(shell date +%Y%m%d-%H%M%S))
+BENCH = $(QUORATE) lab bench
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) $(if $(SUBNET),--subnet $(SUBNET))
 # A file's tests stay in one process: they share what is slow to make.
 OFFLINE = $(BIN)/pytest --numprocesses auto --maxprocesses 4 --dist loadfile tests/unit tests/conformance
@@ -40,7 +41,7 @@ AGENTS = $(or $(shell python3 -IS agents/registry.py),$(error Cannot list the ag
 
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 22
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 30
 
 .PHONY: lab
 lab: engine $(VENV)/.installed ## Start the three-node lab, run the smoke scenarios and write an HTML report
@@ -89,11 +90,6 @@ check: $(VENV)/.installed ## Lint, types, import direction
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 
-.PHONY: bench
-bench: engine $(VENV)/.installed ## CPU of meta-data and monitors as ratios, beside other providers' agents
-	$(UP)
-	$(QUORATE) lab bench --name $(LAB)
-
 .PHONY: chaos
 chaos: engine $(VENV)/.installed ## Break the lab in every way, judge what clients saw, write a report (SCENARIOS, REPORT)
 	$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --release $(RELEASE) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
@@ -109,32 +105,37 @@ chaos-compare: engine $(VENV)/.installed ## The same scenarios on our agents and
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 
-.PHONY: reaction
-reaction: engine $(VENV)/.installed ## How soon a killed service is acted on: with the sentinel, and by polling (ROUNDS, FIGURES)
+.PHONY: bench-agent-cpu
+bench-agent-cpu: engine $(VENV)/.installed ## Compare the CPU time of monitors with the ocf:heartbeat agents (RESULTS)
 	$(UP)
-	$(QUORATE) lab reaction --name $(LAB) --rounds $(ROUNDS) --sentinel --label sentinel --save $(FIGURES)/sentinel.json
-	$(QUORATE) lab reaction --name $(LAB) --rounds $(ROUNDS) --label polling --save $(FIGURES)/polling.json \
-	  --beside $(FIGURES)/sentinel.json --markdown $(FIGURES)/reaction.md
+	$(BENCH) agent-cpu --name $(LAB) --markdown $(RESULTS)/agent-cpu.md
 
-.PHONY: reaction-all
-reaction-all: reaction ## The same, and the other provider's agents beside it
+.PHONY: bench-detection
+bench-detection: engine $(VENV)/.installed ## Measure failure detection with the sentinel and with polling (ROUNDS, RESULTS)
+	$(UP)
+	$(BENCH) detection --name $(LAB) --rounds $(ROUNDS) --sentinel --save $(RESULTS)/sentinel.json
+	$(BENCH) detection --name $(LAB) --rounds $(ROUNDS) --polling --save $(RESULTS)/polling.json \
+	  --compare-with $(RESULTS)/sentinel.json --markdown $(RESULTS)/detection.md
+
+.PHONY: bench-detection-all
+bench-detection-all: bench-detection ## Also remove the default lab and measure the ocf:heartbeat agents
 	$(QUORATE) lab down --name $(LAB)
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	$(QUORATE) lab up --name $(LAB)-heartbeat --release $(RELEASE) --topology $(OTHER)
-	$(QUORATE) lab reaction --name $(LAB)-heartbeat --rounds $(ROUNDS) --label heartbeat --save $(FIGURES)/heartbeat.json \
-	  --beside $(FIGURES)/sentinel.json --beside $(FIGURES)/polling.json --markdown $(FIGURES)/reaction.md
+	$(BENCH) detection --name $(LAB)-heartbeat --rounds $(ROUNDS) --polling --label heartbeat --save $(RESULTS)/heartbeat.json \
+	  --compare-with $(RESULTS)/sentinel.json --compare-with $(RESULTS)/polling.json --markdown $(RESULTS)/detection.md
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 
-.PHONY: calm
-calm: engine $(VENV)/.installed ## Load, freeze and restart the lab with the sentinel: it must report nothing (CALM, FIGURES)
+.PHONY: bench-false-positives
+bench-false-positives: engine $(VENV)/.installed ## Check that the sentinel reports no failure under stress (SCALE, RESULTS)
 	$(UP)
-	$(QUORATE) lab calm --name $(LAB) --sentinel --scale $(CALM) --markdown $(FIGURES)/calm.md
+	$(BENCH) false-positives --name $(LAB) --scale $(SCALE) --markdown $(RESULTS)/false-positives.md
 
-.PHONY: idle-cost
-idle-cost: engine $(VENV)/.installed ## CPU of an idle node, everything counted: with the sentinel, and by polling (IDLE, FIGURES)
+.PHONY: bench-idle-cpu
+bench-idle-cpu: engine $(VENV)/.installed ## Measure idle CPU usage with the sentinel and with polling (IDLE_SECONDS, RESULTS)
 	$(UP)
-	$(QUORATE) lab idle-cost --name $(LAB) --seconds $(IDLE) --sentinel --markdown $(FIGURES)/idle-sentinel.md
-	$(QUORATE) lab idle-cost --name $(LAB) --seconds $(IDLE) --markdown $(FIGURES)/idle-polling.md
+	$(BENCH) idle-cpu --name $(LAB) --seconds $(IDLE_SECONDS) --sentinel --markdown $(RESULTS)/idle-sentinel.md
+	$(BENCH) idle-cpu --name $(LAB) --seconds $(IDLE_SECONDS) --polling --markdown $(RESULTS)/idle-polling.md
 
 .PHONY: prove
 prove: packages $(VENV)/.installed ## Prove the lab's CIBs whole: every failed start, and sequences of three (PROVE adds options)

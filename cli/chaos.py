@@ -11,7 +11,6 @@ from rich.console import Console
 from quorate.cli import chaos_report
 from quorate.cli.lab.cluster import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads
-from quorate.lab.bench import recorder_overhead
 from quorate.lab.chaos import scenarios, suite
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster import bringup, state
@@ -155,25 +154,6 @@ def _lab(name: str, source: Path, subnet: str | None, release: int, progress: Co
     with state.exclusive_lock(name):
         bringup.up(lab, release, text, progress)
     return lab
-
-
-@chaos.command()
-@NAME
-@click.option("--workload", default="sql-set", show_default=True, help="The load that is measured.")
-def bench(name: str, workload: str) -> int:
-    """Measure what recording takes of a workload's throughput. Ends with 1 when it is more than 5 %.
-
-    \b
-    Example:
-      quorate chaos bench --workload queue-mirrored
-    """
-    seen = recorder_overhead.measure(open_lab(name, engine.connect()), workloads.make(workload))
-    click.echo(
-        f"{seen.workload}: recording takes {seen.share:.1%} of the throughput (standard error {seen.error:.1%}); "
-        f"{sum(seen.recorded) / len(seen.recorded):.0f} operations/s with it, "
-        f"{sum(seen.bare) / len(seen.bare):.0f} without"
-    )
-    return 0 if seen.kept else 1
 
 
 @chaos.command()

@@ -1,0 +1,1 @@
+"""The ``quorate lab`` commands."""

@@ -1,231 +1,314 @@
-"""``quorate lab reaction``, ``recovery``, ``calm`` and ``idle-cost``: who reacts how soon, and at what cost."""
+"""``quorate lab bench``: run a benchmark on the lab and print its results."""
 
 from __future__ import annotations
 
+import functools
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
 import click
+import rich.table
 from rich.console import Console
-from rich.table import Table
 
 from quorate.cli.lab.cluster import NAME
-from quorate.lab import markdown
-from quorate.lab.bench import detection_time, idle_cpu, recovery_time
-from quorate.lab.bench import false_positives as calms
+from quorate.lab import workloads
+from quorate.lab.bench import agent_cpu, detection_time, false_positives, idle_cpu, recorder_overhead, recovery_time
+from quorate.lab.bench.amqp_scale import run as amqp_run
+from quorate.lab.bench.amqp_scale import settings as amqp_settings
+from quorate.lab.bench.results import Table, as_markdown
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.lab import open_lab
+from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
 from quorate.lab.progress import ConsoleProgress
 from quorate.lab.services import service
 from quorate.lib.errors import Problem
 
-SENTINEL = click.option(
-    "--sentinel", is_flag=True, help="Load the sentinel's topology for the measurement, and take it back."
+_FILE = click.Path(dir_okay=False, path_type=Path)
+_SENTINEL = click.option(
+    "--sentinel/--polling",
+    default=True,
+    help="Detect failures with the sentinel, or with recurring monitors only. The CIB is restored afterwards.",
 )
-MARKDOWN = click.option(
-    "--markdown", "into", type=click.Path(path_type=Path), default=None, metavar="FILE", help="Also as Markdown."
-)
-JSON = click.option("--json", "as_json", is_flag=True, help="As JSON, for a program.")
 
 
-@click.command(name="reaction")
-@NAME
-@click.option("--rounds", type=click.IntRange(1), default=3, show_default=True, help="Deaths of each service.")
-@SENTINEL
-@click.option("--stop", is_flag=True, help="SIGSTOP instead of SIGKILL.")
-@click.option("--services", default="", metavar="A,B", help="Only these.  [default: all five; haproxy is known too]")
-@click.option("--seed", type=int, default=0, show_default=True, help="Decides at which moments they die.")
-@click.option("--label", default="", help="What to call it beside others.  [default: sentinel, or polling]")
-@click.option("--save", type=click.Path(path_type=Path), default=None, metavar="FILE", help="Keep it, for --beside.")
-@click.option(
-    "--beside",
-    type=click.Path(path_type=Path),
-    multiple=True,
-    metavar="FILE",
-    help="Put a kept measurement beside it; can be repeated.",
-)
-@MARKDOWN
-@JSON
-def reaction_(
-    name: str,
+class Session:
+    """The lab and the output options of one benchmark run."""
+
+    def __init__(self, lab_name: str, markdown: Path | None, as_json: bool) -> None:
+        self._lab_name = lab_name
+        self._markdown = markdown
+        self._as_json = as_json
+        self.progress = ConsoleProgress(Console(stderr=as_json))
+
+    @functools.cached_property
+    def lab(self) -> Lab:
+        """The lab. It is opened on first use, so that invalid options are reported even without Docker."""
+        return open_lab(self._lab_name, engine.connect())
+
+    def measuring(self, sentinel: bool | None = None) -> AbstractContextManager[None]:
+        """Lock the lab, wait until it is healthy, and turn the sentinel on or off. None leaves it as it is."""
+        return sentinels.measuring(self.lab, sentinel, self.progress)
+
+    def report(self, data: object, tables: Sequence[Table], problems: Sequence[str] = ()) -> int:
+        """Print *data* as JSON or else the *tables*, and write the Markdown file. Return the exit code."""
+        if self._as_json:
+            click.echo(json.dumps(data, indent=2, default=asdict))
+        else:
+            for table in tables:
+                _print_table(table)
+        for problem in problems:
+            click.echo(f"Failed: {problem}", err=self._as_json)
+        if self._markdown is not None:
+            self._markdown.parent.mkdir(parents=True, exist_ok=True)
+            self._markdown.write_text(as_markdown(tables, problems), encoding="utf-8")
+        return 1 if problems else 0
+
+
+def _print_table(table: Table) -> None:
+    grid = rich.table.Table(title=table.title)
+    for column, heading in enumerate(table.headings):
+        grid.add_column(heading, justify="right" if column else "left")
+    for row in table.rows:
+        grid.add_row(*row)
+    Console(width=None if Console().is_terminal else 150).print(grid)
+
+
+def _pass_session(command: Callable[..., int]) -> Callable[..., int]:
+    """Add the options that all benchmarks have, and pass them to *command* as a Session."""
+
+    @NAME
+    @click.option("--markdown", type=_FILE, help="Also write a Markdown report to FILE.")
+    @click.option("--json", "as_json", is_flag=True, help="Print the results as JSON.")
+    @functools.wraps(command)
+    def wrapper(name: str, markdown: Path | None, as_json: bool, **options: Any) -> int:
+        return command(Session(name, markdown, as_json), **options)
+
+    return wrapper
+
+
+@click.group(context_settings={"show_default": True})
+def bench() -> None:
+    """Measure CPU usage, failure detection and recovery on a running lab.
+
+    \b
+    Examples:
+      quorate lab bench agent-cpu
+      quorate lab bench detection --polling --markdown out/detection.md
+    """
+
+
+@bench.command("agent-cpu")
+@_SENTINEL
+@_pass_session
+def bench_agent_cpu(session: Session, sentinel: bool) -> int:
+    """Measure the CPU time of the agents' meta-data and monitor actions.
+
+    Results are multiples of the CPU time of starting Python. The "monitor" rows always run the real health check.
+    With the sentinel, extra rows show a monitor that returns early because of a valid health lease. Exits with 1 if
+    an action exceeds its limit.
+
+    \b
+    Example:
+      quorate lab bench agent-cpu --json
+    """
+    with session.measuring(sentinel):
+        costs = agent_cpu.measure(session.lab, session.progress)
+    problems = [f"{cost.action} exceeds its CPU limit" for cost in costs if not cost.within_limit]
+    return session.report(costs, [agent_cpu.table(costs)], problems)
+
+
+@bench.command("idle-cpu")
+@click.option("--seconds", type=click.FloatRange(1), default=600.0, help="Duration of the measurement.")
+@_SENTINEL
+@_pass_session
+def bench_idle_cpu(session: Session, seconds: float, sentinel: bool) -> int:
+    """Measure each node's CPU usage without client load.
+
+    \b
+    Example:
+      quorate lab bench idle-cpu --polling --seconds 60
+    """
+    with session.measuring(sentinel):
+        costs = idle_cpu.measure(session.lab, seconds, session.progress)
+    return session.report(costs, [idle_cpu.table(costs)])
+
+
+@bench.command("recorder")
+@click.option("--workload", default="sql-set", help="The workload to run.")
+@_pass_session
+def bench_recorder(session: Session, workload: str) -> int:
+    """Measure how much recording a history slows down a chaos workload.
+
+    Exits with 1 if throughput drops by more than 5%.
+
+    \b
+    Example:
+      quorate lab bench recorder --workload queue-mirrored
+    """
+    selected = workloads.make(workload)
+    with session.measuring():
+        overhead = recorder_overhead.measure(session.lab, selected)
+    problems = [] if overhead.within_limit else [f"recording reduces throughput by {overhead.throughput_loss:.1%}"]
+    return session.report(overhead, [recorder_overhead.table(overhead)], problems)
+
+
+@bench.command("false-positives")
+@click.option("--scale", default=1.0, help="Factor for the length of each phase. 0.01 takes a few minutes.")
+@click.option("--seed", default=0, help="Random seed that selects the instances to restart.")
+@_SENTINEL
+@_pass_session
+def bench_false_positives(session: Session, scale: float, seed: int, sentinel: bool) -> int:
+    """Stress a healthy cluster and count wrongly reported failures.
+
+    Under light client load, this saturates the CPUs for an hour, pauses a node ten times with fencing disabled,
+    restarts 200 clone instances, does a rolling restart, and kills a sentinel every 20 s for ten minutes. It takes
+    about 2.5 hours. Exits with 1 if a failure was reported to Pacemaker.
+
+    \b
+    Example:
+      quorate lab bench false-positives --scale 0.01
+    """
+    if not scale > 0:
+        raise Problem(f"--scale {scale:g}: must be greater than 0")
+
+    def print_failures(result: false_positives.Result) -> None:
+        for line in result.failure_lines():
+            session.progress.note(line)
+
+    settings = false_positives.Settings(seed=seed).scaled(scale)
+    with session.measuring(sentinel):
+        results = false_positives.measure(session.lab, settings, session.progress, on_result=print_failures)
+    problems = [f"false positives in phase {result.phase}" for result in results if result.false_positives]
+    return session.report(results, [false_positives.table(results)], problems)
+
+
+@bench.command("detection")
+@click.option("--rounds", type=click.IntRange(1), default=3, help="Number of failures per service.")
+@click.option("--signal", type=click.Choice(["KILL", "STOP"]), default="KILL", help="Simulate a crash or a hang.")
+@click.option("--services", default="", metavar="A,B", show_default="all except haproxy", help="Services to test.")
+@click.option("--seed", default=0, help="Random seed for the timing of the failures.")
+@click.option("--label", default="", show_default="sentinel or polling", help="Name of this run in comparisons.")
+@click.option("--save", type=_FILE, help="Save the results to FILE, for use with --compare-with.")
+@click.option("--compare-with", type=_FILE, multiple=True, help="Also show the results saved in FILE. Repeatable.")
+@_SENTINEL
+@_pass_session
+def bench_detection(
+    session: Session,
     rounds: int,
-    sentinel: bool,
-    stop: bool,
+    signal: str,
     services: str,
     seed: int,
     label: str,
     save: Path | None,
-    beside: tuple[Path, ...],
-    into: Path | None,
-    as_json: bool,
+    compare_with: tuple[Path, ...],
+    sentinel: bool,
 ) -> int:
-    """Kill each service again and again, nodes in turn; print how soon Pacemaker acts, and all is healthy.
+    """Measure how quickly Pacemaker reacts to a crashed or hung service.
 
-    Counted from the moment the last process is gone (with --stop: from the signal) to the first action in
-    Pacemaker's own log, and until the service is started and answers. A death that nobody notices ends it with 1.
+    Time starts when the service's last process exits, or when SIGSTOP is sent. The results show the time until
+    Pacemaker logs its first recovery action, and until the service responds again. Exits with 1 if a failure goes
+    undetected. Use --polling on a lab that runs the ocf:heartbeat agents.
 
     \b
     Examples:
-      quorate lab reaction --rounds 20 --sentinel --save out/sentinel.json
-      quorate lab reaction --stop --services galera,keystone
-      quorate lab reaction --name rival --beside out/sentinel.json --markdown out/reaction.md
+      quorate lab bench detection --rounds 20 --save out/sentinel.json
+      quorate lab bench detection --polling --compare-with out/sentinel.json
+      quorate lab bench detection --signal STOP --services galera,keystone
     """
-    others = [detection_time.load(path) for path in beside]
-    opened = open_lab(name, engine.connect())
-    signal = "STOP" if stop else "KILL"
-    if any(each.signal != signal for each in others):
-        raise Problem("only measurements with the same signal can stand beside each other")
-    wanted = tuple(filter(None, (word.strip() for word in services.split(","))))
-    detection_time.chosen(opened, wanted)
-    settings = detection_time.Settings(rounds, stop, wanted, seed=seed)
-    progress = ConsoleProgress(Console(stderr=as_json))
-    with sentinels.measuring(opened, sentinel, progress):
-        watched = sentinels.is_configured(opened)
-        seen = detection_time.measure(opened, settings, progress)
-    column = detection_time.Column(label or ("sentinel" if watched else "polling"), signal, tuple(seen))
+    baselines = [detection_time.load(path) for path in compare_with]
+    if any(baseline.signal != signal for baseline in baselines):
+        raise Problem(f"--compare-with: saved results must use the same signal as this run (SIG{signal})")
+    names = tuple(name.strip() for name in services.split(",") if name.strip())
+    detection_time.select_targets(session.lab, names)  # Reject unknown names before changing the CIB.
+    settings = detection_time.Settings(rounds, signal == "STOP", names, seed=seed)
+    with session.measuring(sentinel):
+        detections = detection_time.measure(session.lab, settings, session.progress)
+    run = detection_time.Run(label or ("sentinel" if sentinel else "polling"), signal, tuple(detections))
     if save is not None:
-        detection_time.save(save, column)
-    summaries = detection_time.summarize(seen)
-    if others:
-        headings, cells = detection_time.side_by_side([*others, column])
-    else:
-        headings, cells = list(detection_time.HEADINGS), detection_time.rows(summaries)
-    if as_json:
-        click.echo(json.dumps({**asdict(column), "summaries": [asdict(one) for one in summaries]}, indent=2))
-    show(f"SIG{signal}: {column.label}", headings, cells, into, quiet=as_json)
-    return 0
+        detection_time.save(save, run)
+    table = detection_time.comparison_table([*baselines, run]) if baselines else detection_time.table(run)
+    return session.report({**asdict(run), "summaries": detection_time.summarize(detections)}, [table])
 
 
-@click.command()
-@NAME
-@SENTINEL
-@click.option("--scale", type=float, default=1.0, show_default=True, help="How much of it: 0.01 takes minutes.")
-@click.option("--seed", type=int, default=0, show_default=True, help="Decides what is stopped where.")
-@MARKDOWN
-@JSON
-def calm(name: str, sentinel: bool, scale: float, seed: int, into: Path | None, as_json: bool) -> int:
-    """Load, freeze, restart and stop by plan, and count the failures that are reported though nothing failed.
-
-    An hour with saturated processors, ten pauses of a node with fencing off, 200 planned stops and starts, a rolling
-    restart, and with a sentinel its own kill -9 every 20 s for ten minutes; light clients run meanwhile. About two
-    and a half hours. Ends with 1 when a failure was reported.
-
-    \b
-    Examples:
-      quorate lab calm --sentinel --scale 0.01
-      quorate lab calm --sentinel --markdown out/calm.md
-    """
-    if not scale > 0:
-        raise Problem(f"--scale {scale:g}: it has to be more than nothing")
-    opened = open_lab(name, engine.connect())
-    console = Console(stderr=as_json)
-    progress = ConsoleProgress(console)
-    with sentinels.measuring(opened, sentinel, progress):
-        results = calms.measure(
-            opened, calms.Settings(seed=seed).scaled(scale), progress, done=lambda one: _tell(console, one)
-        )
-    if as_json:
-        click.echo(json.dumps([asdict(one) for one in results], indent=2))
-    show("Nothing failed", calms.HEADINGS, calms.rows(results), into, quiet=as_json)
-    return 1 if any(one.alarms for one in results) else 0
-
-
-def _tell(console: Console, one: calms.Result) -> None:
-    for title, said in (("false report", one.alarms), ("failure", one.troubles), ("fail count", one.fail_counts)):
-        for line in said:
-            console.print(f"  {title}: {line}", markup=False, highlight=False)
-
-
-@click.command(name="idle-cost")
-@NAME
-@click.option("--seconds", type=click.FloatRange(1), default=600.0, show_default=True, help="How long to look.")
-@SENTINEL
-@MARKDOWN
-@JSON
-def idle_cost(name: str, seconds: float, sentinel: bool, into: Path | None, as_json: bool) -> int:
-    """Measure the CPU of each node while nobody asks anything of the services, everything counted.
-
-    \b
-    Examples:
-      quorate lab idle-cost
-      quorate lab idle-cost --sentinel --seconds 60
-    """
-    opened = open_lab(name, engine.connect())
-    progress = ConsoleProgress(Console(stderr=as_json))
-    with sentinels.measuring(opened, sentinel, progress):
-        costs = idle_cpu.measure(opened, seconds, progress)
-    if as_json:
-        click.echo(json.dumps([asdict(cost) for cost in costs], indent=2))
-    show(f"{seconds:.0f} idle seconds", idle_cpu.HEADINGS, idle_cpu.rows(costs), into, quiet=as_json)
-    return 0
-
-
-@click.command(name="recovery")
-@NAME
-@click.argument("topologies", nargs=-1, type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE...")
-@click.option("--service", "wanted", default="rabbitmq", show_default=True, metavar="NAME", help="Which service.")
-@click.option("--rounds", type=click.IntRange(1), default=5, show_default=True, help="How often each case happens.")
+@bench.command("recovery")
+@click.argument("topologies", nargs=-1, type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.option("--service", "service_name", default="rabbitmq", metavar="NAME", help="The service to test.")
+@click.option("--rounds", type=click.IntRange(1), default=5, help="Number of times to run each case.")
 @click.option(
-    "--case",
-    "cases",
-    type=click.Choice(recovery_time.CASES),
-    multiple=True,
-    metavar="CASE",
-    help="Only this one, such as 'a node without power'; can be repeated.",
+    "--case", "cases", type=click.Choice(recovery_time.CASES), multiple=True, help="Run only this case. Repeatable."
 )
-@click.option("--no-firmware", is_flag=True, help="Nodes boot without the 5 s that firmware takes.")
-@MARKDOWN
-@JSON
-def recovery_(
-    name: str,
+@click.option("--no-boot-delay", is_flag=True, help="Skip the simulated 5 s firmware delay when a node boots.")
+@_pass_session
+def bench_recovery(
+    session: Session,
     topologies: tuple[Path, ...],
-    wanted: str,
+    service_name: str,
     rounds: int,
     cases: tuple[str, ...],
-    no_firmware: bool,
-    into: Path | None,
-    as_json: bool,
+    no_boot_delay: bool,
 ) -> int:
-    """Put one service's recovery under several topologies' agents side by side, by turns on the same nodes.
+    """Compare one service's recovery time under different resource agents.
 
-    Nothing else runs on them meanwhile. In each round the service is started on all nodes (RabbitMQ without any data),
-    killed on one, stopped and started by plan, a node loses its power, then all do. Counted until it is started and
-    answers clients on every node. The lab's configuration is loaded again afterwards; what the service's queues held
-    is gone. About six minutes a round.
+    Each file in TOPOLOGIES selects an agent. The default compares ocf:quorate with ocf:heartbeat. A round takes about
+    six minutes: it starts the service, kills one instance, restarts the clone, powers off one node, then powers off
+    all nodes. A case ends when the service is started and responds on every node.
+
+    All other services are stopped during the run, and the CIB is restored afterwards. Testing RabbitMQ deletes all
+    of its queues and messages.
 
     \b
     Examples:
-      quorate lab recovery lab/topology.yaml lab/topologies/heartbeat.yaml --markdown out/recovery.md
-      quorate lab recovery --case "a node without power" --no-firmware
+      quorate lab bench recovery lab/topology.yaml lab/topologies/polling.yaml
+      quorate lab bench recovery --case power-off --no-boot-delay
     """
-    opened = open_lab(name, engine.connect())
-    chosen = service(wanted)
-    contenders = [recovery_time.contender(opened, path, chosen) for path in topologies or recovery_time.TOPOLOGIES]
-    progress = ConsoleProgress(Console(stderr=as_json))
-    with sentinels.measuring(opened, None, progress):
-        how = recovery_time.Rounds(rounds, cases or recovery_time.CASES, firmware=not no_firmware)
-        seen = recovery_time.measure(opened, chosen, contenders, how, progress)
-    if as_json:
-        click.echo(json.dumps([asdict(one) for one in seen], indent=2))
-    headings, cells = recovery_time.rows(seen)
-    show(f"{chosen.name}, {rounds} rounds", headings, cells, into, quiet=as_json)
-    return 0
+    target = service(service_name)
+    variants = [
+        recovery_time.build_variant(session.lab, path, target) for path in topologies or recovery_time.TOPOLOGIES
+    ]
+    settings = recovery_time.Settings(rounds, cases or recovery_time.CASES, boot_delay=not no_boot_delay)
+    with session.measuring():
+        recoveries = recovery_time.measure(session.lab, target, variants, settings, session.progress)
+    return session.report(recoveries, [recovery_time.table(target.name, rounds, recoveries)])
 
 
-def show(
-    title: str, headings: Sequence[str], cells: Sequence[Sequence[str]], into: Path | None, *, quiet: bool
-) -> None:
-    """A table on the terminal unless *quiet*, and as Markdown in the file *into*."""
-    if not quiet:
-        grid = Table(title=title)
-        for number, heading in enumerate(headings):
-            grid.add_column(heading, justify="right" if number else "left")
-        for line in cells:
-            grid.add_row(*line)
-        Console(width=None if Console().is_terminal else 150).print(grid)
-    if into is not None:
-        into.parent.mkdir(parents=True, exist_ok=True)
-        into.write_text(f"{title}\n\n{markdown.table(headings, cells)}", encoding="utf-8")
+_AMQP = amqp_settings.Settings()
+
+
+@bench.command("amqp-scale")
+@click.option("--hypervisors", default=_AMQP.hypervisors, help="Number of simulated hypervisors.")
+@click.option(
+    "--queues",
+    type=click.Choice(amqp_settings.QUEUE_MODES),
+    default=_AMQP.queues,
+    help="Which queues are quorum queues: none, the topic queues, or all.",
+)
+@click.option("--kill", default="", metavar="NODE", show_default=False, help="Kill the broker on NODE during the run.")
+@click.option("--connect-timeout", default=_AMQP.connect_timeout, help="Seconds allowed for each step of connecting.")
+@click.option("--rpc-timeout", default=_AMQP.rpc_timeout, help="Seconds to wait for an RPC reply.")
+@click.option("--interval", default=_AMQP.interval, help="Seconds between a hypervisor's periodic RPC calls.")
+@click.option("--heartbeat", default=_AMQP.heartbeat, help="AMQP heartbeat in seconds.")
+@click.option("--before", default=_AMQP.before, help="Seconds of steady load before the kill.")
+@click.option("--after", default=_AMQP.after, help="Seconds of steady load after recovery.")
+@click.option("--recovery-timeout", default=_AMQP.recovery_timeout, help="Seconds to wait for all clients to recover.")
+@click.option("--concurrency", default=_AMQP.concurrency, help="Maximum parallel connection attempts during ramp-up.")
+@_pass_session
+def bench_amqp_scale(session: Session, **options: Any) -> int:
+    """Load RabbitMQ with the RPC traffic of many simulated hypervisors.
+
+    Each hypervisor opens three connections and declares the queues of nova-compute. The results show the time to
+    connect, RPC latency, recovery from a killed broker, and broker CPU and memory. Exits with 1 if a hypervisor is
+    unreachable at the end or a broker has an alarm.
+
+    \b
+    Examples:
+      quorate lab bench amqp-scale --kill n2 --queues all-quorum
+      quorate lab bench amqp-scale --hypervisors 30 --json
+    """
+    settings = amqp_settings.Settings(**options)
+    with session.measuring():
+        report = amqp_run.measure(session.lab, settings, session.progress)
+    return session.report(report.as_json(), report.tables(), report.problems)

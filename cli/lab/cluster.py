@@ -39,14 +39,7 @@ SUBNET = click.option("--subnet", default=None, metavar="CIDR", help="Move the n
 RELEASE = click.option(
     "--release", default=apt.DEFAULT_RELEASE, show_default=True, help="The Debian release of the nodes."
 )
-COMMANDS = {
-    "bench": "lab.drill:bench",
-    "reaction": "lab.bench:reaction_",
-    "calm": "lab.bench:calm",
-    "idle-cost": "lab.bench:idle_cost",
-    "recovery": "lab.bench:recovery_",
-    "swarm": "lab.swarm:swarm",
-}
+COMMANDS = {"bench": "lab.bench:bench"}
 
 
 @click.group(cls=LazyGroup, elsewhere=COMMANDS)

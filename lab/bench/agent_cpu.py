@@ -1,28 +1,31 @@
-"""What the agents' cheap actions cost: CPU of the whole process, as multiples of a bare interpreter start.
+"""Measure the CPU time of the meta-data and monitor actions, relative to starting Python.
 
-Every command is run in turn with the bare start, in the same container of a running lab, against the real running
-services: a ratio is of two figures that were taken side by side.
+Each action runs on a lab node against the real service. It alternates with the baseline command, so that background
+load affects both sides of the ratio equally.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from quorate.agents.registry import AGENTS
+from quorate.lab.bench.results import Table
+from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 
-OURS = "/usr/lib/ocf/resource.d/quorate"
-THEIRS = "/usr/lib/ocf/resource.d/heartbeat"
-BARE = ("/usr/bin/python3", "-I", "-S", "-c", "pass")
-RUNS, FEW_RUNS = 40, 5
+PROVIDERS_DIR = "/usr/lib/ocf/resource.d"
+BASELINE = ("/usr/bin/python3", "-I", "-S", "-c", "pass")
+RUNS, HEARTBEAT_RUNS = 40, 5
 META_DATA_LIMIT, MONITOR_LIMIT = 3.0, 2.0
+# agents/launcher uses a health lease only if the check level is the string "0". The agent parses "00" as depth 0 too.
+IGNORE_LEASE = {"OCF_CHECK_LEVEL": "00"}
 
-# Runs on the node. CPU is what the kernel accounts to the finished child and to its children that it waited for.
-_MEASURE = """
+# Runs on the node. CPU time includes the command's reaped child processes.
+_SCRIPT = """
 import json, os, resource, sys
 work = json.load(sys.stdin)
 def cpu(argv, env):
@@ -37,49 +40,81 @@ def cpu(argv, env):
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     used = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
     return used * 1000, os.waitstatus_to_exitcode(status)
-bare, argv, env = work["bare"], work["argv"], {**os.environ, **work["env"]}
-cpu(bare, env), cpu(argv, env)
-pairs = [(cpu(argv, env), cpu(bare, env)) for _ in range(work["runs"])]
-middle = lambda values: sorted(values)[len(values) // 2]
+baseline, argv, env = work["baseline"], work["argv"], {**os.environ, **work["env"]}
+cpu(baseline, env), cpu(argv, env)  # Warm up the page cache.
+pairs = [(cpu(argv, env), cpu(baseline, env)) for _ in range(work["runs"])]
+median = lambda values: sorted(values)[len(values) // 2]
 print(json.dumps({
     "rc": pairs[0][0][1],
-    "ms": middle([a[0] for a, b in pairs]),
-    "bare": middle([b[0] for a, b in pairs]),
-    "ratio": middle([a[0] / b[0] for a, b in pairs]),
+    "cpu_ms": median([a[0] for a, b in pairs]),
+    "baseline_ms": median([b[0] for a, b in pairs]),
+    "ratio": median([a[0] / b[0] for a, b in pairs]),
 }))
 """
 
 
 @dataclass(frozen=True)
 class Cost:
-    """*ms* of CPU (median), and the median of the ratios to a bare interpreter start taken beside each run.
+    """Median CPU time of one action, and its median ratio to the baseline.
 
-    *limit* is what the project promises for this action, 0 where it promises nothing.
+    *limit* is the highest acceptable ratio, or 0 if there is none.
     """
 
-    what: str
-    ms: float
-    bare_ms: float
+    action: str
+    cpu_ms: float
+    baseline_ms: float
     ratio: float
     limit: float
 
     @property
-    def kept(self) -> bool:
+    def within_limit(self) -> bool:
         return not self.limit or self.ratio <= self.limit
 
 
-def _measure(lab: Lab, node: str, argv: tuple[str, ...], env: Mapping[str, str], expect: int, runs: int) -> Cost:
-    work = json.dumps({"bare": BARE, "argv": argv, "env": dict(env), "runs": runs})
-    out = lab.exec(node, ["/usr/bin/python3", "-c", _MEASURE], stdin=work, timeout=300).out
-    seen = json.loads(out)
-    what = f"{'/'.join(argv[0].split('/')[-2:])} {' '.join(argv[1:])}" if argv != BARE else " ".join(argv)
-    if seen["rc"] != expect:
-        raise Failed(f"node {node}: {what} ended with {seen['rc']} instead of {expect}: there is nothing to measure")
-    return Cost(what, seen["ms"], seen["bare"], seen["ratio"], 0.0)
+@dataclass(frozen=True)
+class _Invocation:
+    """One action to measure. *agent* has the form ``PROVIDER/TYPE``."""
+
+    agent: str
+    action: str
+    env: Mapping[str, str]
+    limit: float = 0.0
+    expected_rc: int = 0
+    runs: int = RUNS
+    label_suffix: str = ""
 
 
-def _pacemaker(lab: Lab, instance: str, parameters: Mapping[str, str]) -> dict[str, str]:
-    """The environment that Pacemaker gives a recurring monitor."""
+def measure(lab: Lab, progress: Progress) -> list[Cost]:
+    """Measure every Quorate agent, and the ocf:heartbeat monitors of the same services, on a healthy lab.
+
+    Raises Failed if an action returns an unexpected exit code.
+    """
+    node = lab.nodes[0]
+    costs = []
+    for call in (*_quorate_invocations(lab), *_heartbeat_invocations(lab)):
+        label = f"{call.agent} {call.action}{call.label_suffix}"
+        argv = [f"{PROVIDERS_DIR}/{call.agent}", call.action]
+        work = json.dumps({"baseline": BASELINE, "argv": argv, "env": call.env, "runs": call.runs})
+        with progress.step(label):
+            result = json.loads(lab.exec(node, ["/usr/bin/python3", "-c", _SCRIPT], stdin=work, timeout=300).out)
+        if result["rc"] != call.expected_rc:
+            raise Failed(f"node {node}: cannot measure {label}: exit code {result['rc']}, expected {call.expected_rc}")
+        costs.append(Cost(label, result["cpu_ms"], result["baseline_ms"], result["ratio"], call.limit))
+    return costs
+
+
+def table(costs: Iterable[Cost]) -> Table:
+    """Return one row per action."""
+    rows = []
+    for cost in costs:
+        limit = f"{cost.limit:g}" if cost.limit else ""
+        rows.append([cost.action, f"{cost.cpu_ms:.1f}", f"{cost.baseline_ms:.1f}", f"{cost.ratio:.2f}", limit])
+    headings = ("action", "CPU (ms)", "baseline (ms)", "ratio", "limit")
+    return Table(f"CPU time per call, compared with `{' '.join(BASELINE)}`", headings, rows)
+
+
+def _monitor_environment(lab: Lab, instance: str, parameters: Mapping[str, str]) -> dict[str, str]:
+    """Return the environment that Pacemaker passes to a recurring monitor."""
     return {
         "OCF_ROOT": "/usr/lib/ocf",
         "OCF_RA_VERSION_MAJOR": "1",
@@ -92,47 +127,34 @@ def _pacemaker(lab: Lab, instance: str, parameters: Mapping[str, str]) -> dict[s
     }
 
 
-def run(lab: Lab, progress: Progress) -> list[Cost]:
-    """Every agent's meta-data and shallow monitor, and the other provider's monitors of the same services."""
-    with progress.step("waiting until everything is healthy"):
-        lab.wait_healthy()
-    node = lab.nodes[0]
+def _quorate_invocations(lab: Lab) -> Iterator[_Invocation]:
     peers = " ".join(f"{name}={lab.address(name)}" for name in lab.nodes)
-    costs = []
     clones = lab.clones()
     for agent in AGENTS:
         needs_peers = any(parameter.fill == "peers" for parameter in agent.parameters)
-        env = _pacemaker(lab, agent.name, {"peers": peers} if needs_peers else {})
-        for action, limit in (("meta-data", META_DATA_LIMIT), ("monitor", MONITOR_LIMIT)):
-            if action == "monitor" and f"{agent.name}-clone" not in clones:
-                continue  # not every lab has every agent, and a monitor of nothing shows nothing
-            with progress.step(f"{agent.name} {action}"):
-                cost = _measure(lab, node, (f"{OURS}/{agent.name}", action), env, 0, RUNS)
-            costs.append(Cost(cost.what, cost.ms, cost.bare_ms, cost.ratio, limit))
-    others: tuple[tuple[str, str, dict[str, str], int], ...] = (
-        ("rabbitmq", "rabbitmq-cluster", {}, 0),
-        (
-            "galera",
-            "galera",
-            {
-                "wsrep_cluster_address": f"gcomm://{','.join(lab.nodes)}",
-                "check_user": "root",
-                "pid": "/run/mysqld/mysqld.pid",
-                "socket": "/run/mysqld/mysqld.sock",
-            },
-            8,
-        ),
-        (
-            "dashboard",
-            "apache",
-            {"configfile": "/etc/apache2/apache2.conf", "statusurl": "http://127.0.0.1/horizon/auth/login/"},
-            0,
-        ),
-    )
-    for service, name, parameters, expect in others:
-        if f"{service}-clone" not in clones:
-            continue
-        with progress.step(f"heartbeat:{name} monitor"):
-            env = _pacemaker(lab, name, parameters)
-            costs.append(_measure(lab, node, (f"{THEIRS}/{name}", "monitor"), env, expect, FEW_RUNS))
-    return costs
+        env = _monitor_environment(lab, agent.name, {"peers": peers} if needs_peers else {})
+        path, clone = f"quorate/{agent.name}", f"{agent.name}-clone"
+        yield _Invocation(path, "meta-data", env, META_DATA_LIMIT)
+        if clone in clones:
+            yield _Invocation(path, "monitor", env | IGNORE_LEASE, MONITOR_LIMIT)
+            if sentinels.CLONE in clones and clone != sentinels.CLONE:
+                yield _Invocation(path, "monitor", env, label_suffix=" (health lease)")
+
+
+def _heartbeat_invocations(lab: Lab) -> Iterator[_Invocation]:
+    galera = {
+        "wsrep_cluster_address": f"gcomm://{','.join(lab.nodes)}",
+        "check_user": "root",
+        "pid": "/run/mysqld/mysqld.pid",
+        "socket": "/run/mysqld/mysqld.sock",
+    }
+    apache = {"configfile": "/etc/apache2/apache2.conf", "statusurl": "http://127.0.0.1/horizon/auth/login/"}
+    clones = lab.clones()
+    for clone, agent, parameters, expected_rc in (
+        ("rabbitmq-clone", "rabbitmq-cluster", {}, 0),
+        ("galera-clone", "galera", galera, 8),  # OCF_RUNNING_PROMOTED
+        ("dashboard-clone", "apache", apache, 0),
+    ):
+        if clone in clones:
+            env = _monitor_environment(lab, agent, parameters)
+            yield _Invocation(f"heartbeat/{agent}", "monitor", env, expected_rc=expected_rc, runs=HEARTBEAT_RUNS)

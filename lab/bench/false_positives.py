@@ -1,6 +1,6 @@
-"""No false alarm: what happens to a cluster in which nothing fails, and every failure that Pacemaker is told of then.
+"""Soak test: stress a cluster in which no service fails, and count the failures reported to Pacemaker.
 
-What counts is Pacemaker's own log: the daemons' counters are lost with a daemon that is killed.
+Pacemaker's log is the authoritative source, because a killed sentinel loses its counters.
 """
 
 from __future__ import annotations
@@ -18,11 +18,12 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from quorate.cib.safe_xml import parse_xml
+from quorate.lab.bench.results import Table
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults import helpers, operations
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
@@ -33,22 +34,19 @@ from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.probes import PROBES
 from quorate.lib.errors import Failed
 
-if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
-
-WARM_UP = 60.0
-FEWEST = 3
-"""Successes that each client must have, before a phase begins and when it has ended."""
-IDLE = 0.1
-"""The most of the processors' time that may be left over in a phase that is there to saturate them."""
+CLIENT_TIMEOUT = 60.0
+MIN_SUCCESSES = 3
+"""Successful requests required from each client before and after a phase."""
+MAX_IDLE_FRACTION = 0.1
+"""The CPU saturation phase is invalid if the CPUs were idle for more than this fraction of it."""
 OBSERVATION_PERIOD = 5.0
-"""Seconds after something was done in which a false alarm may still come of it."""
-_WHOLE = 300.0
-_WATCHING = 180.0
-_LOOK = 0.2
+"""Seconds to wait for a delayed false positive after a disturbance."""
+_HEALTHY_TIMEOUT = 300.0
+_SENTINEL_TIMEOUT = 180.0
+_POLL_INTERVAL = 0.2
 
-# A process of our own for each core. It ends with us, and at the latest when its time is up, whatever becomes of us.
-_LOOP = """
+# Exits when its parent dies (prctl PR_SET_PDEATHSIG), or after argv[1] seconds at the latest.
+_BUSY_LOOP = """
 import ctypes, signal, sys
 ctypes.CDLL(None).prctl(1, signal.SIGKILL)
 signal.alarm(int(sys.argv[1]))
@@ -59,132 +57,127 @@ while True:
 
 @dataclass(frozen=True)
 class Settings:
-    """How long each phase is; the defaults are the full measurement. Lengths in seconds, *rate* in requests/s a client.
+    """The length of each phase. The defaults are the full test. *rate* is in requests per second per client."""
 
-    *busy* is the time with saturated processors; *pauses* of a node are each between *shortest* and *longest*;
-    *planned* stops and starts of one instance; *restarts* of all nodes in turn; *kills* of a sentinel, *apart*.
-    """
-
-    busy: float = 3600.0
+    saturation_s: float = 3600.0
     pauses: int = 10
-    shortest: float = 0.5
-    longest: float = 3.0
-    planned: int = 200
-    restarts: int = 1
-    kills: int = 30
-    apart: float = 20.0
+    min_pause_s: float = 0.5
+    max_pause_s: float = 3.0
+    planned_restarts: int = 200
+    rolling_restarts: int = 1
+    sentinel_kills: int = 30
+    kill_interval_s: float = 20.0
     rate: float = 2.0
     seed: int = 0
 
     def scaled(self, scale: float) -> Settings:
-        """The same with fewer of everything, but one at least. What a single pause or kill is stays as it is."""
+        """Multiply the saturation time and every count by *scale*, with a minimum of 1."""
         if scale <= 0:
-            raise ValueError(f"a measurement cannot be {scale} times as long")
-        fewer = {
-            name: max(1, round(scale * getattr(self, name))) for name in ("pauses", "planned", "restarts", "kills")
+            raise ValueError(f"scale must be greater than 0, not {scale}")
+        counts = {
+            name: max(1, round(scale * getattr(self, name)))
+            for name in ("pauses", "planned_restarts", "rolling_restarts", "sentinel_kills")
         }
-        return replace(self, busy=max(1.0, scale * self.busy), **fewer)
+        return replace(self, saturation_s=max(1.0, scale * self.saturation_s), **counts)
 
-    def lengths(self) -> list[float]:
-        """How long each pause is (s): from *shortest* to *longest* in even steps; a single one is the longest."""
+    def pause_durations(self) -> list[float]:
+        """Return evenly spaced durations from the minimum to the maximum. A single pause uses the maximum."""
         if self.pauses == 1:
-            return [self.longest]
-        step = (self.longest - self.shortest) / (self.pauses - 1)
-        return [round(self.shortest + number * step, 3) for number in range(self.pauses)]
+            return [self.max_pause_s]
+        step = (self.max_pause_s - self.min_pause_s) / (self.pauses - 1)
+        return [round(self.min_pause_s + number * step, 3) for number in range(self.pauses)]
 
 
 @dataclass(frozen=True)
 class Result:
-    """One phase: what was *done* in *seconds*, and what came of it.
+    """The outcome of one phase.
 
-    *alarms* are the failures that Pacemaker was told of from outside, none of which was one; *reported* is how many
-    the daemons say that they told, as far as they lived on. *troubles* are other failures in Pacemaker's log (its own
-    monitors', fencing), *fail_counts* what it counted at the end. *requests* of light clients, of which *failed*.
+    Attributes:
+        false_positives: Asynchronous failure reports in Pacemaker's log.
+        sentinel_reports: The number of reports according to the sentinels. Too low if a sentinel was killed.
+        other_failures: Failed operations and fencing in Pacemaker's log.
+        fail_counts: Non-zero fail counts at the end of the phase.
     """
 
     phase: str
-    done: str
+    description: str
     seconds: float
-    alarms: tuple[str, ...]
-    reported: int
-    troubles: tuple[str, ...]
+    false_positives: tuple[str, ...]
+    sentinel_reports: int
+    other_failures: tuple[str, ...]
     fail_counts: tuple[str, ...]
     requests: int
-    failed: int
+    failed_requests: int
 
-
-HEADINGS = (
-    "phase",
-    "length",
-    "false reports",
-    "failures seen by Pacemaker's own monitors",
-    "fail counts",
-    "requests",
-    "not ok",
-)
-
-
-def rows(results: Iterable[Result]) -> list[list[str]]:
-    """The cells under :data:`HEADINGS`."""
-    return [
-        [
-            f"{one.phase}: {one.done}",
-            duration(one.seconds),
-            str(len(one.alarms)),
-            str(len(one.troubles)),
-            str(len(one.fail_counts)),
-            str(one.requests),
-            str(one.failed),
+    def failure_lines(self) -> list[str]:
+        """Describe each failure in one line."""
+        return [
+            *(f"false positive: {event}" for event in self.false_positives),
+            *(f"other failure: {event}" for event in self.other_failures),
+            *(f"fail count: {count}" for count in self.fail_counts),
         ]
-        for one in results
+
+
+def table(results: Iterable[Result]) -> Table:
+    """Return one row per phase."""
+    headings = ("phase", "duration", "false positives", "other failures", "fail counts", "requests", "failed requests")
+    rows = [
+        [
+            f"{result.phase}: {result.description}",
+            format_duration(result.seconds),
+            str(len(result.false_positives)),
+            str(len(result.other_failures)),
+            str(len(result.fail_counts)),
+            str(result.requests),
+            str(result.failed_requests),
+        ]
+        for result in results
     ]
+    return Table("Failures reported on a healthy cluster", headings, rows)
 
 
-def duration(seconds: float) -> str:
-    """*seconds* in minutes and seconds."""
+def format_duration(seconds: float) -> str:
+    """Format *seconds* as, for example, ``33 min 20 s``."""
     minutes, rest = divmod(round(seconds), 60)
     return f"{minutes} min {rest:02d} s" if minutes else f"{rest} s"
 
 
-def fail_counts(cib: str, but: Sequence[str] = ()) -> tuple[str, ...]:
-    """Every failure that the CIB counts (``fail-count-*``), one phrase each, except those of the resources *but*."""
-    found = []
+def fail_counts(cib: str, ignored: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return ``NODE: RESOURCE#OPERATION COUNT`` for each non-zero fail count, except for *ignored* resources."""
+    counts = []
     for state in parse_xml(cib).iterfind("status/node_state"):
         for pair in state.iterfind("transient_attributes//nvpair"):
-            what = (pair.get("name") or "").partition("fail-count-")[2]
+            operation = (pair.get("name") or "").partition("fail-count-")[2]
             if (
-                what
-                and what.partition("#")[0].partition(":")[0] not in but
+                operation
+                and operation.partition("#")[0].partition(":")[0] not in ignored
                 and pair.get("value") not in (None, "", "0")
             ):
-                found.append(f"{state.get('uname')}: {what} {pair.get('value')}")
-    return tuple(found)
+                counts.append(f"{state.get('uname')}: {operation} {pair.get('value')}")
+    return tuple(counts)
 
 
-def words(events: Iterable[Event]) -> tuple[str, ...]:
-    """*events* as phrases with their time of day (UTC)."""
-    return tuple(f"{datetime.fromtimestamp(each.wall, UTC):%H:%M:%S} {each.node}: {each.text}" for each in events)
+def format_events(events: Iterable[Event]) -> tuple[str, ...]:
+    """Format each event as ``HH:MM:SS NODE: TEXT``, in UTC."""
+    return tuple(f"{datetime.fromtimestamp(event.wall, UTC):%H:%M:%S} {event.node}: {event.text}" for event in events)
 
 
-# -- what is done ----------------------------------------------------------------------------------------------------
-
-
-def idle_share(before: str, after: str) -> float:
-    """The share of the processors' time between two texts of ``/proc/stat`` in which they had nothing to do."""
-    first, last = (_times(text) for text in (before, after))
+def idle_fraction(before: str, after: str) -> float:
+    """Return the fraction of CPU time spent idle or in I/O wait between two readings of ``/proc/stat``."""
+    first, last = (_cpu_ticks(text) for text in (before, after))
     spent = [b - a for a, b in zip(first, last, strict=True)]
     return (spent[3] + spent[4]) / max(1, sum(spent))
 
 
-def _times(text: str) -> list[int]:
-    """user, nice, system, idle, iowait, irq, softirq, steal; a guest's time is in the user's already."""
+def _cpu_ticks(text: str) -> list[int]:
+    """Return user, nice, system, idle, iowait, irq, softirq and steal. Guest time is included in user."""
     return [int(field) for field in text.splitlines()[0].split()[1:9]]
 
 
 @contextmanager
-def saturated(seconds: float, cores: int = 0) -> Iterator[list[int]]:
-    """A busy process for each of the machine's *cores*, at an ordinary priority; their pids. They end on leaving."""
-    argv = [sys.executable, "-I", "-S", "-c", _LOOP, str(int(seconds) + 120)]
+def saturate_cpus(seconds: float, cores: int = 0) -> Iterator[list[int]]:
+    """Run one busy loop per core at normal priority for the duration of the block. Yield their PIDs."""
+    argv = [sys.executable, "-I", "-S", "-c", _BUSY_LOOP, str(int(seconds) + 120)]
     loops: list[subprocess.Popen[bytes]] = []
     try:
         for _ in range(cores or os.cpu_count() or 1):
@@ -197,20 +190,20 @@ def saturated(seconds: float, cores: int = 0) -> Iterator[list[int]]:
             loop.wait()
 
 
-def _busy(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_cpu_saturation(lab: Lab, settings: Settings, progress: Progress) -> str:
     stat = Path("/proc/stat")
-    with saturated(settings.busy) as loops:
+    with saturate_cpus(settings.saturation_s) as loops:
         before = stat.read_text(encoding="ascii")
-        time.sleep(settings.busy)
-        idle = idle_share(before, stat.read_text(encoding="ascii"))
-    if idle > IDLE:
-        raise Failed(f"the processors were idle for {idle:.0%} of the time that was to saturate them: it is void")
+        time.sleep(settings.saturation_s)
+        idle = idle_fraction(before, stat.read_text(encoding="ascii"))
+    if idle > MAX_IDLE_FRACTION:
+        raise Failed(f"could not saturate the CPUs: they were idle for {idle:.0%} of the phase")
     return f"{len(loops)} busy processes, {idle:.1%} idle"
 
 
 @contextmanager
 def fencing_off(lab: Lab) -> Iterator[None]:
-    """No node is fenced within; on leaving, fencing is as the CIB had it."""
+    """Set ``stonith-enabled=false`` for the duration of the block, then restore the previous value."""
     option = ["crm_attribute", "--type", "crm_config", "--name", "stonith-enabled"]
     before = operations.run_on_any_node(lab, [*option, "--query", "--quiet", "--default", "true"]).strip()
     with healed_by(partial(retry, partial(operations.run_on_any_node, lab, [*option, "--update", before]))):
@@ -218,106 +211,105 @@ def fencing_off(lab: Lab) -> Iterator[None]:
         yield
 
 
-def _pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_node_pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
     with fencing_off(lab):
-        for number, seconds in enumerate(settings.lengths()):
+        for number, seconds in enumerate(settings.pause_durations()):
             node = lab.nodes[number % len(lab.nodes)]
             progress.detail(f"{node} for {seconds:.2f} s")
             with healed_by(partial(helpers.unfreeze, lab, node)):
                 helpers.freeze(lab, node)
                 frozen = time.monotonic()
                 if helpers.boot_state(lab, node)[0] != "paused":
-                    raise Failed(f"node {node} was not frozen: the measurement is void")
+                    raise Failed(f"could not pause the container of node {node}")
                 time.sleep(max(0.0, seconds - (time.monotonic() - frozen)))
             time.sleep(OBSERVATION_PERIOD)
-            health.wait_serving(lab, _WHOLE)
-    return f"{settings.pauses} pauses of {settings.lengths()[0]:g} to {settings.longest:g} s"
+            health.wait_serving(lab, _HEALTHY_TIMEOUT)
+    return f"{settings.pauses} pauses of {settings.pause_durations()[0]:g} to {settings.max_pause_s:g} s"
 
 
-def _planned(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_planned_restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
     rng = random.Random(settings.seed)
-    # Another provider's too: its agent announces no stop to anybody.
+    # Include clones with third-party agents, which do not notify the sentinel before a stop.
     clones = [clone for clone in lab.clones() if clone != sentinels.CLONE]
     done = 0
-    for together in draw(clones, lab.nodes, settings.planned, rng):
-        stop_and_start(lab, together)
-        done += len(together)
-        progress.detail(f"{done} of {settings.planned}: {', '.join(f'{clone} on {node}' for clone, node in together)}")
-    return f"{settings.planned} planned stops and starts"
+    for batch in random_batches(clones, lab.nodes, settings.planned_restarts, rng):
+        stop_and_start(lab, batch)
+        done += len(batch)
+        progress.detail(
+            f"{done} of {settings.planned_restarts}: {', '.join(f'{clone} on {node}' for clone, node in batch)}"
+        )
+    return f"{settings.planned_restarts} planned stops and starts"
 
 
 Instances = Sequence[tuple[str, str]]
-"""Clones, and the node of each."""
+"""Clone instances as (clone ID, node name) pairs."""
 
 
-def draw(clones: Sequence[str], nodes: Sequence[str], number: int, rng: random.Random) -> Iterator[Instances]:
-    """*number* instances by chance, every clone equally often; different clones on different nodes together.
+def random_batches(clones: Sequence[str], nodes: Sequence[str], number: int, rng: random.Random) -> Iterator[Instances]:
+    """Yield *number* random instances in batches, selecting every clone equally often.
 
-    So each service is missing on one node at most, and each node misses one at most.
+    No clone or node occurs twice in a batch, so stopping a batch leaves every service available.
     """
-    left: list[str] = []
+    remaining: list[str] = []
     while number:
-        left = left or rng.sample(clones, len(clones))
-        size = min(number, len(nodes), len(left))
-        yield list(zip(left[:size], rng.sample(nodes, size), strict=True))
-        left, number = left[size:], number - size
+        remaining = remaining or rng.sample(clones, len(clones))
+        size = min(number, len(nodes), len(remaining))
+        yield list(zip(remaining[:size], rng.sample(nodes, size), strict=True))
+        remaining, number = remaining[size:], number - size
 
 
 def stop_and_start(lab: Lab, instances: Instances) -> None:
-    """Stop these by plan, all at once, see each gone, and start them again; returns when all is healthy."""
-    with healed_by(*(partial(retry, partial(_allow, lab, *each)) for each in instances)):
+    """Ban *instances*, wait until they have stopped, clear the bans, and wait until the lab is healthy."""
+    with healed_by(*(partial(retry, partial(_clear_ban, lab, *instance)) for instance in instances)):
         for clone, node in instances:
             operations.run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
         for clone, node in instances:
-            operations.await_state(f"{clone} gone from {node}", partial(_gone, lab, clone, node))
-    lab.wait_healthy(_WHOLE)
+            operations.await_state(f"{clone} stopped on {node}", partial(_is_stopped, lab, clone, node))
+    lab.wait_healthy(_HEALTHY_TIMEOUT)
 
 
-def _allow(lab: Lab, clone: str, node: str) -> None:
+def _clear_ban(lab: Lab, clone: str, node: str) -> None:
     operations.run_on_any_node(lab, ["crm_resource", "--clear", "--resource", clone, "--node", node])
 
 
-def _gone(lab: Lab, clone: str, node: str) -> bool:
+def _is_stopped(lab: Lab, clone: str, node: str) -> bool:
     return node not in operations.active_nodes(lab, clone)
 
 
-def _restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
-    for number in range(settings.restarts):
+def _run_rolling_restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
+    for number in range(settings.rolling_restarts):
         with operations.RollingRestart(strict=True).inject(lab, random.Random(settings.seed + number)) as injected:
             progress.detail(injected.message)
-    return f"{settings.restarts} rolling restart{'s' if settings.restarts > 1 else ''}"
+    return f"{settings.rolling_restarts} rolling restart{'s' if settings.rolling_restarts > 1 else ''}"
 
 
-def _kills(lab: Lab, settings: Settings, progress: Progress) -> str:
-    for number in range(settings.kills):
+def _run_sentinel_kills(lab: Lab, settings: Settings, progress: Progress) -> str:
+    for number in range(settings.sentinel_kills):
         node = lab.nodes[number % len(lab.nodes)]
-        begun = time.monotonic()
+        started = time.monotonic()
         sentinels.kill(lab, node)
-        progress.detail(f"{number + 1} of {settings.kills}: {node}")
-        time.sleep(max(0.0, settings.apart - (time.monotonic() - begun)))
-    sentinels.await_watching(lab, patience=_WATCHING)
-    return f"{settings.kills} kill -9 of a sentinel, {settings.apart:g} s apart"
+        progress.detail(f"{number + 1} of {settings.sentinel_kills}: {node}")
+        time.sleep(max(0.0, settings.kill_interval_s - (time.monotonic() - started)))
+    sentinels.await_watching(lab, patience=_SENTINEL_TIMEOUT)
+    return f"{settings.sentinel_kills} sentinel kills, {settings.kill_interval_s:g} s apart"
 
 
 @dataclass(frozen=True)
 class Phase:
-    """Something that is no failure of any service. *needs_sentinel*: there is nothing to do without one."""
+    """A disturbance that must not be reported as a service failure. *run* returns a description of what it did."""
 
     name: str
-    do: Callable[[Lab, Settings, Progress], str]
+    run: Callable[[Lab, Settings, Progress], str]
     needs_sentinel: bool = False
 
 
 PHASES = (
-    Phase("saturated", _busy),
-    Phase("paused", _pauses),
-    Phase("planned", _planned),
-    Phase("rolling", _restarts),
-    Phase("sentinel killed", _kills, needs_sentinel=True),
+    Phase("cpu-saturation", _run_cpu_saturation),
+    Phase("node-pause", _run_node_pauses),
+    Phase("planned-restart", _run_planned_restarts),
+    Phase("rolling-restart", _run_rolling_restarts),
+    Phase("sentinel-kill", _run_sentinel_kills, needs_sentinel=True),
 )
-
-
-# -- measuring -------------------------------------------------------------------------------------------------------
 
 
 def measure(
@@ -325,86 +317,85 @@ def measure(
     settings: Settings,
     progress: Progress | None = None,
     phases: Sequence[Phase] = PHASES,
-    done: Callable[[Result], None] | None = None,
+    on_result: Callable[[Result], None] | None = None,
 ) -> list[Result]:
-    """Every phase in turn, light clients on every service meanwhile; *done* is told of each at once.
+    """Run the phases under light client load, calling *on_result* after each one.
 
-    Nobody else may be hurting the lab (:func:`quorate.lab.cluster.sentinels.measuring`). Raises
-    :class:`Failed` when a phase
-    is void: the clients had no success, or what was to be done was not seen to have been.
+    The caller must hold the lab's lock. Raises Failed if a disturbance did not take effect or a client cannot reach its
+    service.
     """
     progress = progress or Progress()
-    watched = sentinels.is_configured(lab)
-    found = []
+    has_sentinel = sentinels.is_configured(lab)
+    results = []
     for phase in phases:
-        if phase.needs_sentinel and not watched:
+        if phase.needs_sentinel and not has_sentinel:
             continue
         with progress.step(phase.name):
-            found.append(_measure(lab, phase, settings, progress, watched))
-        if done is not None:
-            done(found[-1])
-    return found
+            results.append(_measure_phase(lab, phase, settings, progress, has_sentinel))
+        if on_result is not None:
+            on_result(results[-1])
+    return results
 
 
-def _measure(lab: Lab, phase: Phase, settings: Settings, progress: Progress, watched: bool) -> Result:
-    health.wait_serving(lab, _WHOLE)
+def _measure_phase(lab: Lab, phase: Phase, settings: Settings, progress: Progress, has_sentinel: bool) -> Result:
+    health.wait_serving(lab, _HEALTHY_TIMEOUT)
     lab.cleanup()
-    health.wait_serving(lab, _WHOLE)
-    if watched:
+    health.wait_serving(lab, _HEALTHY_TIMEOUT)
+    if has_sentinel:
         sentinels.await_watching(lab)
-    # The daemons' own failures are no service's.
-    ours = (sentinels.RESOURCE,)
+    # Failures of the sentinel resource itself are expected, because one phase kills it.
+    ignored = (sentinels.RESOURCE,)
     with tempfile.TemporaryDirectory(dir=lab.folder) as folder, _clients(lab, settings, Path(folder)) as recorders:
-        said = _reported(lab) if watched else {}
-        noted = {node: actions.log_position(lab, node) for node in lab.nodes}
-        wall, begun = time.time(), time.monotonic()
-        done = phase.do(lab, settings, progress)
-        seconds = time.monotonic() - begun
+        counters_before = _report_counters(lab) if has_sentinel else {}
+        log_positions = {node: actions.log_position(lab, node) for node in lab.nodes}
+        wall, started = time.time(), time.monotonic()
+        description = phase.run(lab, settings, progress)
+        seconds = time.monotonic() - started
         time.sleep(OBSERVATION_PERIOD)
-        health.wait_serving(lab, _WHOLE)
-        good = {recorder.workload.name: recorder.ok_count for recorder in recorders}
-        _await_success(recorders, good)
-    seen = [event for node in lab.nodes for event in actions.events_since(lab, node, noted[node], wall)]
+        health.wait_serving(lab, _HEALTHY_TIMEOUT)
+        ok_counts = {recorder.workload.name: recorder.ok_count for recorder in recorders}
+        _await_success(recorders, ok_counts)
+    events = [event for node in lab.nodes for event in actions.events_since(lab, node, log_positions[node], wall)]
     ops = [op for recorder in recorders for op in recorder.ops]
     return Result(
         phase.name,
-        done,
+        description,
         seconds,
-        words(actions.reported_failures(seen)),
-        _more(said, _reported(lab)) if watched else 0,
-        words(actions.other_failures(seen, ours)),
-        fail_counts(lab.cib(), ours),
+        format_events(actions.reported_failures(events)),
+        _count_new_reports(counters_before, _report_counters(lab)) if has_sentinel else 0,
+        format_events(actions.other_failures(events, ignored)),
+        fail_counts(lab.cib(), ignored),
         len(ops),
         sum(op.outcome != OK for op in ops),
     )
 
 
-def _reported(lab: Lab) -> dict[str, tuple[int, int]]:
-    """Pid, and how many failures it told, of each node's daemon."""
-    seen = (sentinels.await_status(lab, node) for node in lab.nodes)
-    return {one.node: (one.pid, one.reported) for one in seen}
+def _report_counters(lab: Lab) -> dict[str, tuple[int, int]]:
+    """Return (PID, number of failures reported) for the sentinel on each node."""
+    statuses = (sentinels.await_status(lab, node) for node in lab.nodes)
+    return {status.node: (status.pid, status.reported) for status in statuses}
 
 
-def _more(before: Mapping[str, tuple[int, int]], after: Mapping[str, tuple[int, int]]) -> int:
-    """How many more the daemons told: one that is another now began at nothing."""
-    more = 0
+def _count_new_reports(before: Mapping[str, tuple[int, int]], after: Mapping[str, tuple[int, int]]) -> int:
+    """Count the reports between two readings. A sentinel with a new PID has restarted its counter from 0."""
+    total = 0
     for node, (pid, reported) in after.items():
-        was, count = before.get(node, (0, 0))
-        more += reported - count if was == pid else reported
-    return more
+        previous_pid, count = before.get(node, (0, 0))
+        total += reported - count if previous_pid == pid else reported
+    return total
 
 
 @contextmanager
 def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Recorder]]:
-    """Light clients of every service on all nodes; they are warm, and stopped on leaving."""
-    places = [Endpoint(node, lab.address(node)) for node in lab.nodes]
+    """Run a light client for every service. The block starts once each client has had successful requests."""
+    endpoints = [Endpoint(node, lab.address(node)) for node in lab.nodes]
     clones = lab.clones()
-    loads = [load for load in (probe() for probe in PROBES) if f"{load.service}-clone" in clones]
-    for load in loads:
-        load.prepare(lab)
-    with HistoryLog(folder / "history.jsonl", {"calm": lab.name}) as log:
-        pace = LoadProfile(settings.rate, workers=2)
-        recorders = [Recorder(log, load, places, pace) for load in loads]
+    workloads = [workload for workload in (probe() for probe in PROBES) if f"{workload.service}-clone" in clones]
+    for workload in workloads:
+        workload.prepare(lab)
+    with HistoryLog(folder / "history.jsonl", {"lab": lab.name}) as log:
+        profile = LoadProfile(settings.rate, workers=2)
+        recorders = [Recorder(log, workload, endpoints, profile) for workload in workloads]
         try:
             for recorder in recorders:
                 recorder.start()
@@ -418,10 +409,14 @@ def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Record
 
 
 def _await_success(recorders: Sequence[Recorder], before: Mapping[str, int]) -> None:
-    """Until each client has had some more successes than *before*. Raises :class:`Failed`."""
-    until = time.monotonic() + WARM_UP
-    while cold := [each for each in recorders if each.ok_count < before.get(each.workload.name, 0) + FEWEST]:
-        if time.monotonic() > until:
-            why = cold[0].last_error or "no request ended"
-            raise Failed(f"the client of {cold[0].workload.service} has no success, the measurement is void: {why}")
-        time.sleep(_LOOK)
+    """Wait until each client has MIN_SUCCESSES more successes than in *before*. Raises Failed on timeout."""
+    deadline = time.monotonic() + CLIENT_TIMEOUT
+    while waiting := [
+        recorder for recorder in recorders if recorder.ok_count < before.get(recorder.workload.name, 0) + MIN_SUCCESSES
+    ]:
+        if time.monotonic() > deadline:
+            reason = waiting[0].last_error or "no request completed"
+            raise Failed(
+                f"too few requests to {waiting[0].workload.service} succeeded within {CLIENT_TIMEOUT:.0f} s: {reason}"
+            )
+        time.sleep(_POLL_INTERVAL)

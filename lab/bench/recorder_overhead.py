@@ -1,4 +1,4 @@
-"""What recording costs: a workload as fast as it goes, with its history on disk and with none, in turn."""
+"""Measure the overhead of history recording by switching it on and off under an unthrottled workload."""
 
 from __future__ import annotations
 
@@ -12,127 +12,126 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from quorate.lab.bench.results import Table
 from quorate.lab.chaos.recorder import Recorder
-from quorate.lab.cluster import state
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.history import HistoryLog
 from quorate.lab.workloads.base import Endpoint, Workload
-from quorate.lab.workloads.sql_set import SqlSet
 from quorate.lib.errors import Failed
 
-PROMISED = 0.05
-"""The most of a workload's throughput that recording may take."""
+MAX_THROUGHPUT_LOSS = 0.05
 _SLICE = 0.1
-"""Seconds that the history is on, or off, before they change places: short, for whatever else the machine does to
-weigh on both alike."""
+"""Seconds per time slice. Short slices make background load affect both modes equally."""
 _WARM_UP = 2.0
-_FEWEST = 100
-"""Pairs of slices that are measured in any case."""
-_PRECISE = 0.012
-"""The standard error that is small enough to end with."""
+_MIN_PAIRS = 100
+"""The minimum number of on/off slice pairs."""
+_TARGET_ERROR = 0.012
+"""The measurement stops once the standard error is below this value."""
 
 
-class SwitchedLog(HistoryLog):
-    """A history that can be switched off, and then keeps nothing of what it is told, but counts it."""
+class SwitchableLog(HistoryLog):
+    """A history log that counts all completed operations, but writes them only while enabled."""
 
     def __init__(self, path: Path, header: Mapping[str, Any]) -> None:
-        self.on = True
-        self.done = 0
+        self.enabled = True
+        self.completed = 0
         super().__init__(path, header)
 
     def invoke(self, workload: str, worker: int, f: str, value: Any, *, final: bool = False) -> int:
-        return super().invoke(workload, worker, f, value, final=final) if self.on else -1
+        return super().invoke(workload, worker, f, value, final=final) if self.enabled else -1
 
     def complete(self, index: int, outcome: str, node: str = "", result: Any = None, error: str = "") -> None:
-        self.done += 1
-        # As it began, whatever was switched meanwhile: the history stays one that can be read.
+        self.completed += 1
+        # Write the completion exactly if the invocation was written, so that the history stays well-formed.
         if index > 0:
             super().complete(index, outcome, node, result, error)
 
 
 @dataclass(frozen=True)
 class Overhead:
-    """Operations per second with the history and without, slice by slice, each beside its neighbour.
+    """Operations per second in each pair of adjacent time slices, with and without recording.
 
-    *recorded_cpu* and *bare_cpu* are the seconds of processor that one operation costs on the clients' side.
+    *recorded_cpu* and *unrecorded_cpu* are the client's CPU seconds per operation.
     """
 
     workload: str
     recorded: tuple[float, ...]
-    bare: tuple[float, ...]
+    unrecorded: tuple[float, ...]
     recorded_cpu: float
-    bare_cpu: float
+    unrecorded_cpu: float
 
     @property
-    def share(self) -> float:
-        """What recording takes of the throughput, all slices together: 0.03 is 3 %. Noise can make it negative."""
-        return 1 - sum(self.recorded) / sum(self.bare)
+    def throughput_loss(self) -> float:
+        """The fraction of throughput lost to recording. Noise can make it negative."""
+        return 1 - sum(self.recorded) / sum(self.unrecorded)
 
     @property
-    def error(self) -> float:
-        """The standard error of *share*: how far the noise of the machine alone may have moved it."""
-        return _error(self.recorded, self.bare)
+    def standard_error(self) -> float:
+        """The standard error of :attr:`throughput_loss`."""
+        return _standard_error(self.recorded, self.unrecorded)
 
     @property
-    def kept(self) -> bool:
-        return self.share <= PROMISED
+    def within_limit(self) -> bool:
+        return self.throughput_loss <= MAX_THROUGHPUT_LOSS
 
 
-def measure(lab: Lab, load: Workload | None = None, *, patience: float = 120.0, folder: Path | None = None) -> Overhead:
-    """Run *load* (default: ``sql-set``) without a rate against *lab*, until noise is small, *patience* seconds at most.
+def table(overhead: Overhead) -> Table:
+    """Return a table with a single row."""
+    rates = [f"{statistics.mean(slices):.0f}" for slices in (overhead.recorded, overhead.unrecorded)]
+    row = [overhead.workload, *rates, f"{overhead.throughput_loss:.1%}", f"{overhead.standard_error:.1%}"]
+    headings = ("workload", "recording on (ops/s)", "recording off (ops/s)", "throughput loss", "standard error")
+    return Table("Overhead of history recording", headings, [row])
 
-    The history goes to *folder*, which should be on the disk that runs use. Raises :class:`Failed` when the clients
-    have no success, or somebody else's run is under way on this lab.
+
+def measure(lab: Lab, workload: Workload, max_seconds: float = 120.0) -> Overhead:
+    """Run *workload* without a rate limit until the result is precise enough or *max_seconds* have passed.
+
+    The caller must hold the lab's lock. Raises Failed if no operation succeeds.
     """
-    with state.exclusive_lock(lab.name):
-        return _measure(lab, load or SqlSet(), patience, folder)
-
-
-def _measure(lab: Lab, load: Workload, patience: float, folder: Path | None) -> Overhead:
-    load.prepare(lab)
-    places = [Endpoint(node, lab.address(node)) for node in lab.nodes]
-    speeds: dict[bool, list[float]] = {True: [], False: []}
+    workload.prepare(lab)
+    endpoints = [Endpoint(node, lab.address(node)) for node in lab.nodes]
+    rates: dict[bool, list[float]] = {True: [], False: []}
     cpu, ops = Counter[bool](), Counter[bool]()
-    with tempfile.TemporaryDirectory(dir=folder) as name:
-        log = SwitchedLog(Path(name) / "history.jsonl", {})
-        recorder = Recorder(log, load, places, replace(load.pace, rate=0))
+    with tempfile.TemporaryDirectory() as name:
+        log = SwitchableLog(Path(name) / "history.jsonl", {})
+        recorder = Recorder(log, workload, endpoints, replace(workload.pace, rate=0))
         recorder.start()
         try:
             time.sleep(_WARM_UP)
-            until = time.monotonic() + patience
-            for number, on in enumerate(_turns() if recorder.ok_count else ()):
-                if number % 2 == 0 and (time.monotonic() > until or _settled(speeds[True], speeds[False])):
+            deadline = time.monotonic() + max_seconds
+            for number, on in enumerate(_slice_order() if recorder.ok_count else ()):
+                if number % 2 == 0 and (time.monotonic() > deadline or _is_precise(rates[True], rates[False])):
                     break
-                log.on = on
-                began, done, used = time.monotonic(), log.done, time.process_time_ns()
+                log.enabled = on
+                began, completed, used = time.monotonic(), log.completed, time.process_time_ns()
                 time.sleep(_SLICE)
-                made = log.done - done
-                speeds[on].append(made / (time.monotonic() - began))
+                count = log.completed - completed
+                rates[on].append(count / (time.monotonic() - began))
                 cpu[on] += time.process_time_ns() - used
-                ops[on] += made
+                ops[on] += count
         finally:
             recorder.stop()
             log.close()
     if not (ops[True] and ops[False]):
-        raise Failed(f"the load {load.name} has no success: {recorder.last_error or 'no operation ended'}")
+        raise Failed(f"workload {workload.name} had no successful operation: {recorder.last_error or 'none completed'}")
     return Overhead(
-        load.name,
-        tuple(speeds[True]),
-        tuple(speeds[False]),
+        workload.name,
+        tuple(rates[True]),
+        tuple(rates[False]),
         cpu[True] / ops[True] / 1e9,
         cpu[False] / ops[False] / 1e9,
     )
 
 
-def _turns() -> Iterator[bool]:
-    """On and off in pairs, neither of them always first."""
+def _slice_order() -> Iterator[bool]:
+    """Yield whether to record in each slice, alternating which mode comes first in a pair."""
     return itertools.cycle((True, False, False, True))
 
 
-def _settled(recorded: Sequence[float], bare: Sequence[float]) -> bool:
-    return len(bare) >= _FEWEST and _error(recorded, bare) < _PRECISE
+def _is_precise(recorded: Sequence[float], unrecorded: Sequence[float]) -> bool:
+    return len(unrecorded) >= _MIN_PAIRS and _standard_error(recorded, unrecorded) < _TARGET_ERROR
 
 
-def _error(recorded: Sequence[float], bare: Sequence[float]) -> float:
-    differences = [off - on for on, off in zip(recorded, bare, strict=True)]
-    return float(statistics.stdev(differences) / len(differences) ** 0.5 / max(statistics.mean(bare), 1e-9))
+def _standard_error(recorded: Sequence[float], unrecorded: Sequence[float]) -> float:
+    differences = [off - on for on, off in zip(recorded, unrecorded, strict=True)]
+    return float(statistics.stdev(differences) / len(differences) ** 0.5 / max(statistics.mean(unrecorded), 1e-9))

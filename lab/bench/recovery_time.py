@@ -1,29 +1,28 @@
-"""How soon one service is whole on all nodes again: run by one topology's agent and by another's, by turns.
+"""Compare how quickly one service recovers under the resource agents of different topologies.
 
-Everything happens in one run, on the same nodes, with nothing else on them: what differs is who runs the service.
+The topologies alternate on the same nodes, with all other services stopped, so that only the agents differ.
 """
 
 from __future__ import annotations
 
-import statistics
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from threading import Event
-from typing import TYPE_CHECKING
 
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import paths
+from quorate.lab.bench.availability import poll_service
+from quorate.lab.bench.results import Stats, Table
 from quorate.lab.chaos.restore import reset_brokers
 from quorate.lab.cluster import health, ndb, sentinels
 from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by, retry
@@ -33,274 +32,234 @@ from quorate.lab.progress import Progress
 from quorate.lab.services import Service
 from quorate.lib.errors import Failed, Problem
 
-if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
-
-START, KILL, RESTART = "first start", "kill -9 on a node", "planned stop and start"
-POWER_OFF, OUTAGE = "a node without power", "all without power"
+START, KILL, RESTART, POWER_OFF, OUTAGE = "first-start", "kill", "restart", "power-off", "total-outage"
 CASES = (START, KILL, RESTART, POWER_OFF, OUTAGE)
-"""What happens to the service in each round, in this order. Power that nobody gives back at once is given by fencing;
-all nodes get it back together."""
+"""The cases of a round, in execution order."""
 TOPOLOGIES = (paths.DEFAULT_TOPOLOGY, paths.HEARTBEAT_TOPOLOGY)
-"""Who is compared unless somebody says whom: our agents with the sentinel, and the other provider's."""
+"""The default comparison: ocf:quorate with the sentinel against ocf:heartbeat."""
 RECOVERY_TIMEOUT = 300.0
-"""Seconds in which the service must be whole again."""
-_EMPTY = {"rabbitmq": "rm -rf /var/lib/rabbitmq/mnesia"}
-"""What makes a start the first one. A database would need the services' tables again: it starts with its data."""
-_NDB = frozenset({"ndb-mgmd-clone", "ndb-data-clone", "ndb-sql-clone"})
-"""None of these serves without the others."""
-_GONE = 180.0
-_ANSWER = 0.2
-"""Seconds between two questions at a door: how exactly its silence ends. An answer may take five times as long."""
-_SILENT = 2.0
-"""Seconds after which a door that is closed has been found so."""
-_LOOK = 1.0
-_NO_FIRMWARE = "/var/lib/quorate-lab.no-firmware"
-"""Where this file is, a node that gets its power back boots at once."""
-_REST = 5.0
-"""Seconds in which what follows a recovery, such as a first deep monitor, may end before the next case."""
+"""Seconds for the service to recover on all nodes."""
+_WIPE_COMMANDS = {"rabbitmq": "rm -rf /var/lib/rabbitmq/mnesia"}
+"""Commands that delete a service's data before the first start. Databases keep theirs, because OpenStack needs it."""
+_NDB_CLONES = frozenset({"ndb-mgmd-clone", "ndb-data-clone", "ndb-sql-clone"})
+"""The parts of MySQL Cluster, which only work together."""
+_STOP_TIMEOUT = 180.0
+_CONNECT_INTERVAL, _CONNECT_TIMEOUT = 0.2, 1.0
+"""Seconds between connection attempts, which is the resolution of the results, and seconds allowed for each."""
+_OUTAGE_DETECTION_DELAY = 2.0
+"""Seconds after a fault by which port polling has noticed the outage."""
+_POLL_INTERVAL = 1.0
+_NO_BOOT_DELAY_FILE = "/var/lib/quorate-lab.no-firmware"
+"""If this file exists, a node boots without the simulated firmware delay."""
+_CASE_DELAY = 5.0
+"""Seconds between cases, so that follow-up work such as the first deep monitor can finish."""
 
 
 @dataclass(frozen=True)
-class Contender:
-    """Who runs the service: the *label* of a topology, and the *cib* that has this service and no other."""
+class Variant:
+    """One side of the comparison. *cib* is CIB XML that runs only the service under test."""
 
     label: str
     cib: str
 
 
 @dataclass(frozen=True)
-class Rounds:
-    """How often each of *cases* happens, and whether a node that gets its power back has *firmware* to wait for."""
+class Settings:
+    """The cases to run and how often. *boot_delay* simulates firmware startup when a node is powered on."""
 
-    number: int = 5
+    rounds: int = 5
     cases: tuple[str, ...] = CASES
-    firmware: bool = True
+    boot_delay: bool = True
 
 
 @dataclass(frozen=True)
 class Recovery:
-    """One *case* (of :data:`CASES`) under the agent of *label*: *seconds* until the service was whole."""
+    """The time until the service had recovered on all nodes, for one case under the variant *label*."""
 
     label: str
     case: str
     seconds: float
 
 
-# -- figures ---------------------------------------------------------------------------------------------------------
-
-
-def rows(recoveries: Iterable[Recovery]) -> tuple[list[str], list[list[str]]]:
-    """Headings and cells: a line for each case, the median and the range of each label, and the first one's share."""
-    found: dict[str, dict[str, list[float]]] = {}
-    for one in recoveries:
-        found.setdefault(one.case, {}).setdefault(one.label, []).append(one.seconds)
-    labels = list(dict.fromkeys(label for case in found.values() for label in case))
-    headings = ["whole again after (s)", *(f"{label} (median, range)" for label in labels)]
+def table(service: str, rounds: int, recoveries: Iterable[Recovery]) -> Table:
+    """Return one row per case: each variant's median and range, then the first variant's ratio to the others."""
+    by_case: dict[str, dict[str, list[float]]] = {}
+    for recovery in recoveries:
+        by_case.setdefault(recovery.case, {}).setdefault(recovery.label, []).append(recovery.seconds)
+    labels = list(dict.fromkeys(label for by_label in by_case.values() for label in by_label))
+    headings = ["case", *(f"{label} (median, range)" for label in labels)]
     headings += [f"{labels[0]} / {label}" for label in labels[1:]]
-    lines = []
-    for case, seen in found.items():
-        medians = {label: statistics.median(times) for label, times in seen.items()}
-        cells = [_spread(seen[label]) if label in seen else "-" for label in labels]
-        shares = [_share(medians.get(labels[0]), medians.get(label)) for label in labels[1:]]
-        lines.append([case, *cells, *shares])
-    return headings, lines
+    rows = []
+    for case, by_label in by_case.items():
+        stats = [Stats.of(by_label[label]) if label in by_label else None for label in labels]
+        rows.append([case, *map(_format_range, stats), *(_format_ratio(stats[0], other) for other in stats[1:])])
+    return Table(f"Recovery time of {service} in seconds, {rounds} rounds", headings, rows)
 
 
-def _spread(times: Sequence[float]) -> str:
-    return f"{statistics.median(times):.1f} ({min(times):.1f}-{max(times):.1f})"
+def _format_range(stats: Stats | None) -> str:
+    return f"{stats.median:.1f} ({stats.min:.1f}-{stats.max:.1f})" if stats else "-"
 
 
-def _share(ours: float | None, theirs: float | None) -> str:
-    return f"{ours / theirs:.2f}" if ours is not None and theirs else "-"
+def _format_ratio(first: Stats | None, other: Stats | None) -> str:
+    return f"{first.median / other.median:.2f}" if first and other and other.median else "-"
 
 
-# -- measuring -------------------------------------------------------------------------------------------------------
-
-
-def contender(lab: Lab, topology: Path, service: Service) -> Contender:
-    """What *topology* would run *service* with in *lab*. Raises :class:`Problem` when it does not have it."""
+def build_variant(lab: Lab, topology: Path, service: Service) -> Variant:
+    """Reduce *topology* to *service*, fencing and the sentinel. Raises Problem if it lacks the service."""
     xml = render_cib(build(read_topology(topology, lab.layout.subnet)))
     clones = clones_of(xml)
     if service.clone not in clones:
-        raise Problem(f"{topology}: it has no {service.name}")
-    needed = _NDB if service.clone in _NDB else {service.clone}
-    label = "sentinel" if topology.resolve() == paths.DEFAULT_TOPOLOGY else topology.stem
-    return Contender(label, remove_clones(xml, set(clones) - {*needed, sentinels.CLONE}))
+        raise Problem(f"{topology}: the topology does not define the service {service.name}")
+    needed = _NDB_CLONES if service.clone in _NDB_CLONES else {service.clone}
+    label = "quorate" if topology.resolve() == paths.DEFAULT_TOPOLOGY else topology.stem
+    return Variant(label, remove_clones(xml, set(clones) - {*needed, sentinels.CLONE}))
 
 
 def measure(
     lab: Lab,
     service: Service,
-    contenders: Sequence[Contender],
-    rounds: Rounds,
+    variants: Sequence[Variant],
+    settings: Settings,
     progress: Progress | None = None,
 ) -> list[Recovery]:
-    """The cases of *rounds* under each of *contenders*, who take turns at going first.
+    """Run the selected cases for each variant, reversing the order of the variants every round.
 
-    Each is told as it ends, and stays true when a later one does not: then this raises :class:`Failed`. The former
-    configuration is loaded again in any case. Nobody else may be hurting the lab.
+    The caller must hold the lab's lock. The original CIB is always restored. Raises Failed if a recovery times out;
+    earlier results have been printed to *progress* by then.
     """
     progress = progress or Progress()
-    former = lab.cib()
-    found: list[Recovery] = []
-    with healed_by(partial(_tell_boots, lab, "rm -f"), partial(_restore, lab, former)):
-        if not rounds.firmware:
-            _tell_boots(lab, "touch")
-        for number in range(rounds.number):
-            order = contenders if number % 2 == 0 else contenders[::-1]
-            for one in order:
-                with progress.step(f"round {number + 1} of {rounds.number}: {one.label}"):
-                    for case, act in _cases(lab, service, one, lab.nodes[number % len(lab.nodes)], rounds.cases):
-                        seconds = _recover(lab, service, act)
-                        progress.note(f"{one.label}, {case}: {seconds:.1f} s")
-                        found.append(Recovery(one.label, case, seconds))
-    return found
+    original_cib = lab.cib()
+    recoveries: list[Recovery] = []
+    with healed_by(partial(_set_boot_delay, lab, enabled=True), partial(_restore, lab, original_cib)):
+        if not settings.boot_delay:
+            _set_boot_delay(lab, enabled=False)
+        for number in range(settings.rounds):
+            order = variants if number % 2 == 0 else variants[::-1]
+            for variant in order:
+                with progress.step(f"round {number + 1} of {settings.rounds}: {variant.label}"):
+                    for case, trigger in _prepare_cases(
+                        lab, service, variant, lab.nodes[number % len(lab.nodes)], settings.cases
+                    ):
+                        seconds = _time_recovery(lab, service, trigger)
+                        progress.note(f"{variant.label}, {case}: {seconds:.1f} s")
+                        recoveries.append(Recovery(variant.label, case, seconds))
+    return recoveries
 
 
-def _cases(
-    lab: Lab, service: Service, contender: Contender, node: str, wanted: Collection[str]
+def _prepare_cases(
+    lab: Lab, service: Service, variant: Variant, node: str, selected: Collection[str]
 ) -> Iterator[tuple[str, Callable[[], float | None]]]:
-    """Each *wanted* case, with what begins it: that returns when it began, if not as it was called."""
-    _clear(lab, service, contender)
-    if START in wanted:
-        yield START, partial(lab.load_cib, contender.cib)
+    """Prepare the lab for each selected case, then yield the case and the function that triggers it.
+
+    A trigger returns the Unix time to measure from, or None to measure from the moment it was called.
+    """
+    _stop_all_services(lab, service, variant)
+    if START in selected:
+        yield START, partial(lab.load_cib, variant.cib)
     else:
-        lab.load_cib(contender.cib)
-    watched = sentinels.CLONE in clones_of(contender.cib)
-    for case, act in (
+        lab.load_cib(variant.cib)
+    has_sentinel = sentinels.CLONE in clones_of(variant.cib)
+    for case, trigger in (
         (KILL, partial(_kill, lab, service, node)),
         (RESTART, partial(_restart, lab, service)),
-        (POWER_OFF, partial(_cut, lab, [node])),
-        (OUTAGE, partial(_cut, lab, lab.nodes)),
+        (POWER_OFF, partial(_power_off, lab, [node])),
+        (OUTAGE, partial(_power_off, lab, lab.nodes)),
     ):
-        if case not in wanted:
+        if case not in selected:
             continue
-        time.sleep(_REST)
+        time.sleep(_CASE_DELAY)
         health.wait_serving(lab)
-        # Brokers that began without data lack the monitors' login, too. Pacemaker begins monitors whose first result
-        # was "degraded" anew whenever it does anything, and the node that recovers has to share the machine with them.
+        # Wiped brokers lack the monitoring user, so their monitors return OCF_DEGRADED. Pacemaker reschedules such
+        # monitors in every transition, which would take CPU time from the recovering node.
         reset_brokers(lab)
         lab.cleanup()
         health.wait_serving(lab)
-        if watched:
+        if has_sentinel:
             sentinels.await_watching(lab, instances=[service.name])
-        yield case, act
+        yield case, trigger
 
 
-def _clear(lab: Lab, service: Service, contender: Contender) -> None:
-    """Nothing runs, and nothing is left of the last contender's cluster."""
-    empty = remove_clones(contender.cib, clones_of(contender.cib))
+def _stop_all_services(lab: Lab, service: Service, variant: Variant) -> None:
+    """Stop every resource except fencing, and wipe the data that the previous variant left."""
+    empty = remove_clones(variant.cib, clones_of(variant.cib))
     lab.load_cib(empty)
-    fencing = {each.get("id") for each in parse_xml(empty).iterfind(".//primitive")}
-    helpers.wait_until("every service stopped", lambda: not _running(lab, fencing), _GONE, _LOOK)
+    fencing = {primitive.get("id") for primitive in parse_xml(empty).iterfind(".//primitive")}
+    helpers.wait_until(
+        "every service stopped", lambda: not _any_resource_active(lab, fencing), _STOP_TIMEOUT, _POLL_INTERVAL
+    )
     for node in lab.nodes:
-        if service.name in _EMPTY:
-            lab.exec(node, ["sh", "-c", _EMPTY[service.name]], timeout=30)
+        if service.name in _WIPE_COMMANDS:
+            lab.exec(node, ["sh", "-c", _WIPE_COMMANDS[service.name]], timeout=30)
 
 
-def _running(lab: Lab, but: Collection[str | None]) -> bool:
-    """Whether Pacemaker has a resource on a node that is none of *but*: also one that no configuration has any more."""
+def _any_resource_active(lab: Lab, ignored: Collection[str | None]) -> bool:
+    """Return whether a resource outside *ignored* is active, including orphans. True if the status is unknown."""
     try:
-        return any(each.node and each.resource not in but for each in lab.health().instances)
+        return any(instance.node and instance.resource not in ignored for instance in lab.health().instances)
     except Failed:
         return True
 
 
 def _kill(lab: Lab, service: Service, node: str) -> float:
-    return Processes(service.user, service.commands).send_signal(lab, node, "KILL", again=_ANSWER).over
+    return Processes(service.user, service.commands).send_signal(lab, node, "KILL", again=_CONNECT_INTERVAL).over
 
 
 def _restart(lab: Lab, service: Service) -> None:
-    """As an operator does it: one command for all nodes."""
+    """Restart the clone on all nodes with one command, as an operator would."""
     argv = ["crm_resource", "--restart", "--resource", service.clone]
     lab.exec(lab.nodes[0], argv, timeout=RECOVERY_TIMEOUT)
 
 
-def _cut(lab: Lab, nodes: Sequence[str]) -> None:
-    """The power of *nodes* at once. All nodes get it back together; one is left to fencing."""
+def _power_off(lab: Lab, nodes: Sequence[str]) -> None:
+    """Power off *nodes* simultaneously. After a total outage, power them on again; otherwise fencing does that."""
     with ThreadPoolExecutor(len(nodes)) as pool:
         list(pool.map(lab.power_off, nodes))
         if len(nodes) == len(lab.nodes):
             list(pool.map(lab.power_on, nodes))
 
 
-def _recover(lab: Lab, service: Service, act: Callable[[], float | None]) -> float:
-    """Seconds from what *act* did until *service* was started by Pacemaker and answered clients on every node."""
-    noted = {node: actions.log_position(lab, node) for node in lab.nodes}
-    with _asking(lab, service) as doors:
+def _time_recovery(lab: Lab, service: Service, trigger: Callable[[], float | None]) -> float:
+    """Call *trigger* and return the seconds until *service* is started and responds on every node."""
+    log_positions = {node: actions.log_position(lab, node) for node in lab.nodes}
+    with poll_service(lab, service, lab.nodes, _CONNECT_INTERVAL, _CONNECT_TIMEOUT) as availability:
         began = time.time()
-        began = act() or began
-        until = time.monotonic() + RECOVERY_TIMEOUT
-        time.sleep(_SILENT)
-        while missing := (*(f"{service.name} on {node} is silent" for node in doors.silent()), *lab.health_problems()):
-            if time.monotonic() > until:
-                raise Failed(f"{service.name} is not whole after {RECOVERY_TIMEOUT:.0f} s: {'; '.join(missing)}")
-            # A look costs what a recovery needs: when it ended is told by the doors and by Pacemaker's log.
-            time.sleep(_LOOK)
+        began = trigger() or began
+        deadline = time.monotonic() + RECOVERY_TIMEOUT
+        time.sleep(_OUTAGE_DETECTION_DELAY)
+        while problems := (
+            *(f"{service.name} on {node} is not responding" for node in availability.unresponsive_nodes()),
+            *lab.health_problems(),
+        ):
+            if time.monotonic() > deadline:
+                raise Failed(f"{service.name} did not recover within {RECOVERY_TIMEOUT:.0f} s: {'; '.join(problems)}")
+            # Poll rarely to save CPU. The result comes from port polling and Pacemaker's log, not from this loop.
+            time.sleep(_POLL_INTERVAL)
     served = began
-    if service.clone in _NDB:
-        # The doors of its SQL nodes are open without any data node.
+    if service.clone in _NDB_CLONES:
+        # SQL nodes accept connections even when no data node is running.
         helpers.wait_until(
-            "every SQL node taking writes", lambda: not ndb.health_problems(lab), RECOVERY_TIMEOUT, _ANSWER
+            "every SQL node accepting writes", lambda: not ndb.health_problems(lab), RECOVERY_TIMEOUT, _CONNECT_INTERVAL
         )
         served = time.time()
     started = [
-        actions.recovery_times(actions.events_since(lab, node, noted[node], began), service.name, node, began).up or 0.0
+        actions.recovery_times(
+            actions.events_since(lab, node, log_positions[node], began), service.name, node, began
+        ).up
+        or 0.0
         for node in lab.nodes
     ]
-    return round(max(served, doors.open(), *started) - began, 2)
+    return round(max(served, availability.available_since(), *started) - began, 2)
 
 
-class Doors:
-    """What clients find at each node's door: since when it has answered, None while it is silent."""
-
-    def __init__(self, nodes: Sequence[str]) -> None:
-        self._since: dict[str, float | None] = dict.fromkeys(nodes)
-
-    def tell(self, node: str, answers: bool) -> None:
-        if not answers:
-            self._since[node] = None
-        elif self._since[node] is None:
-            self._since[node] = time.time()
-
-    def silent(self) -> list[str]:
-        return [node for node, since in self._since.items() if since is None]
-
-    def open(self) -> float:
-        """When the last of them had begun to answer, in seconds of the wall clock."""
-        return max(since or 0.0 for since in self._since.values())
-
-
-@contextmanager
-def _asking(lab: Lab, service: Service) -> Iterator[Doors]:
-    doors, ended = Doors(lab.nodes), Event()
-
-    def ask(node: str) -> None:
-        address = lab.address(node)
-        while True:
-            doors.tell(node, not service.connection_problem(address, _ANSWER * 5))
-            if ended.wait(_ANSWER):
-                return
-
-    with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        for node in lab.nodes:
-            pool.submit(ask, node)
-        try:
-            yield doors
-        finally:
-            ended.set()
-
-
-def _tell_boots(lab: Lab, command: str) -> None:
-    """*command* (touch, rm -f) for the file that keeps a node from waiting as long as firmware does."""
+def _set_boot_delay(lab: Lab, *, enabled: bool) -> None:
+    command = ["rm", "-f"] if enabled else ["touch"]
     for node in lab.nodes:
-        lab.exec(node, [*command.split(), _NO_FIRMWARE])
+        lab.exec(node, [*command, _NO_BOOT_DELAY_FILE])
 
 
-def _restore(lab: Lab, former: str) -> None:
-    """The configuration of *former*, whole, with the services' user that emptied brokers have lost."""
-    retry(partial(lab.load_cib, former))
+def _restore(lab: Lab, original_cib: str) -> None:
+    """Load *original_cib*, wait for a healthy lab, and recreate the users that wiped brokers have lost."""
+    retry(partial(lab.load_cib, original_cib))
     retry(lab.cleanup)
     health.wait_serving(lab, 2 * RECOVERY_TIMEOUT)
     reset_brokers(lab)

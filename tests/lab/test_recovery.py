@@ -161,7 +161,9 @@ def test_a_measured_recovery_leaves_the_lab_as_it_was(lab: Lab) -> None:
     """Each case once. The brokers begin without any data, so the services' user has to be made again."""
     before = normalize(lab.cib())
     broker = service("rabbitmq")
-    seen = recovery_time.measure(lab, broker, [recovery_time.contender(lab, TOPOLOGY, broker)], recovery_time.Rounds(1))
+    seen = recovery_time.measure(
+        lab, broker, [recovery_time.build_variant(lab, TOPOLOGY, broker)], recovery_time.Settings(1)
+    )
     assert [one.case for one in seen] == list(recovery_time.CASES)
     assert all(1 < one.seconds < recovery_time.RECOVERY_TIMEOUT for one in seen), seen
     assert normalize(lab.cib()) == before

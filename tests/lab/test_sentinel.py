@@ -81,7 +81,7 @@ def watched(shared_lab: Lab) -> Iterator[Lab]:
 @pytest.fixture
 def ready(watched: Lab) -> Lab:
     """Whole, watched, and without failures of the test before."""
-    detection_time.settle(watched)
+    detection_time.reset_failures(watched)
     sentinels.await_watching(watched, instances=(*NAMES, FOREIGN))
     return watched
 
@@ -105,19 +105,19 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 def test_a_killed_service_is_recovered_at_once(ready: Lab, name: str, turn: int) -> None:
     node = ready.nodes[turn % len(ready.nodes)]
     seen = detection_time.measure_detection(ready, target(name), node)
-    assert seen.begun <= AT_ONCE
+    assert seen.detected_s <= AT_ONCE
     sentinels.await_watching(ready, [node], [name])
 
 
 def test_a_stopped_service_is_recovered_within_seconds(ready: Lab) -> None:
     """SIGSTOP: the processes live and their sockets accept."""
     seen = detection_time.measure_detection(ready, target("keystone"), ready.nodes[1], stop=True)
-    assert seen.begun <= SOON
+    assert seen.detected_s <= SOON
 
 
 def test_another_providers_resource_is_recovered_at_once_by_its_pid_file(ready: Lab) -> None:
     seen = detection_time.measure_detection(ready, target(FOREIGN), ready.nodes[2])
-    assert seen.begun <= AT_ONCE
+    assert seen.detected_s <= AT_ONCE
 
 
 def test_what_is_stopped_and_started_by_plan_is_not_reported(ready: Lab) -> None:
@@ -151,7 +151,7 @@ def test_while_the_sentinel_is_held_polling_recovers_the_service(ready: Lab) -> 
         seen = detection_time.measure_detection(ready, target("dashboard"), node)
     finally:
         ready.exec(node, ["kill", "-CONT", str(pid)], check=False)
-    assert seen.begun <= 90
+    assert seen.detected_s <= 90
     sentinels.await_watching(ready, [node])
 
 
@@ -166,7 +166,7 @@ def test_writers_hardly_wait_for_a_database_that_died(ready: Lab) -> None:
             cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (asked,))
             waits.append(time.monotonic() - begun)
             time.sleep(0.01)
-    print(f"healthy again after {recovery.result().healthy:.1f} s, longest wait {max(waits):.2f} s")
+    print(f"healthy again after {recovery.result().recovered_s:.1f} s, longest wait {max(waits):.2f} s")
     # Galera's patience alone is 2.8 s.
     assert max(waits) < 2
 

@@ -1,1 +1,1 @@
-"""A swarm of simulated hypervisors: thousands of connections to the lab's brokers from one process."""
+"""AMQP scale test: one process simulates the RPC traffic of thousands of hypervisors on the lab's brokers."""

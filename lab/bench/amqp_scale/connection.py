@@ -1,4 +1,4 @@
-"""One AMQP connection with one channel, on asyncio: every wait has a deadline, and its end is told once."""
+"""An asyncio wrapper for a pika connection with one channel. Every request has a timeout."""
 
 from __future__ import annotations
 
@@ -14,26 +14,26 @@ from pika.adapters.asyncio_connection import AsyncioConnection
 from quorate.lab.bench.amqp_scale.settings import Exchange, Queue
 
 PORT = 5672
-GRACE = 2.0
-"""Seconds on top of pika's own deadlines, after which it is not waited for any more."""
+TIMEOUT_MARGIN = 2.0
+"""Seconds to wait beyond pika's own timeout before aborting a connection attempt."""
 
-Handler = Callable[["Wire", pika.BasicProperties, bytes, int], None]
-"""What is done with a message: its wire, properties, body and delivery tag."""
+Handler = Callable[["Connection", pika.BasicProperties, bytes, int], None]
+"""A message callback. It receives the connection, properties, body and delivery tag."""
 
 
-class Lost(Exception):
-    """There is no connection, or no channel, any more; or the broker did not answer in time."""
+class ConnectionLost(Exception):
+    """The connection or channel is closed, or the broker did not reply in time."""
 
 
 @dataclass(frozen=True)
 class Login:
-    """Who connects, and where to: *port*, *vhost*. *heartbeat* and *patience* are in seconds."""
+    """Credentials and connection options. Times are in seconds. ``repr`` omits the password."""
 
     user: str
     password: str
     vhost: str
     heartbeat: int
-    patience: float
+    connect_timeout: float
     port: int = PORT
 
     def __repr__(self) -> str:
@@ -47,39 +47,39 @@ class Login:
             pika.PlainCredentials(self.user, self.password),
             heartbeat=self.heartbeat,
             connection_attempts=1,
-            socket_timeout=self.patience,
-            stack_timeout=self.patience,
-            blocked_connection_timeout=4 * self.patience,
+            socket_timeout=self.connect_timeout,
+            stack_timeout=self.connect_timeout,
+            blocked_connection_timeout=4 * self.connect_timeout,
         )
 
 
-class Wire:
-    """Made by :func:`connect`. *lost* is done when it has ended, with the reason as its result."""
+class Connection:
+    """A connection returned by :func:`connect`. When it closes, the future *lost* resolves to the reason."""
 
-    def __init__(self, connection: AsyncioConnection, patience: float) -> None:
+    def __init__(self, connection: AsyncioConnection, timeout: float) -> None:
         self._connection = connection
-        self._patience = patience
+        self._timeout = timeout
         self._channel: Any = None
-        self._waiting: set[asyncio.Future[Any]] = set()
+        self._pending: set[asyncio.Future[Any]] = set()
         self.lost: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        connection.add_on_close_callback(self._ended)
+        connection.add_on_close_callback(self._on_closed)
 
     async def open_channel(self) -> None:
-        self._channel = await self._wait(lambda done: self._connection.channel(on_open_callback=done))
-        self._channel.add_on_close_callback(self._ended)
-        # A consumer that the broker cancels (its queue was lost) is of no use: the connection is made anew.
+        self._channel = await self._request(lambda done: self._connection.channel(on_open_callback=done))
+        self._channel.add_on_close_callback(self._on_closed)
+        # The broker cancels a consumer when its queue is lost. Reconnecting declares the queue again.
         self._channel.add_on_cancel_callback(lambda frame: self.abort("the broker cancelled a consumer"))
 
     async def declare(self, exchange: Exchange) -> None:
-        await self._wait(
+        await self._request(
             lambda done: self._channel.exchange_declare(
                 exchange.name, exchange.kind, durable=exchange.durable, callback=done
             )
         )
 
     async def consume(self, queue: Queue, handler: Handler) -> None:
-        """Declare *queue* with what it is bound to, and have *handler* called with each message."""
-        await self._wait(
+        """Declare and bind *queue*, and call *handler* for each message."""
+        await self._request(
             lambda done: self._channel.queue_declare(
                 queue.name, durable=queue.durable, arguments=queue.arguments, callback=done
             )
@@ -87,7 +87,7 @@ class Wire:
         exchange = queue.exchange
         if exchange is not None:
             await self.declare(exchange)
-            await self._wait(
+            await self._request(
                 lambda done: self._channel.queue_bind(
                     queue.name, exchange.name, queue.key if exchange.kind == "topic" else "", callback=done
                 )
@@ -96,115 +96,108 @@ class Wire:
         def deliver(channel: Any, method: Any, properties: pika.BasicProperties, body: bytes) -> None:
             handler(self, properties, body, method.delivery_tag)
 
-        await self._wait(lambda done: self._channel.basic_consume(queue.name, deliver, callback=done))
+        await self._request(lambda done: self._channel.basic_consume(queue.name, deliver, callback=done))
 
     def publish(self, exchange: str, key: str, body: bytes, properties: pika.BasicProperties) -> None:
-        """Send, without waiting for anything. Raises :class:`Lost`."""
-        self._check()
+        """Publish without waiting for a confirmation. Raises ConnectionLost."""
+        self._require_open()
         try:
             self._channel.basic_publish(exchange, key, body, properties)
         except (pika.exceptions.AMQPError, OSError) as error:
-            raise Lost(words(error)) from None
+            raise ConnectionLost(describe_error(error)) from None
 
     def acknowledge(self, tag: int) -> None:
-        """Raises :class:`Lost`."""
-        self._check()
+        """Acknowledge a delivery. Raises ConnectionLost."""
+        self._require_open()
         self._channel.basic_ack(tag)
 
-    def abort(self, why: str) -> None:
-        """Give it up at once, with as much of a goodbye as goes without waiting."""
+    def abort(self, reason: str) -> None:
+        """Mark the connection as lost and start closing it, without waiting for the broker."""
         if not self.lost.done():
-            self._finish(why)
+            self._mark_lost(reason)
         if self._connection.is_open:
             try:
                 self._connection.close()
             except (pika.exceptions.AMQPError, OSError):
                 pass
 
-    async def close(self, timeout: float) -> None:
-        """Say goodbye, and wait at most *timeout* seconds for the broker's."""
-        self.abort("closed by us")
-        until = asyncio.get_running_loop().time() + timeout
-        while not self._connection.is_closed and asyncio.get_running_loop().time() < until:
-            await asyncio.sleep(0.02)
-
-    def _check(self) -> None:
+    def _require_open(self) -> None:
         if self.lost.done() or self._channel is None or not self._channel.is_open:
-            raise Lost(self.lost.result() if self.lost.done() else "the channel is closed")
+            raise ConnectionLost(self.lost.result() if self.lost.done() else "the channel is closed")
 
-    async def _wait(self, ask: Callable[[Callable[[Any], None]], Any]) -> Any:
-        """What the broker answers to *ask*. Raises :class:`Lost`, and then gives the connection up."""
+    async def _request(self, send: Callable[[Callable[[Any], None]], Any]) -> Any:
+        """Call ``send(callback)`` and return the broker's reply. On failure, abort and raise ConnectionLost."""
         if self.lost.done():
-            raise Lost(self.lost.result())
-        answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._waiting.add(answer)
+            raise ConnectionLost(self.lost.result())
+        reply: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        self._pending.add(reply)
         try:
-            ask(lambda said: None if answer.done() else answer.set_result(said))
-            # Not wait_for: until Python 3.12 it swallows a cancellation that comes together with the answer.
-            async with asyncio.timeout(self._patience):
-                return await answer
+            send(lambda frame: None if reply.done() else reply.set_result(frame))
+            # Before Python 3.12, wait_for() swallows a cancellation that coincides with the reply.
+            async with asyncio.timeout(self._timeout):
+                return await reply
         except TimeoutError:
-            self.abort("no answer in time")
-            raise Lost(f"no answer within {self._patience:g} s") from None
+            self.abort("timed out waiting for the broker")
+            raise ConnectionLost(f"no reply from the broker within {self._timeout:g} s") from None
         except (pika.exceptions.AMQPError, OSError) as error:
-            self.abort(words(error))
-            raise Lost(words(error)) from None
+            self.abort(describe_error(error))
+            raise ConnectionLost(describe_error(error)) from None
         finally:
-            self._waiting.discard(answer)
+            self._pending.discard(reply)
 
-    def _ended(self, _source: Any, why: BaseException) -> None:
+    def _on_closed(self, _source: Any, reason: BaseException) -> None:
         if not self.lost.done():
-            self._finish(words(why))
+            self._mark_lost(describe_error(reason))
         if self._connection.is_open:
-            self.abort(words(why))
+            self.abort(describe_error(reason))
 
-    def _finish(self, why: str) -> None:
-        self.lost.set_result(why)
-        for answer in self._waiting:
-            if not answer.done():
-                answer.set_exception(Lost(why))
+    def _mark_lost(self, reason: str) -> None:
+        self.lost.set_result(reason)
+        for reply in self._pending:
+            if not reply.done():
+                reply.set_exception(ConnectionLost(reason))
 
 
-async def connect(login: Login, address: str) -> Wire:
-    """A connection to *address* with its channel open. Raises :class:`Lost`."""
+async def connect(login: Login, address: str) -> Connection:
+    """Connect to *address* and open a channel. Raises ConnectionLost."""
     loop = asyncio.get_running_loop()
-    made: asyncio.Future[Any] = loop.create_future()
+    connected: asyncio.Future[Any] = loop.create_future()
 
     def done(result: Any) -> None:
-        if not made.done():
-            made.set_result(result)
+        if not connected.done():
+            connected.set_result(result)
         elif isinstance(result, AsyncioConnection):
-            # Too late: nobody waits for it any more.
+            # The caller has already timed out or been cancelled.
             result.close()
 
     workflow = AsyncioConnection.create_connection([login.parameters(address)], done, loop)
     try:
-        async with asyncio.timeout(login.patience + GRACE):
-            result = await made
+        async with asyncio.timeout(login.connect_timeout + TIMEOUT_MARGIN):
+            result = await connected
     except TimeoutError:
         workflow.abort()
-        raise Lost(f"no connection within {login.patience:g} s") from None
+        raise ConnectionLost(f"connection timed out after {login.connect_timeout:g} s") from None
     except asyncio.CancelledError:
-        if not made.done() or made.cancelled():
+        if not connected.done() or connected.cancelled():
             workflow.abort()
         raise
     if not isinstance(result, AsyncioConnection):
-        raise Lost(words(result))
-    wire = Wire(result, login.patience)
+        raise ConnectionLost(describe_error(result))
+    connection = Connection(result, login.connect_timeout)
     try:
-        await wire.open_channel()
+        await connection.open_channel()
     except BaseException:
-        wire.abort("not made ready")
+        connection.abort("could not open a channel")
         raise
-    return wire
+    return connection
 
 
-def words(error: BaseException) -> str:
-    """An error of pika in a few words: many of them say nothing as text."""
+def describe_error(error: BaseException) -> str:
+    """Describe the innermost cause of a pika error. Many of them have an empty ``str()``."""
     inner = getattr(error, "exceptions", None)
     if inner:
-        return words(inner[-1])
+        return describe_error(inner[-1])
     inner = getattr(error, "exception", None)
     if isinstance(inner, BaseException):
-        return words(inner)
+        return describe_error(inner)
     return (str(error) or repr(error))[:160]

@@ -1,30 +1,30 @@
-"""What a swarm did and saw, and what that comes to: recorded while it happens, summed up purely afterwards."""
+"""Record RPC calls and connection events, and derive latency and recovery times from them."""
 
 from __future__ import annotations
 
-import statistics
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from quorate.lab.bench.results import Stats
+
 OK, TIMEOUT = "ok", "timeout"
-UP, DOWN = "up", "down"
-"""From a hypervisor to a conductor, and from a conductor to a hypervisor."""
+TO_CONDUCTOR, TO_HYPERVISOR = "to-conductor", "to-hypervisor"
 
 
 class Call(NamedTuple):
-    """One RPC with hypervisor *host*. Times are seconds of one clock; *outcome* is one of those above."""
+    """One RPC call to or from hypervisor *host*. Times are event loop seconds. *outcome* is OK or TIMEOUT."""
 
     host: int
-    way: str
-    begun: float
+    direction: str
+    started: float
     ended: float
     outcome: str
 
 
-class Change(NamedTuple):
-    """A connection of hypervisor *host* (below 0: of a conductor) that is ready (*up*), or lost, at a moment."""
+class ConnectionEvent(NamedTuple):
+    """A connection of service *host* came up or was lost. Conductors have negative numbers."""
 
     host: int
     role: str
@@ -33,71 +33,58 @@ class Change(NamedTuple):
     node: str = ""
 
 
-class Tally:
-    """Takes everything down."""
+class EventLog:
+    """Everything recorded during a run."""
 
     def __init__(self) -> None:
         self.calls: list[Call] = []
-        self.changes: list[Change] = []
+        self.changes: list[ConnectionEvent] = []
         self.errors: Counter[str] = Counter()
-        """Why connections were not made or lost, in words."""
-
-    def call(self, call: Call) -> None:
-        self.calls.append(call)
-
-    def change(self, change: Change) -> None:
-        self.changes.append(change)
-
-    def error(self, words: str) -> None:
-        self.errors[words] += 1
+        """The number of occurrences of each connection error message."""
 
 
 @dataclass(frozen=True)
 class Latency:
-    """Calls that *began* in one phase: how many were answered and how many were not, and seconds until the answer."""
+    """The number of successful and timed-out calls, and the latency of the successful ones in seconds."""
 
     ok: int
     timeout: int
     median: float
     p99: float
-    worst: float
+    max: float
 
 
 @dataclass(frozen=True)
 class Recovery:
-    """What a kill did. *lost* connections, the hypervisors' only; seconds count from the kill.
+    """The effect of killing a broker. Times are seconds since the kill, or None if recovery was incomplete.
 
-    *reconnected*: until the last of them was ready again (None: some never were). *answering*: until the last pair of
-    hypervisor and way that was hurt had a call answered that began after all of its connections were ready, and after
-    its last call that failed. *silent* are the hurt pairs of which none ever was.
+    An RPC path is a (hypervisor, direction) pair. It has recovered when a call succeeds that started after the
+    hypervisor reconnected and after the path's last failed call.
+
+    Attributes:
+        lost: The number of hypervisor connections lost.
+        reconnected_s: When the last of those connections was up again.
+        rpc_recovered_s: When the last affected RPC path recovered.
+        unreachable: The RPC paths that did not recover.
     """
 
     lost: int
-    reconnected: float | None
-    answering: float | None
-    silent: tuple[tuple[int, str], ...]
+    reconnected_s: float | None
+    rpc_recovered_s: float | None
+    unreachable: tuple[tuple[int, str], ...]
 
 
 def latency(calls: Iterable[Call]) -> Latency:
-    """The figures of *calls*; all times 0 when none was ok."""
-    outcomes: Counter[str] = Counter()
-    took: list[float] = []
+    """Summarize *calls*. All latencies are 0 if none succeeded."""
+    durations: dict[str, list[float]] = {OK: [], TIMEOUT: []}
     for call in calls:
-        outcomes[call.outcome] += 1
-        if call.outcome == OK:
-            took.append(call.ended - call.begun)
-    took.sort()
-    return Latency(
-        outcomes[OK],
-        outcomes[TIMEOUT],
-        statistics.median(took) if took else 0.0,
-        took[min(len(took) - 1, int(0.99 * len(took)))] if took else 0.0,
-        took[-1] if took else 0.0,
-    )
+        durations[call.outcome].append(call.ended - call.started)
+    stats = Stats.of(durations[OK])
+    return Latency(len(durations[OK]), len(durations[TIMEOUT]), stats.median, stats.p99, stats.max)
 
 
-def connected(changes: Iterable[Change], wanted: int) -> float | None:
-    """The moment at which *wanted* connections of hypervisors were ready for the first time; None: never."""
+def all_connected_at(changes: Iterable[ConnectionEvent], expected: int) -> float | None:
+    """Return the first time at which *expected* hypervisor connections were up, or None if they never were."""
     ready: set[tuple[int, str]] = set()
     for change in changes:
         if change.host < 0:
@@ -106,51 +93,51 @@ def connected(changes: Iterable[Change], wanted: int) -> float | None:
             ready.add((change.host, change.role))
         else:
             ready.discard((change.host, change.role))
-        if len(ready) >= wanted:
+        if len(ready) >= expected:
             return change.at
     return None
 
 
-def recovery(calls: Sequence[Call], changes: Sequence[Change], killed: float) -> Recovery:
-    """What became of the swarm after the moment *killed*."""
+def recovery(calls: Sequence[Call], changes: Sequence[ConnectionEvent], killed_at: float) -> Recovery:
+    """Compute how the fleet recovered from a broker kill at *killed_at* (event loop time)."""
     down: dict[tuple[int, str], float] = {}
-    back: dict[int, float] = defaultdict(lambda: killed)
+    reconnected_at: dict[int, float] = defaultdict(lambda: killed_at)
     lost: set[tuple[int, str]] = set()
-    last_up = killed
+    last_up = killed_at
     for change in changes:
         key = (change.host, change.role)
-        if change.at < killed or change.host < 0:
+        if change.at < killed_at or change.host < 0:
             continue
         if change.up:
             if down.pop(key, None) is not None:
                 last_up = max(last_up, change.at)
-                back[change.host] = max(back[change.host], change.at)
+                reconnected_at[change.host] = max(reconnected_at[change.host], change.at)
         else:
             down[key] = change.at
             lost.add(key)
-    silent, answered = [], killed
-    hurt = {(host, way) for host, _ in lost for way in (UP, DOWN)}
+    unreachable, recovered_at = [], killed_at
+    affected = {(host, direction) for host, _ in lost for direction in (TO_CONDUCTOR, TO_HYPERVISOR)}
     failed: dict[tuple[int, str], float] = {}
     for call in calls:
-        # What was under way at the kill counts too; it is over when it failed, whenever it began.
-        if call.outcome != OK and call.ended >= killed:
-            failed[call.host, call.way] = max(failed.get((call.host, call.way), killed), call.begun)
-    hurt |= set(failed)
-    good: dict[tuple[int, str], list[Call]] = defaultdict(list)
+        # Include calls that were already in flight when the broker was killed.
+        if call.outcome != OK and call.ended >= killed_at:
+            failed[call.host, call.direction] = max(failed.get((call.host, call.direction), killed_at), call.started)
+    affected |= set(failed)
+    succeeded: dict[tuple[int, str], list[Call]] = defaultdict(list)
     for call in calls:
-        if call.outcome == OK and (call.host, call.way) in hurt:
-            good[call.host, call.way].append(call)
-    gone = {host for host, _ in down}
-    for host, way in sorted(hurt):
-        since = max(back[host], failed.get((host, way), killed))
-        ends = [call.ended for call in good[host, way] if call.begun >= since]
-        if not ends or host in gone:
-            silent.append((host, way))
+        if call.outcome == OK and (call.host, call.direction) in affected:
+            succeeded[call.host, call.direction].append(call)
+    disconnected = {host for host, _ in down}
+    for host, direction in sorted(affected):
+        since = max(reconnected_at[host], failed.get((host, direction), killed_at))
+        ends = [call.ended for call in succeeded[host, direction] if call.started >= since]
+        if not ends or host in disconnected:
+            unreachable.append((host, direction))
         else:
-            answered = max(answered, min(ends))
+            recovered_at = max(recovered_at, min(ends))
     return Recovery(
         len(lost),
-        None if down else last_up - killed,
-        None if silent else answered - killed,
-        tuple(silent),
+        None if down else last_up - killed_at,
+        None if unreachable else recovered_at - killed_at,
+        tuple(unreachable),
     )

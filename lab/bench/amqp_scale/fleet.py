@@ -1,4 +1,4 @@
-"""The swarm itself: its services, their rhythm, and waiting for what it is to become."""
+"""The fleet of simulated hypervisors and conductors, and the RPC traffic between them."""
 
 from __future__ import annotations
 
@@ -8,180 +8,178 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 
-from quorate.lab.progress import Progress
-from quorate.lab.bench.amqp_scale.service import Service, Surroundings
+from quorate.lab.bench.amqp_scale.connection import ConnectionLost, Login
+from quorate.lab.bench.amqp_scale.counters import OK, TO_CONDUCTOR, TO_HYPERVISOR, EventLog, all_connected_at
+from quorate.lab.bench.amqp_scale.service import Context, Service
 from quorate.lab.bench.amqp_scale.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
-from quorate.lab.bench.amqp_scale.counters import DOWN, OK, UP, Tally, connected
-from quorate.lab.bench.amqp_scale.connection import Login, Lost
+from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
 
-DOWN_EVERY = 3
-"""A hypervisor is called once while it calls so often itself."""
-_LOOK = 0.05
-_AGAIN = 0.2
-_SPARE = 200
+CONDUCTOR_CALL_EVERY = 3
+"""A hypervisor receives one call from a conductor for this many calls of its own."""
+_POLL_INTERVAL = 0.05
+_CANCEL_INTERVAL = 0.2
+_SPARE_DESCRIPTORS = 200
 """File descriptors that the process needs besides its connections."""
 
 
-class Gate:
-    """Lets so many in at once; everybody, when it is *open*."""
+class ConnectLimiter:
+    """Limit parallel connection attempts during ramp-up. Set *unlimited* to allow a realistic reconnect storm."""
 
-    def __init__(self, places: int) -> None:
-        self._places = asyncio.Semaphore(places)
-        self.open = False
-        self._inside = 0
+    def __init__(self, limit: int) -> None:
+        self._slots = asyncio.Semaphore(limit)
+        self.unlimited = False
+        self._held = 0
 
     async def __aenter__(self) -> None:
-        if not self.open:
-            await self._places.acquire()
-            self._inside += 1
+        if not self.unlimited:
+            await self._slots.acquire()
+            self._held += 1
 
     async def __aexit__(self, *_: object) -> None:
-        if self._inside:
-            self._inside -= 1
-            self._places.release()
+        if self._held:
+            self._held -= 1
+            self._slots.release()
 
 
-class Swarm:
-    """Made and used inside one event loop. *nodes*: name and address of each broker."""
+class Fleet:
+    """All simulated services. Create and use it in one event loop. *nodes* holds each broker's name and address."""
 
     def __init__(self, settings: Settings, login: Login, nodes: Sequence[tuple[str, str]]) -> None:
         self.settings = settings
-        self._gate = Gate(settings.at_once)
-        self._around = Surroundings(settings, login, nodes, self._gate)
-        kind = settings.queues
-        self._workers = [
+        self._limiter = ConnectLimiter(settings.concurrency)
+        self._context = Context(settings, login, nodes, self._limiter)
+        mode = settings.queues
+        self._conductors = [
             Service(
-                self._around,
+                self._context,
                 -1 - number,
                 f"controller{number}",
                 "nova-conductor",
-                (topic_queue(kind, CONDUCTOR),),
+                (topic_queue(mode, CONDUCTOR),),
                 lambda: None,
             )
-            for number in range(settings.workers)
+            for number in range(settings.conductors)
         ]
         self._hypervisors = [self._hypervisor(number) for number in range(settings.hypervisors)]
 
     @property
-    def tally(self) -> Tally:
-        return self._around.tally
+    def events(self) -> EventLog:
+        return self._context.events
 
-    def ready(self) -> int:
-        """How many connections of hypervisors are there."""
-        return sum(link.up.is_set() for one in self._hypervisors for link in one.links.values())
+    def connection_count(self) -> int:
+        """Return the number of hypervisor connections that are up."""
+        return sum(link.up.is_set() for service in self._hypervisors for link in service.links.values())
 
-    async def connect(self, deadline: float, progress: Progress) -> float | None:
-        """Begin, and wait until everybody is there: the seconds it took; None when somebody was not in time."""
-        begun = asyncio.get_running_loop().time()
-        for service in (*self._workers, *self._hypervisors):
+    async def connect(self, timeout: float, progress: Progress) -> float | None:
+        """Connect all services and start the periodic calls. Return the seconds taken, or None after a timeout."""
+        started = asyncio.get_running_loop().time()
+        for service in (*self._conductors, *self._hypervisors):
             for link in service.links.values():
-                self._around.begin(link.keep())
-        wanted = self.settings.connections
-
-        def there() -> bool:
-            progress.detail(f"{self.ready()} of {wanted} connections")
-            return self.ready() >= wanted and all(one.ready for one in self._workers)
-
-        await self._until(there, deadline)
-        self._gate.open = True
+                self._context.spawn(link.maintain())
+        await self.wait_ready(timeout, progress)
+        self._limiter.unlimited = True
         for hypervisor in self._hypervisors:
-            self._around.begin(self._beat(hypervisor))
-        moment = connected(self.tally.changes, wanted)
-        return None if moment is None else moment - begun
+            self._context.spawn(self._call_periodically(hypervisor))
+        moment = all_connected_at(self.events.changes, self.settings.connections)
+        return None if moment is None else moment - started
 
-    async def roll_call(self, deadline: float) -> frozenset[int]:
-        """Every hypervisor calls, and is called, once; those that were not answered, or did not answer, in time."""
-        began = len(self.tally.calls)
-        pace = asyncio.Semaphore(4 * self.settings.at_once)
+    async def find_unreachable(self, timeout: float) -> frozenset[int]:
+        """Make one call from and one to every hypervisor. Return the hypervisors for which either failed."""
+        first_call = len(self.events.calls)
+        slots = asyncio.Semaphore(4 * self.settings.concurrency)
 
-        async def both(hypervisor: Service) -> None:
-            async with pace:
-                await self._call_up(hypervisor)
-                await self._call_down(hypervisor)
+        async def check(hypervisor: Service) -> None:
+            async with slots:
+                await self._call_conductor(hypervisor)
+                await self._call_hypervisor(hypervisor)
 
         try:
-            async with asyncio.timeout(deadline):
-                await asyncio.gather(*(both(one) for one in self._hypervisors))
+            async with asyncio.timeout(timeout):
+                await asyncio.gather(*(check(service) for service in self._hypervisors))
         except TimeoutError:
             pass
-        good = {(call.host, call.way) for call in self.tally.calls[began:] if call.outcome == OK}
-        numbers = (one.number for one in self._hypervisors)
-        return frozenset(one for one in numbers if not {(one, UP), (one, DOWN)} <= good)
+        succeeded = {(call.host, call.direction) for call in self.events.calls[first_call:] if call.outcome == OK}
+        numbers = (service.number for service in self._hypervisors)
+        return frozenset(
+            number for number in numbers if not {(number, TO_CONDUCTOR), (number, TO_HYPERVISOR)} <= succeeded
+        )
 
-    async def fanout(self, deadline: float) -> int:
-        """One cast to all hypervisors; how many heard it within *deadline* seconds."""
-        self._around.heard.clear()
-        for worker in self._workers:
+    async def fanout(self, timeout: float) -> int:
+        """Cast to all hypervisors and return how many received the message within *timeout* seconds."""
+        self._context.fanout_receivers.clear()
+        for conductor in self._conductors:
             try:
-                worker.cast(FANOUT)
+                conductor.cast(FANOUT)
                 break
-            except Lost:
+            except ConnectionLost:
                 continue
-        await self._until(lambda: len(self._around.heard) >= self.settings.hypervisors, deadline)
-        return len(self._around.heard)
+        await self._wait_until(lambda: len(self._context.fanout_receivers) >= self.settings.hypervisors, timeout)
+        return len(self._context.fanout_receivers)
 
-    async def wait_ready(self, deadline: float, progress: Progress) -> bool:
-        """Whether all connections are there, waiting at most *deadline* seconds for it."""
+    async def wait_ready(self, timeout: float, progress: Progress) -> bool:
+        """Wait up to *timeout* seconds for all connections. Return whether they are all up."""
 
-        def there() -> bool:
-            progress.detail(f"{self.ready()} of {self.settings.connections} connections")
-            return self.ready() >= self.settings.connections and all(one.ready for one in self._workers)
+        def all_connected() -> bool:
+            progress.detail(f"{self.connection_count()} of {self.settings.connections} connections")
+            return self.connection_count() >= self.settings.connections and all(
+                service.ready for service in self._conductors
+            )
 
-        return await self._until(there, deadline)
+        return await self._wait_until(all_connected, timeout)
 
-    def waiting(self, moment: float) -> int:
-        """How many calls that began by *moment* (of the loop's clock) have not ended."""
-        return sum(1 for begun in self._around.under_way.values() if begun <= moment)
+    def calls_in_flight(self, moment: float) -> int:
+        """Count the unfinished calls that started no later than *moment* (event loop time)."""
+        return sum(1 for started in self._context.in_flight.values() if started <= moment)
 
     async def stop(self) -> None:
-        """Let go of everything."""
-        # Again until all have ended: what completes in the very moment of a cancellation may swallow it.
-        while tasks := [task for task in self._around.tasks if not task.done()]:
+        """Cancel all tasks and close all connections."""
+        # Repeat, because an await that completes at the moment of cancellation can swallow it.
+        while tasks := [task for task in self._context.tasks if not task.done()]:
             for task in tasks:
                 task.cancel()
-            await asyncio.wait(tasks, timeout=_AGAIN)
-        # The goodbyes that were begun get a moment; what is left ends with the process.
+            await asyncio.wait(tasks, timeout=_CANCEL_INTERVAL)
+        # Allow time for the AMQP close handshakes. Any remaining sockets close when the process exits.
         await asyncio.sleep(0.1)
 
     def _hypervisor(self, number: int) -> Service:
         host = host_name(number)
         queues = compute_queues(self.settings.queues, host, secrets.token_hex(16))
-        return Service(self._around, number, host, "nova-compute", queues, lambda: self._whole(number))
+        return Service(self._context, number, host, "nova-compute", queues, lambda: self._on_ready(number))
 
-    def _whole(self, number: int) -> None:
-        """A hypervisor that has all its connections (again) reports at once, and is called: it is known soon."""
-        if self._gate.open:
-            self._around.begin(self._call_up(self._hypervisors[number]))
-            self._around.begin(self._call_down(self._hypervisors[number]))
+    def _on_ready(self, number: int) -> None:
+        """Test both directions as soon as a hypervisor reconnects, so that its recovery is timed precisely."""
+        if self._limiter.unlimited:
+            self._context.spawn(self._call_conductor(self._hypervisors[number]))
+            self._context.spawn(self._call_hypervisor(self._hypervisors[number]))
 
-    async def _beat(self, hypervisor: Service) -> None:
-        """Calls at an even pace, each hypervisor at its own moment, whatever became of the calls before."""
+    async def _call_periodically(self, hypervisor: Service) -> None:
+        """Make calls at a fixed rate without waiting for replies. Hypervisors are staggered over the interval."""
         interval = self.settings.interval
         await asyncio.sleep(interval * hypervisor.number / self.settings.hypervisors)
-        beats = hypervisor.number
+        count = hypervisor.number
         while True:
-            self._around.begin(self._call_up(hypervisor))
-            if beats % DOWN_EVERY == 0:
-                self._around.begin(self._call_down(hypervisor))
-            beats += 1
+            self._context.spawn(self._call_conductor(hypervisor))
+            if count % CONDUCTOR_CALL_EVERY == 0:
+                self._context.spawn(self._call_hypervisor(hypervisor))
+            count += 1
             await asyncio.sleep(interval)
 
-    async def _call_up(self, hypervisor: Service) -> None:
-        await hypervisor.call(hypervisor.number, UP, CONDUCTOR)
+    async def _call_conductor(self, hypervisor: Service) -> None:
+        await hypervisor.call(hypervisor.number, TO_CONDUCTOR, CONDUCTOR)
 
-    async def _call_down(self, hypervisor: Service) -> None:
+    async def _call_hypervisor(self, hypervisor: Service) -> None:
         number = hypervisor.number
-        worker = self._workers[number % len(self._workers)]
-        await worker.call(number, DOWN, f"compute.{host_name(number)}")
+        conductor = self._conductors[number % len(self._conductors)]
+        await conductor.call(number, TO_HYPERVISOR, f"compute.{host_name(number)}")
 
     @staticmethod
-    async def _until(good: Callable[[], bool], deadline: float) -> bool:
-        until = time.monotonic() + deadline
-        while not good():
-            if time.monotonic() > until:
+    async def _wait_until(condition: Callable[[], bool], timeout: float) -> bool:
+        deadline = time.monotonic() + timeout
+        while not condition():
+            if time.monotonic() > deadline:
                 return False
-            await asyncio.sleep(_LOOK)
+            await asyncio.sleep(_POLL_INTERVAL)
         return True
 
 
@@ -189,11 +187,14 @@ def host_name(number: int) -> str:
     return f"hv{number:05d}"
 
 
-def allow_descriptors(wanted: int) -> None:
-    """Let this process have *wanted* connections open. Raises :class:`Problem` when the system does not."""
+def raise_open_file_limit(connections: int) -> None:
+    """Raise the soft RLIMIT_NOFILE to fit *connections*. Raises Problem if the hard limit is too low."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    needed = wanted + _SPARE
+    needed = connections + _SPARE_DESCRIPTORS
     if hard != resource.RLIM_INFINITY and needed > hard:
-        raise Problem(f"{wanted} connections need {needed} open files, and this process may have {hard} (ulimit -Hn)")
+        raise Problem(
+            f"{connections} connections need {needed} open files, but the limit is {hard}; raise `ulimit -Hn` or "
+            "reduce --hypervisors"
+        )
     if soft != resource.RLIM_INFINITY and needed > soft:
         resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))

@@ -1,31 +1,39 @@
-"""What a swarm's run comes to, as data, as text and as Markdown."""
+"""The results of an AMQP scale test, and their tables."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
-from quorate.lab import markdown
-from quorate.lab.bench.amqp_scale.settings import Settings
 from quorate.lab.bench.amqp_scale.counters import Latency, Recovery
+from quorate.lab.bench.amqp_scale.settings import Settings
 from quorate.lab.bench.amqp_scale.usage import Usage
+from quorate.lab.bench.results import MIB, Table
 
-_MIB = 1 << 20
+_MAX_ERROR_ROWS = 8
 
 
 @dataclass(frozen=True)
 class Report:
-    """*connected*: seconds until all were there (None: not in time). *phases*: latencies of the calls that began in
-    each. *silent*: hypervisors that the roll-call at the end did not reach both ways. *heard*: how many heard a fanout,
-    before and at the end. *cpu*: of this process, as a share of one core; *rss* in bytes. *alarms* of the brokers."""
+    """The results of one run.
+
+    Attributes:
+        connected_s: Seconds until all hypervisors were connected, or None after a timeout.
+        phases: RPC latency before, during and after recovery.
+        unreachable: Hypervisors that failed the final RPC check in either direction.
+        fanout_receivers: How many hypervisors received the first and the final fanout cast.
+        alarms: RabbitMQ resource alarms at the end.
+        errors: Connection errors and their counts, most frequent first.
+        cpu: The load generator's CPU usage in cores.
+        rss: The load generator's peak memory in bytes.
+    """
 
     settings: Settings
     version: str
-    connected: float | None
+    connected_s: float | None
     phases: tuple[tuple[str, Latency], ...]
     recovery: Recovery | None
-    silent: tuple[int, ...]
-    heard: tuple[int, ...]
+    unreachable: tuple[int, ...]
+    fanout_receivers: tuple[int, ...]
     brokers: tuple[Usage, ...]
     alarms: tuple[str, ...]
     errors: tuple[tuple[str, int], ...]
@@ -34,102 +42,81 @@ class Report:
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """What is not as it should be at the end, one phrase each; nothing when every hypervisor is there and answers.
-
-        Calls that failed meanwhile are no such thing: they are what is measured.
-        """
-        found = []
-        wanted = self.settings.hypervisors
-        if self.connected is None:
-            found.append("not all hypervisors ever connected")
-        if self.recovery is not None and self.recovery.reconnected is None:
-            found.append("not all hypervisors reconnected")
-        if self.recovery is not None and self.recovery.silent:
-            found.append(f"{len(self.recovery.silent)} ways of hypervisors that were hurt never answered again")
-        if self.silent:
-            found.append(f"{len(self.silent)} of {wanted} hypervisors do not call and answer at the end")
-        if self.heard and self.heard[-1] < wanted:
-            found.append(f"the last fanout reached {self.heard[-1]} of {wanted}")
+        """The reasons why the run failed. RPC timeouts during recovery are a measurement, not a failure."""
+        problems = []
+        total = self.settings.hypervisors
+        if self.connected_s is None:
+            problems.append("not all hypervisors connected")
+        if self.recovery is not None and self.recovery.reconnected_s is None:
+            problems.append("not all hypervisors reconnected")
+        if self.recovery is not None and self.recovery.unreachable:
+            problems.append(f"{len(self.recovery.unreachable)} RPC paths to or from hypervisors did not recover")
+        if self.unreachable:
+            problems.append(f"{len(self.unreachable)} of {total} hypervisors failed the final RPC check")
+        if self.fanout_receivers and self.fanout_receivers[-1] < total:
+            problems.append(f"the last fanout reached {self.fanout_receivers[-1]} of {total} hypervisors")
         if self.alarms:
-            found.append(f"alarms: {', '.join(self.alarms)}")
-        return tuple(found)
+            problems.append(f"RabbitMQ alarms: {', '.join(self.alarms)}")
+        return tuple(problems)
 
     def as_json(self) -> dict[str, object]:
-        return {**asdict(self), "missing": list(self.problems)}
+        return {**asdict(self), "problems": list(self.problems)}
+
+    def tables(self) -> list[Table]:
+        tables = [_summary_table(self), _latency_table(self), _broker_table(self)]
+        if self.errors:
+            rows = [[message, str(count)] for message, count in self.errors[:_MAX_ERROR_ROWS]]
+            tables.append(Table("Connection errors", ("error", "count"), rows))
+        return tables
 
 
-def facts(report: Report) -> list[list[str]]:
-    """The figures that are about everybody, a row each."""
-    wanted = report.settings.hypervisors
+def _summary_table(report: Report) -> Table:
+    total = report.settings.hypervisors
     rows = [
-        ["hypervisors", str(wanted)],
+        ["hypervisors", str(total)],
         ["connections", str(report.settings.connections)],
         ["queues", report.settings.queues],
         ["RabbitMQ", report.version],
-        ["all connected after", _seconds(report.connected)],
+        ["all connected after", _seconds(report.connected_s)],
     ]
     recovery = report.recovery
     if recovery is not None:
         rows += [
             ["broker killed", report.settings.kill],
             ["connections lost", str(recovery.lost)],
-            ["all reconnected after", _seconds(recovery.reconnected)],
-            ["all answering after", _seconds(recovery.answering)],
+            ["all reconnected after", _seconds(recovery.reconnected_s)],
+            ["RPC recovered after", _seconds(recovery.rpc_recovered_s)],
         ]
     rows += [
         ["calls failed", str(sum(latency.timeout for _, latency in report.phases))],
-        ["answering at the end", f"{wanted - len(report.silent)} of {wanted}"],
-        ["fanouts reached", ", ".join(str(number) for number in report.heard) or "-"],
-        ["this process", f"{100 * report.cpu:.0f} % of a core, {report.rss / _MIB:.0f} MiB"],
+        ["reachable at the end", f"{total - len(report.unreachable)} of {total}"],
+        ["fanouts reached", ", ".join(str(number) for number in report.fanout_receivers) or "-"],
+        ["load generator", f"{100 * report.cpu:.0f} % of a core, {report.rss / MIB:.0f} MiB"],
     ]
-    return rows
+    return Table("AMQP scale test", ("metric", "value"), rows)
 
 
-PHASES = ("calls", "answered", "failed", "median (ms)", "99 % (ms)", "worst (ms)")
+def _latency_table(report: Report) -> Table:
+    rows = []
+    for phase, latency in report.phases:
+        times = [f"{1000 * seconds:.0f}" for seconds in (latency.median, latency.p99, latency.max)]
+        rows.append([phase, str(latency.ok), str(latency.timeout), *times])
+    return Table("RPC calls", ("phase", "succeeded", "timed out", "median (ms)", "p99 (ms)", "max (ms)"), rows)
 
 
-def phases(report: Report) -> list[list[str]]:
-    """The cells under :data:`PHASES`."""
-    return [
-        [name, str(one.ok), str(one.timeout), *(f"{1000 * value:.0f}" for value in (one.median, one.p99, one.worst))]
-        for name, one in report.phases
-    ]
-
-
-BROKERS = ("broker", "phase", "seconds", "CPU (% of a core)", "memory (MiB)", "at most (MiB)")
-
-
-def brokers(report: Report) -> list[list[str]]:
-    """The cells under :data:`BROKERS`."""
-    return [
+def _broker_table(report: Report) -> Table:
+    rows = [
         [
-            one.node,
-            f"{one.phase}{' (restarted)' if one.new else ''}",
-            f"{one.seconds:.0f}",
-            f"{100 * one.cpu:.0f}",
-            f"{one.rss / _MIB:.0f}",
-            f"{one.peak / _MIB:.0f}",
+            usage.node,
+            f"{usage.phase}{' (restarted)' if usage.restarted else ''}",
+            f"{usage.seconds:.0f}",
+            f"{100 * usage.cpu:.0f}",
+            f"{usage.rss / MIB:.0f}",
+            f"{usage.peak_rss / MIB:.0f}",
         ]
-        for one in report.brokers
+        for usage in report.brokers
     ]
-
-
-def errors(report: Report, most: int = 8) -> list[list[str]]:
-    """Why connections were lost or not made, the most frequent first."""
-    return [[words, str(number)] for words, number in report.errors[:most]]
-
-
-def as_markdown(report: Report) -> str:
-    """The whole report; ends with a newline."""
-    parts: list[tuple[Sequence[str], list[list[str]]]] = [
-        (("swarm", ""), facts(report)),
-        (PHASES, phases(report)),
-        (BROKERS, brokers(report)),
-    ]
-    if report.errors:
-        parts.append((("connections lost or refused", "times"), errors(report)))
-    text = "\n".join(markdown.table(headings, rows) for headings, rows in parts)
-    return text + "".join(f"\nNot as it should be: {phrase}\n" for phrase in report.problems)
+    return Table("Brokers", ("node", "phase", "seconds", "CPU (% of a core)", "RSS (MiB)", "peak RSS (MiB)"), rows)
 
 
 def _seconds(value: float | None) -> str:

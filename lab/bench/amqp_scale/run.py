@@ -1,4 +1,4 @@
-"""A swarm on the lab: in a vhost of its own, with a broker killed under it, and the brokers watched meanwhile."""
+"""Run the AMQP scale test on the lab: apply load, optionally kill a broker, and sample broker resource usage."""
 
 from __future__ import annotations
 
@@ -9,72 +9,71 @@ import resource
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
+from quorate.lab.bench.amqp_scale import usage
+from quorate.lab.bench.amqp_scale.connection import Login
+from quorate.lab.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
+from quorate.lab.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
+from quorate.lab.bench.amqp_scale.report import Report
+from quorate.lab.bench.amqp_scale.settings import Settings
+from quorate.lab.bench.amqp_scale.usage import Sample
 from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.config import AMQP_USER
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
-from quorate.lab.bench.amqp_scale import usage
-from quorate.lab.bench.amqp_scale.report import Report
-from quorate.lab.bench.amqp_scale.settings import Settings
-from quorate.lab.bench.amqp_scale.fleet import Swarm, allow_descriptors
-from quorate.lab.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
-from quorate.lab.bench.amqp_scale.usage import Sample
-from quorate.lab.bench.amqp_scale.connection import Login
 from quorate.lib.admin.rabbitmq.collect import policy, read_members, text
 from quorate.lib.admin.rabbitmq.ctl import Ctl
 
-if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
-
-VHOST = "swarm"
-_EVERY = 5.0
-"""Seconds between two looks at the brokers."""
-_FANOUT = 15.0
-_COMMAND = 300.0
-"""Seconds for a rabbitmqctl: the vhost goes with thousands of queues."""
-_PER_CONNECTION = 0.2
-"""Seconds that the opening of the swarm gets for each connection, at least :attr:`Settings.settle` in all."""
+VHOST = "amqp-scale"
+_SAMPLE_INTERVAL = 5.0
+"""Seconds between samples of broker CPU and memory."""
+_FANOUT_TIMEOUT = 15.0
+_CTL_TIMEOUT = 300.0
+"""Seconds allowed for rabbitmqctl. Deleting a vhost with thousands of queues is slow."""
+_RAMP_UP_PER_CONNECTION = 0.2
+"""Seconds of ramp-up time allowed per connection. The total is at least the recovery timeout."""
 
 
 def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> Report:
-    """Run the swarm on *lab*, which has to be whole; afterwards the swarm's vhost is gone.
+    """Run the test on a healthy lab, in a temporary vhost.
 
-    Raises :class:`Problem` for a node that the lab does not have, or too many connections for this process.
+    Raises Problem if the node to kill does not exist or the open file limit is too low.
     """
     progress = progress or Progress()
     if settings.kill:
         lab.address(settings.kill)
-    allow_descriptors(settings.connections + 3 * settings.workers)
-    # Thousands of refused connections are what is looked at, and not a page of warnings each.
+    raise_open_file_limit(settings.connections + 3 * settings.conductors)
+    # Thousands of connection errors are expected. They are counted instead of logged.
     logging.getLogger("pika").setLevel(logging.CRITICAL)
-    ctl = Ctl(command_runner(lab, without=settings.kill), timeout=_COMMAND)
+    ctl = Ctl(command_runner(lab, without=settings.kill), timeout=_CTL_TIMEOUT)
     with _vhost(ctl, settings):
-        return asyncio.run(_Run(lab, settings, ctl, progress).all())
+        return asyncio.run(_Run(lab, settings, ctl, progress).execute())
 
 
 @contextmanager
 def _vhost(ctl: Ctl, settings: Settings) -> Iterator[None]:
-    """The swarm's own vhost: its thousands of queues go with it. Mirrored as the lab mirrors, for classic queues."""
+    """Create the test vhost and delete it afterwards. Classic queues get the mirroring policies of vhost ``/``."""
     if VHOST in [text(row, "name") for row in ctl.rows("list_vhosts", "name")]:
         ctl.text("delete_vhost", VHOST)
     ctl.text("add_vhost", VHOST)
     try:
         ctl.text("set_permissions", "--vhost", VHOST, AMQP_USER, ".*", ".*", ".*")
         for row in ctl.rows("list_policies", "--vhost", "/") if settings.queues == "classic" else ():
-            known = policy("/", row)
-            if known.mirrors:
+            source = policy("/", row)
+            if source.mirrors:
                 definition = str(row.get("definition"))
-                ctl.text("set_policy", "--vhost", VHOST, "--apply-to", "queues", known.name, known.pattern, definition)
+                ctl.text(
+                    "set_policy", "--vhost", VHOST, "--apply-to", "queues", source.name, source.pattern, definition
+                )
         yield
     finally:
         ctl.text("delete_vhost", VHOST)
 
 
 class _Run:
-    """One run, phase after phase."""
+    """The phases and broker samples of one run."""
 
     def __init__(self, lab: Lab, settings: Settings, ctl: Ctl, progress: Progress) -> None:
         self._lab = lab
@@ -82,120 +81,123 @@ class _Run:
         self._ctl = ctl
         self._progress = progress
         self._samples: list[Sample] = []
-        self._marks: list[tuple[str, float, float]] = []
+        self._phase_starts: list[tuple[str, float, float]] = []
 
-    async def all(self) -> Report:
+    async def execute(self) -> Report:
         loop = asyncio.get_running_loop()
         settings, lab, progress = self._settings, self._lab, self._progress
-        login = Login(AMQP_USER, lab.secrets.amqp_password, VHOST, settings.heartbeat, settings.patience)
+        login = Login(AMQP_USER, lab.secrets.amqp_password, VHOST, settings.heartbeat, settings.connect_timeout)
         began, used = time.monotonic(), time.process_time()
-        swarm = Swarm(settings, login, [(node, lab.address(node)) for node in lab.nodes])
-        watching = loop.create_task(self._watch())
-        killed: float | None = None
-        heard: list[int] = []
+        fleet = Fleet(settings, login, [(node, lab.address(node)) for node in lab.nodes])
+        sampler = loop.create_task(self._sample_periodically())
+        killed_at: float | None = None
+        fanout_receivers: list[int] = []
         try:
-            await self._mark("connecting")
-            deadline = max(settings.recovery_timeout, _PER_CONNECTION * settings.connections)
+            await self._begin_phase("connecting")
+            timeout = max(settings.recovery_timeout, _RAMP_UP_PER_CONNECTION * settings.connections)
             with progress.step(f"{settings.connections} connections of {settings.hypervisors} hypervisors"):
-                connected = await swarm.connect(deadline, progress)
-            await self._mark("before")
-            with progress.step(f"{settings.before:.0f} s of calls before"):
+                connected = await fleet.connect(timeout, progress)
+            await self._begin_phase("before")
+            with progress.step(f"{settings.before:.0f} s of steady load"):
                 await asyncio.sleep(settings.before)
-                heard.append(await swarm.fanout(_FANOUT))
+                fanout_receivers.append(await fleet.fanout(_FANOUT_TIMEOUT))
             if settings.kill and connected is not None:
-                await self._mark("recovering")
-                with progress.step(f"SIGKILL to the broker of {settings.kill}, until everybody answers again"):
-                    killed = await self._kill()
-                    await self._recovered(swarm, killed)
-                await self._mark("after")
-                with progress.step(f"{settings.after:.0f} s of calls after"):
+                await self._begin_phase("recovering")
+                with progress.step(f"killing the broker on {settings.kill} and waiting for recovery"):
+                    killed_at = await self._kill()
+                    await self._wait_for_recovery(fleet, killed_at)
+                await self._begin_phase("after")
+                with progress.step(f"{settings.after:.0f} s of steady load after recovery"):
                     await asyncio.sleep(settings.after)
-            with progress.step("roll-call"):
-                silent = await swarm.roll_call(max(settings.recovery_timeout, 2 * settings.rpc_timeout))
-                heard.append(await swarm.fanout(_FANOUT))
-            await self._mark("end")
+            with progress.step("checking RPC to and from every hypervisor"):
+                unreachable = await fleet.find_unreachable(max(settings.recovery_timeout, 2 * settings.rpc_timeout))
+                fanout_receivers.append(await fleet.fanout(_FANOUT_TIMEOUT))
+            await self._begin_phase("end")
         finally:
-            watching.cancel()
-            await asyncio.gather(watching, return_exceptions=True)
-            await swarm.stop()
-        told = await asyncio.to_thread(read_members, self._ctl)
-        after = self._recovery(swarm, killed)
+            sampler.cancel()
+            await asyncio.gather(sampler, return_exceptions=True)
+            await fleet.stop()
+        cluster = await asyncio.to_thread(read_members, self._ctl)
+        outcome = self._recovery(fleet, killed_at)
         return Report(
             settings,
-            ".".join(map(str, told.version)),
+            ".".join(map(str, cluster.version)),
             connected,
-            self._latencies(swarm, killed, after),
-            after,
-            tuple(sorted(silent)),
-            tuple(heard),
+            self._latencies(fleet, killed_at, outcome),
+            outcome,
+            tuple(sorted(unreachable)),
+            tuple(fanout_receivers),
             self._usages(),
-            told.alarms,
-            tuple(swarm.tally.errors.most_common()),
+            cluster.alarms,
+            tuple(fleet.events.errors.most_common()),
             (time.process_time() - used) / (time.monotonic() - began),
             resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024,
         )
 
     async def _kill(self) -> float:
-        """SIGKILL to the broker, seen to be gone; the moment of it on the loop's clock."""
+        """Kill the broker and wait for it to exit. Return the time of the signal on the event loop's clock."""
         broker = service("rabbitmq")
         processes = Processes(broker.user, broker.commands)
-        strike = await asyncio.to_thread(processes.send_signal, self._lab, self._settings.kill, "KILL")
-        # The node's wall clock is this machine's.
-        return asyncio.get_running_loop().time() - (time.time() - strike.sent)
+        signalled = await asyncio.to_thread(processes.send_signal, self._lab, self._settings.kill, "KILL")
+        # Containers share the host's wall clock.
+        return asyncio.get_running_loop().time() - (time.time() - signalled.sent)
 
-    async def _recovered(self, swarm: Swarm, killed: float) -> None:
-        """Until every connection is there and every hurt way was answered; not longer than the settings allow."""
+    async def _wait_for_recovery(self, fleet: Fleet, killed_at: float) -> None:
+        """Wait until all connections and RPC paths have recovered, or the recovery timeout expires."""
         until = time.monotonic() + self._settings.recovery_timeout
         while time.monotonic() < until:
-            await swarm.wait_ready(max(0.0, until - time.monotonic()), self._progress)
-            seen = recovery(swarm.tally.calls, swarm.tally.changes, killed)
-            if seen.lost and seen.reconnected is not None and seen.answering is not None:
-                # Calls that were under way may still fail; they are counted when they have.
-                waiting = swarm.waiting(killed + seen.answering)
+            await fleet.wait_ready(max(0.0, until - time.monotonic()), self._progress)
+            state = recovery(fleet.events.calls, fleet.events.changes, killed_at)
+            if state.lost and state.reconnected_s is not None and state.rpc_recovered_s is not None:
+                # Calls still in flight may yet time out, which would move the recovery time.
+                waiting = fleet.calls_in_flight(killed_at + state.rpc_recovered_s)
                 if not waiting:
                     return
-                self._progress.detail(f"{waiting} calls from before are still unanswered")
+                self._progress.detail(f"{waiting} earlier calls are still waiting for a reply")
             else:
-                self._progress.detail(f"{len(seen.silent)} ways are not answered yet")
+                self._progress.detail(f"{len(state.unreachable)} RPC paths have not recovered yet")
             await asyncio.sleep(0.5)
 
-    def _recovery(self, swarm: Swarm, killed: float | None) -> Recovery | None:
-        return None if killed is None else recovery(swarm.tally.calls, swarm.tally.changes, killed)
+    def _recovery(self, fleet: Fleet, killed_at: float | None) -> Recovery | None:
+        return None if killed_at is None else recovery(fleet.events.calls, fleet.events.changes, killed_at)
 
-    def _latencies(self, swarm: Swarm, killed: float | None, after: Recovery | None) -> tuple[tuple[str, Latency], ...]:
-        calls = swarm.tally.calls
-        if killed is None or after is None:
+    def _latencies(
+        self, fleet: Fleet, killed_at: float | None, outcome: Recovery | None
+    ) -> tuple[tuple[str, Latency], ...]:
+        calls = fleet.events.calls
+        if killed_at is None or outcome is None:
             return (("before", latency(calls)),)
-        over = killed + (after.answering if after.answering is not None else self._settings.recovery_timeout)
+        recovered_at = killed_at + (
+            outcome.rpc_recovered_s if outcome.rpc_recovered_s is not None else self._settings.recovery_timeout
+        )
         return (
-            ("before", latency(one for one in calls if one.ended < killed)),
-            ("during", latency(one for one in calls if one.ended >= killed and one.begun <= over)),
-            ("after", latency(one for one in calls if one.begun > over)),
+            ("before", latency(call for call in calls if call.ended < killed_at)),
+            ("during", latency(call for call in calls if call.ended >= killed_at and call.started <= recovered_at)),
+            ("after", latency(call for call in calls if call.started > recovered_at)),
         )
 
-    async def _watch(self) -> None:
-        """The brokers, every few seconds."""
+    async def _sample_periodically(self) -> None:
         while True:
-            await self._look()
-            await asyncio.sleep(_EVERY)
+            await self._sample_brokers()
+            await asyncio.sleep(_SAMPLE_INTERVAL)
 
-    async def _look(self) -> None:
+    async def _sample_brokers(self) -> None:
         now = asyncio.get_running_loop().time
         for node in self._lab.nodes:
-            seen = await asyncio.to_thread(usage.sample, self._lab, node, now())
-            if seen is not None:
-                self._samples.append(seen)
+            sample = await asyncio.to_thread(usage.sample, self._lab, node, now())
+            if sample is not None:
+                self._samples.append(sample)
 
-    async def _mark(self, phase: str) -> None:
-        """A phase begins, with a look at the brokers that the one before ends with."""
+    async def _begin_phase(self, phase: str) -> None:
+        """Start *phase* with a broker sample, which is also the last sample of the previous phase."""
         now = asyncio.get_running_loop().time
-        looked = now()
-        await self._look()
-        self._marks.append((phase, looked, now()))
+        sampling_began = now()
+        await self._sample_brokers()
+        self._phase_starts.append((phase, sampling_began, now()))
 
     def _usages(self) -> tuple[usage.Usage, ...]:
-        found: list[usage.Usage] = []
-        for (phase, since, _), (_, _, until) in itertools.pairwise(self._marks):
-            inside: Sequence[Sample] = [one for one in self._samples if since <= one.at <= until]
-            found += usage.usage(phase, sorted(inside, key=lambda one: one.at))
-        return tuple(found)
+        usages: list[usage.Usage] = []
+        for (phase, since, _), (_, _, until) in itertools.pairwise(self._phase_starts):
+            samples: Sequence[Sample] = [sample for sample in self._samples if since <= sample.at <= until]
+            usages += usage.usage(phase, sorted(samples, key=lambda sample: sample.at))
+        return tuple(usages)

@@ -1,4 +1,4 @@
-"""A service as oslo.messaging runs it: three connections that are kept, a server that echoes, and calls that wait."""
+"""A simulated oslo.messaging service: an RPC echo server and an RPC client on three persistent connections."""
 
 from __future__ import annotations
 
@@ -12,218 +12,220 @@ from typing import Any
 
 import pika
 
+from quorate.lab.bench.amqp_scale.connection import Connection, ConnectionLost, Login, connect
+from quorate.lab.bench.amqp_scale.counters import OK, TIMEOUT, Call, ConnectionEvent, EventLog
 from quorate.lab.bench.amqp_scale.settings import EXCHANGE, REPLY, ROLES, SEND, SERVER, Queue, Settings, reply_queue
-from quorate.lab.bench.amqp_scale.counters import OK, TIMEOUT, Call, Change, Tally
-from quorate.lab.bench.amqp_scale.connection import Login, Lost, Wire, connect
 
 FANOUT_TYPE = "fanout"
-"""The AMQP message type of a cast to everybody: nobody answers it."""
+"""The AMQP message type that marks a fanout cast, which gets no reply."""
 
 
 @dataclass
-class Surroundings:
-    """What all services of a swarm share. *nodes*: name and address of each broker. *gate* admits those who connect."""
+class Context:
+    """State shared by all simulated services. *nodes* holds the name and address of each broker."""
 
     settings: Settings
     login: Login
     nodes: Sequence[tuple[str, str]]
-    gate: AbstractAsyncContextManager[Any]
-    tally: Tally = field(default_factory=Tally)
-    heard: set[int] = field(default_factory=set)
-    """Who has received the last fanout."""
-    under_way: dict[str, float] = field(default_factory=dict)
-    """When each call began that has not ended."""
+    limiter: AbstractAsyncContextManager[Any]
+    events: EventLog = field(default_factory=EventLog)
+    fanout_receivers: set[int] = field(default_factory=set)
+    """The hypervisors that received the latest fanout cast."""
+    in_flight: dict[str, float] = field(default_factory=dict)
+    """The start time of each unfinished call, by correlation ID."""
     tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
-    def begin(self, work: Coroutine[Any, Any, None]) -> None:
-        """Have *work* done beside everything else."""
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Run *work* as a background task."""
         task = asyncio.get_running_loop().create_task(work)
         self.tasks.add(task)
         task.add_done_callback(self.tasks.discard)
 
 
-class Link:
-    """One connection that is kept: when it is lost it is made anew, at the next node."""
+class PersistentConnection:
+    """A connection that fails over to the next broker whenever it is lost."""
 
     def __init__(
         self,
-        around: Surroundings,
+        context: Context,
         service: int,
         role: str,
-        prepare: Callable[[Wire], Awaitable[None]],
-        ready: Callable[[], None],
+        prepare: Callable[[Connection], Awaitable[None]],
+        on_ready: Callable[[], None],
     ) -> None:
-        self._around = around
+        self._context = context
         self._service = service
         self._role = role
         self._prepare = prepare
-        self._ready = ready
-        self.wire: Wire | None = None
+        self._on_ready = on_ready
+        self.connection: Connection | None = None
         self.up = asyncio.Event()
 
-    async def keep(self) -> None:
-        """For ever."""
-        around = self._around
-        # Neighbours begin at different nodes, and so do the three connections of one service.
-        turn = abs(self._service) + ROLES.index(self._role)
+    async def maintain(self) -> None:
+        """Connect and reconnect until cancelled."""
+        context = self._context
+        # Spread consecutive services, and the three connections of each service, across the brokers.
+        node_index = abs(self._service) + ROLES.index(self._role)
         failures = 0
         while True:
-            node, address = around.nodes[turn % len(around.nodes)]
-            turn += 1
+            node, address = context.nodes[node_index % len(context.nodes)]
+            node_index += 1
             try:
-                async with around.gate:
-                    wire = await self._open(address)
-            except Lost as lost:
-                around.tally.error(f"connecting to {node}: {lost}")
-                await asyncio.sleep(around.settings.pause(failures))
+                async with context.limiter:
+                    connection = await self._open(address)
+            except ConnectionLost as lost:
+                context.events.errors[f"connecting to {node}: {lost}"] += 1
+                await asyncio.sleep(context.settings.retry_delay(failures))
                 failures += 1
                 continue
             failures = 0
-            self.wire = wire
+            self.connection = connection
             self.up.set()
-            self._note(up=True, node=node)
-            self._ready()
+            self._record(up=True, node=node)
+            self._on_ready()
             try:
-                why = await asyncio.shield(wire.lost)
+                reason = await asyncio.shield(connection.lost)
             except asyncio.CancelledError:
-                wire.abort("the swarm ends")
+                connection.abort("test finished")
                 raise
             self.up.clear()
-            self.wire = None
-            self._note(up=False, node=node)
-            around.tally.error(f"lost {node}: {why}")
-            await asyncio.sleep(around.settings.pause(0))
+            self.connection = None
+            self._record(up=False, node=node)
+            context.events.errors[f"lost {node}: {reason}"] += 1
+            await asyncio.sleep(context.settings.retry_delay(0))
 
-    async def _open(self, address: str) -> Wire:
-        wire = await connect(self._around.login, address)
+    async def _open(self, address: str) -> Connection:
+        connection = await connect(self._context.login, address)
         try:
-            await self._prepare(wire)
+            await self._prepare(connection)
         except BaseException:
-            wire.abort("not made ready")
+            connection.abort("connection setup failed")
             raise
-        return wire
+        return connection
 
-    def _note(self, *, up: bool, node: str) -> None:
+    def _record(self, *, up: bool, node: str) -> None:
         now = asyncio.get_running_loop().time()
-        self._around.tally.change(Change(self._service, self._role, now, up, node))
+        self._context.events.changes.append(ConnectionEvent(self._service, self._role, now, up, node))
 
 
 class Service:
-    """One process: *number* from 0 for a hypervisor, below 0 for a conductor. *queues* are those of its server."""
+    """A simulated nova-compute (*number* >= 0) or nova-conductor (< 0) whose RPC server consumes *queues*."""
 
     def __init__(
         self,
-        around: Surroundings,
+        context: Context,
         number: int,
         host: str,
         process: str,
         queues: Sequence[Queue],
-        whole: Callable[[], None],
+        on_ready: Callable[[], None],
     ) -> None:
         self.number = number
-        self._around = around
+        self._context = context
         self._queues = queues
-        self._whole = whole
-        self._answers = reply_queue(around.settings.queues, host, process, secrets.token_hex(16))
+        self._on_ready = on_ready
+        self._reply_queue = reply_queue(context.settings.queues, host, process, secrets.token_hex(16))
         self._pending: dict[str, asyncio.Future[None]] = {}
         self._ids = itertools.count()
-        prepare: Mapping[str, Callable[[Wire], Awaitable[None]]] = {
-            SERVER: self._listen,
-            REPLY: self._await_answers,
-            SEND: self._nothing,
+        prepare: Mapping[str, Callable[[Connection], Awaitable[None]]] = {
+            SERVER: self._consume_requests,
+            REPLY: self._consume_replies,
+            SEND: self._prepare_sender,
         }
-        self.links = {role: Link(around, number, role, prepare[role], self._linked) for role in ROLES}
+        self.links = {
+            role: PersistentConnection(context, number, role, prepare[role], self._on_connected) for role in ROLES
+        }
 
     @property
     def ready(self) -> bool:
-        """Whether all of its connections are there."""
+        """Whether all three connections are up."""
         return all(link.up.is_set() for link in self.links.values())
 
-    async def call(self, host: int, way: str, key: str) -> None:
-        """One RPC to whoever listens at *key*; it is recorded as one with hypervisor *host*."""
+    async def call(self, host: int, direction: str, key: str) -> None:
+        """Make one RPC call with routing key *key*, and record its outcome under hypervisor *host*."""
         loop = asyncio.get_running_loop()
-        begun, outcome = loop.time(), TIMEOUT
-        identity = f"{self.number}-{next(self._ids)}"
-        answered: asyncio.Future[None] = loop.create_future()
-        self._pending[identity] = answered
-        self._around.under_way[identity] = begun
+        started, outcome = loop.time(), TIMEOUT
+        correlation_id = f"{self.number}-{next(self._ids)}"
+        reply: asyncio.Future[None] = loop.create_future()
+        self._pending[correlation_id] = reply
+        self._context.in_flight[correlation_id] = started
         properties = pika.BasicProperties(
-            content_type="application/json", reply_to=self._answers.name, correlation_id=identity
+            content_type="application/json", reply_to=self._reply_queue.name, correlation_id=correlation_id
         )
         try:
-            async with asyncio.timeout(self._around.settings.rpc_timeout):
+            async with asyncio.timeout(self._context.settings.rpc_timeout):
                 await self.links[REPLY].up.wait()
                 await self._send(EXCHANGE, key, properties)
-                await answered
+                await reply
                 outcome = OK
         except TimeoutError:
             pass
         finally:
-            del self._pending[identity]
-            del self._around.under_way[identity]
-        self._around.tally.call(Call(host, way, begun, loop.time(), outcome))
+            del self._pending[correlation_id]
+            del self._context.in_flight[correlation_id]
+        self._context.events.calls.append(Call(host, direction, started, loop.time(), outcome))
 
     def cast(self, exchange: str) -> None:
-        """To everybody who listens at the fanout *exchange*. Raises :class:`Lost`."""
-        wire = self.links[SEND].wire
-        if wire is None:
-            raise Lost("there is no connection to send by")
-        wire.publish(exchange, "", b"{}", pika.BasicProperties(type=FANOUT_TYPE))
+        """Publish to the fanout *exchange*. Raises ConnectionLost if the sending connection is down."""
+        connection = self.links[SEND].connection
+        if connection is None:
+            raise ConnectionLost("the sending connection is down")
+        connection.publish(exchange, "", b"{}", pika.BasicProperties(type=FANOUT_TYPE))
 
     async def _send(self, exchange: str, key: str, properties: pika.BasicProperties) -> None:
-        """Publish as soon as there is a connection; again if it is lost just then."""
+        """Publish once the sending connection is up, retrying if it is lost."""
         link = self.links[SEND]
         while True:
             await link.up.wait()
-            wire = link.wire
+            connection = link.connection
             try:
-                if wire is not None:
-                    wire.publish(exchange, key, b'{"echo": 1}', properties)
+                if connection is not None:
+                    connection.publish(exchange, key, b'{"echo": 1}', properties)
                     return
-            except Lost:
+            except ConnectionLost:
                 pass
-            # It is noticed, and made anew, by its keeper.
+            # Give maintain() time to notice the loss and reconnect.
             await asyncio.sleep(0.1)
 
-    async def _listen(self, wire: Wire) -> None:
+    async def _consume_requests(self, connection: Connection) -> None:
         for queue in self._queues:
-            await wire.consume(queue, self._asked)
+            await connection.consume(queue, self._on_request)
 
-    async def _await_answers(self, wire: Wire) -> None:
-        await wire.consume(self._answers, self._answered)
+    async def _consume_replies(self, connection: Connection) -> None:
+        await connection.consume(self._reply_queue, self._on_reply)
 
-    async def _nothing(self, wire: Wire) -> None:
-        """Who only sends declares nothing."""
+    async def _prepare_sender(self, connection: Connection) -> None:
+        """Do nothing: the sending connection declares no queues."""
 
-    def _asked(self, wire: Wire, properties: pika.BasicProperties, body: bytes, tag: int) -> None:
-        _acknowledge(wire, tag)
+    def _on_request(self, connection: Connection, properties: pika.BasicProperties, body: bytes, tag: int) -> None:
+        _acknowledge(connection, tag)
         if properties.type == FANOUT_TYPE:
-            self._around.heard.add(self.number)
+            self._context.fanout_receivers.add(self.number)
         elif properties.reply_to:
-            back = pika.BasicProperties(correlation_id=properties.correlation_id)
-            self._around.begin(self._answer(str(properties.reply_to), back))
+            reply_properties = pika.BasicProperties(correlation_id=properties.correlation_id)
+            self._context.spawn(self._reply(str(properties.reply_to), reply_properties))
 
-    async def _answer(self, key: str, properties: pika.BasicProperties) -> None:
+    async def _reply(self, key: str, properties: pika.BasicProperties) -> None:
         try:
-            async with asyncio.timeout(self._around.settings.rpc_timeout):
+            async with asyncio.timeout(self._context.settings.rpc_timeout):
                 await self._send("", key, properties)
         except TimeoutError:
             pass
 
-    def _answered(self, wire: Wire, properties: pika.BasicProperties, body: bytes, tag: int) -> None:
-        _acknowledge(wire, tag)
-        waiting = self._pending.get(str(properties.correlation_id))
-        if waiting is not None and not waiting.done():
-            waiting.set_result(None)
+    def _on_reply(self, connection: Connection, properties: pika.BasicProperties, body: bytes, tag: int) -> None:
+        _acknowledge(connection, tag)
+        reply = self._pending.get(str(properties.correlation_id))
+        if reply is not None and not reply.done():
+            reply.set_result(None)
 
-    def _linked(self) -> None:
+    def _on_connected(self) -> None:
         if self.ready:
-            self._whole()
+            self._on_ready()
 
 
-def _acknowledge(wire: Wire, tag: int) -> None:
+def _acknowledge(connection: Connection, tag: int) -> None:
     try:
-        wire.acknowledge(tag)
-    except Lost:
-        # The broker gives it to somebody again.
+        connection.acknowledge(tag)
+    except ConnectionLost:
+        # The broker will redeliver the message.
         pass

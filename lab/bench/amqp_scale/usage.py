@@ -1,40 +1,21 @@
-"""What the brokers cost: CPU and memory of the virtual machine that each one is, from ``/proc`` on its node."""
+"""Sample the CPU and memory usage of each broker's Erlang VM."""
 
 from __future__ import annotations
 
 import itertools
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from quorate.lab.bench import processes
+from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
 
-if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
-
-_PATIENCE = 10.0
-# The broker is the largest: a rabbitmqctl that runs just then is a beam.smp too.
-_SCRIPT = """
-import json, os
-tick, page, found = os.sysconf("SC_CLK_TCK"), os.sysconf("SC_PAGE_SIZE"), []
-for pid in os.listdir("/proc"):
-    if pid.isdigit():
-        try:
-            with open(f"/proc/{pid}/stat") as file:
-                head, _, tail = file.read().rpartition(")")
-        except OSError:
-            continue
-        fields = tail.split()
-        if head.endswith("(beam.smp"):
-            found.append((int(fields[21]) * page, int(pid), (int(fields[11]) + int(fields[12])) / tick))
-print(json.dumps(max(found, default=None)))
-"""
+_SAMPLE_TIMEOUT = 10.0
 
 
 @dataclass(frozen=True)
 class Sample:
-    """The broker of *node* at a moment: its *pid*, the CPU seconds it has used, and its memory (RSS) in bytes."""
+    """A broker's cumulative CPU seconds and resident memory in bytes at time *at*."""
 
     node: str
     at: float
@@ -45,54 +26,48 @@ class Sample:
 
 @dataclass(frozen=True)
 class Usage:
-    """The broker of *node* in one phase: *cpu* is a share of one core, memory in bytes. *new*: it was replaced."""
+    """A broker's usage during one phase: mean CPU in cores, and final and peak resident memory in bytes."""
 
     node: str
     phase: str
     seconds: float
     cpu: float
     rss: int
-    peak: int
-    new: bool
+    peak_rss: int
+    restarted: bool
 
 
 def sample(lab: Lab, node: str, at: float) -> Sample | None:
-    """The broker of *node*; None when there is none, or the node does not tell."""
+    """Sample the broker on *node*. Return None if it is not running or the node does not respond."""
     try:
-        told = lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-"], stdin=_SCRIPT, timeout=_PATIENCE)
+        running = processes.sample(lab, node, _SAMPLE_TIMEOUT).processes
     except Failed:
         return None
-    return parse(node, at, told.out)
-
-
-def parse(node: str, at: float, text: str) -> Sample | None:
-    """The :class:`Sample` in what the node printed."""
-    try:
-        found = json.loads(text)
-        return None if found is None else Sample(node, at, int(found[1]), float(found[2]), int(found[0]))
-    except (ValueError, TypeError, IndexError):
-        return None
+    # rabbitmqctl also runs as beam.smp. The broker is the largest such process.
+    erlang_vms = [process for process in running if process.command == "beam.smp"]
+    broker = max(erlang_vms, key=lambda process: process.rss, default=None)
+    return Sample(node, at, broker.pid, broker.own, broker.rss) if broker else None
 
 
 def usage(phase: str, samples: Sequence[Sample]) -> tuple[Usage, ...]:
-    """The figures of each node in one *phase*, of which *samples* are (in their order)."""
-    found = []
-    for node in dict.fromkeys(one.node for one in samples):
-        mine = [one for one in samples if one.node == node]
-        seconds = mine[-1].at - mine[0].at
-        # A broker that was replaced has used all of its own, and the one before what is known of it.
+    """Compute each node's usage from the chronologically ordered *samples* of one phase."""
+    usages = []
+    for node in dict.fromkeys(entry.node for entry in samples):
+        series = [entry for entry in samples if entry.node == node]
+        seconds = series[-1].at - series[0].at
+        # A new PID means that the broker restarted, so its CPU counter began again at 0.
         used = 0.0
-        for earlier, later in itertools.pairwise(mine):
+        for earlier, later in itertools.pairwise(series):
             used += later.cpu - (earlier.cpu if later.pid == earlier.pid else 0.0)
-        found.append(
+        usages.append(
             Usage(
                 node,
                 phase,
                 seconds,
                 used / seconds if seconds > 0 else 0.0,
-                mine[-1].rss,
-                max(one.rss for one in mine),
-                mine[-1].pid != mine[0].pid,
+                series[-1].rss,
+                max(entry.rss for entry in series),
+                series[-1].pid != series[0].pid,
             )
         )
-    return tuple(found)
+    return tuple(usages)

@@ -1,4 +1,4 @@
-"""Whose the processors' time of an idle node is, from two looks at its processes."""
+"""Tests for attributing an idle node's CPU usage to its components."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from dataclasses import replace
 
 import pytest
 
-from quorate.lab.bench import idle_cpu
-from quorate.lab.bench.idle_cpu import Process, Sample
+from quorate.lab.bench import idle_cpu, processes
+from quorate.lab.bench.processes import Process, Sample
 from quorate.lib.errors import Failed
 
 EXECUTOR = Process(40, 100, "pacemaker-execd", ("/usr/lib/pacemaker/pacemaker-execd",), 1.0, 50.0, 9 << 20)
@@ -31,8 +31,8 @@ AFTER = (
 )
 
 
-def test_each_share_is_somebodys() -> None:
-    cost = idle_cpu.account("n1", Sample(10.0, BEFORE), Sample(110.0, AFTER), 0.061)
+def test_cpu_is_attributed_to_each_component() -> None:
+    cost = idle_cpu.attribute_cpu("n1", Sample(10.0, BEFORE), Sample(110.0, AFTER), 0.061)
     assert (cost.node, cost.seconds, cost.total) == ("n1", 100.0, 0.061)
     assert cost.actions == pytest.approx(0.03)
     assert cost.sentinel == pytest.approx(0.002)
@@ -41,60 +41,61 @@ def test_each_share_is_somebodys() -> None:
     assert cost.sentinel_rss == 19 << 20
 
 
-def test_a_node_without_a_sentinel_has_no_cost_of_one() -> None:
-    before, after = ([one for one in which if one.pid != SENTINEL.pid] for which in (BEFORE, AFTER))
-    cost = idle_cpu.account("n1", Sample(0.0, tuple(before)), Sample(100.0, tuple(after)), 0.05)
+def test_sentinel_cost_is_zero_without_a_sentinel() -> None:
+    before, after = ([process for process in sample if process.pid != SENTINEL.pid] for sample in (BEFORE, AFTER))
+    cost = idle_cpu.attribute_cpu("n1", Sample(0.0, tuple(before)), Sample(100.0, tuple(after)), 0.05)
     assert (cost.sentinel, cost.sentinel_rss) == (0.0, 0)
-    assert idle_cpu.rows([cost])[0][-1] == "-"
+    assert idle_cpu.table([cost]).rows[0][-1] == "-"
 
 
-@pytest.mark.parametrize("which", [EXECUTOR, SENTINEL])
-def test_a_daemon_that_was_replaced_makes_it_void(which: Process) -> None:
-    after = tuple(replace(one, pid=999, start=950) if one.pid == which.pid else one for one in AFTER)
-    with pytest.raises(Failed, match=r"node n1: .* did not live through the measurement"):
-        idle_cpu.account("n1", Sample(0.0, BEFORE), Sample(100.0, after), 0.05)
+@pytest.mark.parametrize("daemon", [EXECUTOR, SENTINEL])
+def test_daemon_restart_invalidates_the_measurement(daemon: Process) -> None:
+    after = tuple(replace(process, pid=999, start=950) if process.pid == daemon.pid else process for process in AFTER)
+    with pytest.raises(Failed, match=r"node n1: .* exited during the measurement"):
+        idle_cpu.attribute_cpu("n1", Sample(0.0, BEFORE), Sample(100.0, after), 0.05)
 
 
-def test_a_node_without_pacemaker_has_nothing_to_measure() -> None:
-    with pytest.raises(Failed, match="executor does not run"):
-        idle_cpu.account("n1", Sample(0.0, (DATABASE,)), Sample(100.0, (DATABASE,)), 0.05)
+def test_measurement_requires_pacemaker() -> None:
+    with pytest.raises(Failed, match="pacemaker-execd is not running"):
+        idle_cpu.attribute_cpu("n1", Sample(0.0, (DATABASE,)), Sample(100.0, (DATABASE,)), 0.05)
 
 
-def test_the_daemon_is_known_and_a_question_to_it_is_not() -> None:
+def test_is_sentinel_matches_only_the_daemon() -> None:
     assert idle_cpu.is_sentinel(SENTINEL)
-    assert not idle_cpu.is_sentinel(replace(SENTINEL, words=("python3", "/usr/sbin/quorate-sentinel", "status")))
+    assert not idle_cpu.is_sentinel(replace(SENTINEL, argv=("python3", "/usr/sbin/quorate-sentinel", "status")))
     assert not idle_cpu.is_sentinel(DATABASE)
 
 
 def test_the_table_ends_with_the_mean() -> None:
-    one = idle_cpu.account("n1", Sample(0.0, BEFORE), Sample(100.0, AFTER), 0.06)
-    cells = idle_cpu.rows([one, replace(one, node="n2", total=0.08, actions=0.05)])
+    cost = idle_cpu.attribute_cpu("n1", Sample(0.0, BEFORE), Sample(100.0, AFTER), 0.06)
+    table = idle_cpu.table([cost, replace(cost, node="n2", total=0.08, actions=0.05)])
+    cells = table.rows
     assert [line[0] for line in cells] == ["n1", "n2", "mean"]
     assert cells[-1] == ["mean", "7.00", "4.00", "0.20", "0.80", "1.00", "19.0"]
-    assert all(len(line) == len(idle_cpu.HEADINGS) for line in cells)
+    assert all(len(line) == len(table.headings) for line in cells)
 
 
-def test_the_nodes_own_script_sees_its_processes() -> None:
-    """The script runs here as it does there: it finds this process, with a time that grows."""
-
-    def look() -> Sample:
+def test_sampling_script_reports_increasing_cpu_time() -> None:
+    def take_sample() -> Sample:
         argv = [sys.executable, "-I", "-S", "-"]
-        return idle_cpu.parse_sample(
-            subprocess.run(argv, input=idle_cpu._SCRIPT, capture_output=True, text=True, check=True).stdout
+        return processes.parse_sample(
+            subprocess.run(argv, input=processes._SCRIPT, capture_output=True, text=True, check=True).stdout
         )
 
-    first = look()
+    first = take_sample()
     sum(number * number for number in range(2_000_000))
-    second = look()
-    (before,), (after,) = ([one for one in each.processes if one.pid == os.getpid()] for each in (first, second))
-    assert (before.start, before.words[0]) == (after.start, after.words[0])
+    second = take_sample()
+    (before,), (after,) = (
+        [process for process in sample.processes if process.pid == os.getpid()] for sample in (first, second)
+    )
+    assert (before.start, before.argv[0]) == (after.start, after.argv[0])
     assert after.own > before.own
-    assert after.children > before.children, "the first look was a child of ours"
+    assert after.children > before.children, "the first sampling script was a child of this process"
     assert after.rss > 1 << 20
     assert second.at > first.at
 
 
 @pytest.mark.parametrize("text", ["", "[]", '{"at": 1}', '{"at": 1, "processes": [{"pid": 1}]}'])
-def test_what_is_no_list_of_processes_is_refused(text: str) -> None:
-    with pytest.raises(Failed, match="not a list of processes"):
-        idle_cpu.parse_sample(text)
+def test_malformed_process_list_is_rejected(text: str) -> None:
+    with pytest.raises(Failed, match="cannot parse"):
+        processes.parse_sample(text)

@@ -1,0 +1,71 @@
+"""Sample the CPU time and memory of every process on a lab node."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import msgspec
+
+from quorate.lab.cluster.lab import Lab
+from quorate.lib.errors import Failed
+
+# Runs on the node. See proc(5) for the fields of /proc/PID/stat.
+_SCRIPT = """
+import json, os, time
+tick, page = os.sysconf("SC_CLK_TCK"), os.sysconf("SC_PAGE_SIZE")
+processes = []
+for pid in os.listdir("/proc"):
+    if not pid.isdigit() or int(pid) == os.getpid():
+        continue
+    try:
+        with open(f"/proc/{pid}/stat") as file:
+            head, _, tail = file.read().rpartition(")")
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            argv = file.read().decode("utf-8", "replace").split(chr(0))[:6]
+    except OSError:
+        continue
+    fields = tail.split()
+    own, children = int(fields[11]) + int(fields[12]), int(fields[13]) + int(fields[14])
+    processes.append({
+        "pid": int(pid), "start": int(fields[19]), "command": head.partition(" (")[2], "argv": argv,
+        "own": own / tick, "children": children / tick, "rss": int(fields[21]) * page,
+    })
+print(json.dumps({"at": time.monotonic(), "processes": processes}))
+"""
+
+
+@dataclass(frozen=True)
+class Process:
+    """One process, identified by *pid* and *start* (clock ticks since boot).
+
+    *own* is its CPU time and *children* that of its reaped children, in seconds. *rss* is in bytes.
+    """
+
+    pid: int
+    start: int
+    command: str
+    argv: tuple[str, ...]
+    own: float
+    children: float
+    rss: int
+
+
+@dataclass(frozen=True)
+class Sample:
+    """The processes of a node at the monotonic time *at*, in seconds."""
+
+    at: float
+    processes: tuple[Process, ...]
+
+
+def sample(lab: Lab, node: str, timeout: float = 30.0) -> Sample:
+    """List the processes of *node*. Raises Failed if the node does not respond within *timeout* seconds."""
+    return parse_sample(lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-"], stdin=_SCRIPT, timeout=timeout).out)
+
+
+def parse_sample(output: str) -> Sample:
+    """Parse the output of the sampling script. Raises Failed if it is malformed."""
+    try:
+        return msgspec.json.decode(output, type=Sample)
+    except msgspec.DecodeError as error:
+        raise Failed(f"cannot parse the node's process list: {error}") from None

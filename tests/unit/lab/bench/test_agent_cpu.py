@@ -1,0 +1,53 @@
+"""Tests for the agent CPU benchmark."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from quorate.lab import paths
+from quorate.lab.bench import agent_cpu
+from quorate.lab.progress import Progress
+from quorate.lib.errors import Failed
+
+
+def fake_lab(command: str) -> Any:
+    """Return a lab that runs the measuring script locally, with *command* in place of every agent."""
+
+    def execute(node: str, argv: list[str], stdin: str, timeout: float) -> Any:
+        work = json.loads(stdin) | {"argv": [command], "baseline": [command], "runs": 1}
+        output = subprocess.check_output([sys.executable, "-IS", *argv[1:]], input=json.dumps(work), text=True)
+        return SimpleNamespace(out=output)
+
+    clones = {"keystone-clone": 0, "sentinel-clone": 0}
+    return SimpleNamespace(nodes=("n1",), address=lambda node: "127.0.0.1", clones=lambda: clones, exec=execute)
+
+
+def test_monitor_is_measured_with_and_without_the_health_lease() -> None:
+    rows = agent_cpu.table(agent_cpu.measure(fake_lab("/bin/true"), Progress())).rows
+    assert {row[0]: row[-1] for row in rows if "monitor" in row[0]} == {
+        "quorate/keystone monitor": "2",
+        "quorate/keystone monitor (health lease)": "",
+        "quorate/sentinel monitor": "2",
+    }
+
+
+def test_failing_action_is_not_measured() -> None:
+    with pytest.raises(Failed, match="exit code 1, expected 0"):
+        agent_cpu.measure(fake_lab("/bin/false"), Progress())
+
+
+@pytest.mark.parametrize(("extra_env", "starts_python"), [({}, False), (agent_cpu.IGNORE_LEASE, True)])
+def test_launcher_ignores_the_lease_on_request(tmp_path: Path, extra_env: dict[str, str], starts_python: bool) -> None:
+    (tmp_path / "uptime").write_text("100.00 0\n")
+    (tmp_path / "keystone").write_text("102\n")
+    script = (paths.PROJECT / "agents" / "launcher").read_text().replace("/usr/bin/python3", "/bin/echo")
+    script = script.replace("/run/quorate/leases", str(tmp_path)).replace("/proc/uptime", f"{tmp_path}/uptime")
+    env = {"OCF_RESOURCE_INSTANCE": "keystone", "OCF_RESKEY_CRM_meta_interval": "10000", **extra_env}
+    assert bool(subprocess.check_output(["/bin/sh", "-c", script, "keystone", "monitor"], env=env)) == starts_python
