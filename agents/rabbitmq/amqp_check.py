@@ -1,7 +1,4 @@
-"""Whether the broker takes a message and gives it back: one authenticated publish and get, on a queue of this node.
-
-The queue is exclusive to the connection: nothing of it is left, whatever happens.
-"""
+"""AMQP checks of the deep monitor: an authenticated publish and get, and a handshake over TLS."""
 
 from __future__ import annotations
 
@@ -19,13 +16,13 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
-# Seconds after which a publisher that the broker holds up on purpose need not wait for its message.
-HELD_UP = 0.1
-RESOURCE_LOCKED = 405
+# Seconds to wait after the broker has sent connection.blocked.
+BLOCKED_TIMEOUT = 0.1
+ACCESS_REFUSED, RESOURCE_LOCKED, NOT_ALLOWED = 403, 405, 530
 
 
 class Login:
-    """Who the probe is to the broker."""
+    """The monitor's AMQP credentials."""
 
     __slots__ = ("password", "username", "vhost")
 
@@ -35,25 +32,25 @@ class Login:
         self.vhost = vhost
 
 
-class Refused(Exception):
-    """The broker knows this login not, or lets it do nothing: no failure of the broker's."""
+class AccessRefused(Exception):
+    """The broker rejected the credentials or denied a permission. The broker itself is healthy."""
 
 
-class HeldUp(Exception):
-    """The broker takes no messages, on purpose: somewhere in its cluster memory or disk is short."""
+class PublisherBlocked(Exception):
+    """A memory or disk alarm somewhere in the cluster is blocking publishers."""
 
 
 def read_login(host: Host, path: str) -> Login:
-    """The login in the file *path*: lines ``username = …``, ``password = …`` and, if it is not '/', ``vhost = …``.
+    """Parse a file with the lines ``username = ...``, ``password = ...`` and optionally ``vhost = ...``.
 
-    Raises OcfError: ERR_PERM when others can read it, ERR_ARGS when it cannot be read or lacks one; never its content.
+    Raises OcfError, without quoting the file: ERR_PERM if others can read it, ERR_ARGS if it is unusable.
     """
     require_private(host, path, "credentials_file")
     try:
         text = host.files.read_secret(path).decode("utf-8", "replace")
     except OSError as error:
-        why = (error.strerror or str(error)).lower()
-        raise OcfError(ERR_ARGS, f"{path} cannot be read: {why} (parameter credentials_file)") from None
+        cause = (error.strerror or str(error)).lower()
+        raise OcfError(ERR_ARGS, f"{path} cannot be read: {cause} (parameter credentials_file)") from None
     values = {}
     for line in text.splitlines():
         key, equals, value = line.partition("=")
@@ -66,9 +63,9 @@ def read_login(host: Host, path: str) -> Login:
 
 
 def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None:
-    """Send a message through the broker on this host within *timeout* seconds.
+    """Send a test message through the local broker within *timeout* seconds. Uses SIGALRM.
 
-    Raises Refused, HeldUp, or ProbeError with what was seen; ImportError where there is no pika.
+    Raises AccessRefused, PublisherBlocked, HealthCheckError, or ImportError if pika is not installed.
     """
     if DIST_PACKAGES not in sys.path:
         sys.path.append(DIST_PACKAGES)
@@ -77,10 +74,10 @@ def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None
     import pika
     from pika import exceptions
 
-    rung: list[bool] = []
+    alarms: list[bool] = []
 
-    def late(*_: object) -> None:
-        rung.append(True)
+    def on_alarm(*_: object) -> None:
+        alarms.append(True)
         raise TimeoutError
 
     parameters = pika.ConnectionParameters(
@@ -92,10 +89,10 @@ def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None
         socket_timeout=timeout + 2,
         stack_timeout=timeout + 2,
         heartbeat=0,
-        blocked_connection_timeout=HELD_UP,
+        blocked_connection_timeout=BLOCKED_TIMEOUT,
     )
-    # pika waits for ever for a broker that keeps the connection and does not answer; a signal ends every wait.
-    before = signal.signal(signal.SIGALRM, late)
+    # pika has no timeout for a broker that stays connected but does not respond.
+    previous_handler = signal.signal(signal.SIGALRM, on_alarm)
     signal.setitimer(signal.ITIMER_REAL, timeout, 1.0)
     try:
         connection = pika.BlockingConnection(parameters)
@@ -103,53 +100,49 @@ def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None
         try:
             connection.close()
         except (exceptions.AMQPError, OSError):
-            # It was served, and the connection ends with this process.
+            # The check has succeeded, and the connection closes when this process exits.
             pass
     except (exceptions.AuthenticationError, exceptions.ProbableAuthenticationError) as error:
-        raise Refused(f"the broker refuses the login of {login.username}") from error
+        raise AccessRefused(f"Login refused for user {login.username} (parameter credentials_file)") from error
     except exceptions.ProbableAccessDeniedError as error:
-        raise Refused(f"{login.username} has no access to the virtual host {login.vhost}") from error
+        raise AccessRefused(f"User {login.username} has no access to virtual host {login.vhost}") from error
     except exceptions.ConnectionBlockedTimeout as error:
-        raise HeldUp("publishers are held up by an alarm") from error
-    except exceptions.ConnectionClosedByBroker as error:
-        raise _closed(error, login) from None
-    except exceptions.ChannelClosedByBroker as error:
-        raise _closed(error, login) from None
+        raise PublisherBlocked("Publishers are blocked by a memory or disk alarm") from error
+    except (exceptions.ConnectionClosedByBroker, exceptions.ChannelClosedByBroker) as error:
+        raise _classify_close(error, login) from None
     except (exceptions.AMQPError, OSError) as error:
-        # pika may have made an error of its own of what the signal raised.
-        if rung:
-            raise HealthCheckError(
-                f"a message was not taken and given back within {timeout:.0f} s", silent=True
-            ) from None
-        raise HealthCheckError(f"a message could not be sent: {type(error).__name__}") from None
+        # pika may have wrapped the signal handler's TimeoutError.
+        if alarms:
+            raise HealthCheckError(f"Test message timed out after {timeout:.0f} s", silent=True) from None
+        raise HealthCheckError(f"Cannot publish a test message: {type(error).__name__}") from None
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, before)
+        signal.signal(signal.SIGALRM, previous_handler)
 
 
-def _closed(error: Any, login: Login) -> Exception:
-    """What it means that the broker closed the channel or the connection with a code and a text."""
-    if error.reply_code in (403, 530):
-        return Refused(f"{login.username} may not use the probe's queue: {error.reply_text}")
+def _classify_close(error: Any, login: Login) -> Exception:
+    """Translate the reply code with which the broker closed the channel or connection."""
+    if error.reply_code in (ACCESS_REFUSED, NOT_ALLOWED):
+        return AccessRefused(f"User {login.username} may not use the test queue: {error.reply_text}")
     if error.reply_code == RESOURCE_LOCKED:
-        return HealthCheckError("the broker has not come to see yet that the last look's connection has ended")
-    return HealthCheckError(f"a message could not be sent: {error.reply_text}")
+        return HealthCheckError("Test queue is still locked by the previous monitor's closed connection")
+    return HealthCheckError(f"Cannot publish a test message: {error.reply_text}")
 
 
 def round_trip(channel: Any, queue: str, body: bytes) -> None:
-    """Declare *queue* on pika's *channel*, publish *body* with a confirmation, and get it. Raises ProbeError."""
+    """Declare an exclusive *queue* on a pika *channel*, publish *body* and get it back. Raises HealthCheckError."""
     channel.confirm_delivery()
     channel.queue_declare(queue, exclusive=True, auto_delete=True)
     channel.basic_publish("", queue, body, mandatory=True)
-    method, _, got = channel.basic_get(queue, auto_ack=True)
-    if method is None or got != body:
-        raise HealthCheckError("a message was confirmed, and is not in the queue that it was sent to")
+    method, _, received = channel.basic_get(queue, auto_ack=True)
+    if method is None or received != body:
+        raise HealthCheckError("Test message was confirmed but is not in the queue")
 
 
-def tls_greeting(host: Host, port: int, deadline: Deadline) -> None:
-    """A TLS handshake on *port*, and the head of the broker's greeting. Raises ProbeError.
+def tls_handshake(host: Host, port: int, deadline: Deadline) -> None:
+    """Check that *port* answers with AMQP's Connection.Start over TLS. Raises HealthCheckError.
 
-    Whether the certificate is a good one is not asked here: on 127.0.0.1 its name is none of ours.
+    The certificate is not verified, because it is not issued for 127.0.0.1.
     """
     import ssl
 
@@ -159,8 +152,8 @@ def tls_greeting(host: Host, port: int, deadline: Deadline) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    with Connection(host, ("127.0.0.1", port), deadline) as exchange:
-        channel = TlsConnection(exchange, context)
+    with Connection(host, ("127.0.0.1", port), deadline) as connection:
+        channel = TlsConnection(connection, context)
         channel.send(AMQP_HEADER)
         if channel.receive(1) != b"\x01":
-            raise HealthCheckError(f"{exchange.label} answers over TLS, but not with AMQP's Connection.Start")
+            raise HealthCheckError(f"{connection.label} answers over TLS, but not with AMQP's Connection.Start")

@@ -1,6 +1,6 @@
-"""What is wrong with a RabbitMQ cluster, by what its own tools say in JSON. Pure: answers in, phrases out.
+"""Pure functions that interpret the JSON output of RabbitMQ's CLI tools.
 
-A phrase is for the operator, and names the first of many: Pacemaker shows some 130 characters of a reason.
+Messages name only the first of several queues, because crm_mon shows about 130 characters of an exit reason.
 """
 
 from __future__ import annotations
@@ -10,27 +10,42 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     Row = Mapping[str, object]
+    # The output of ``rabbitmqctl cluster_status``.
+    Status = Mapping[str, object]
 
 COLUMNS = ("name", "type", "state", "policy", "members", "online", "leader")
-# Only of releases that have mirrored queues: later ones refuse the question for them.
+MIRRORING_REMOVED_IN = (4, 0)
+# Versions without mirroring reject these list_queues columns.
 MIRROR_COLUMNS = ("slave_pids", "synchronised_slave_pids")
-# A classic queue that is not busy with its mirrors; "flow" slows its publishers.
-IDLE = ("running", "flow", "idle")
-DOWN = ("down", "crashed", "stopped", "minority", "terminated", "noproc", "timeout")
-LEADERLESS, CRITICAL, SHORT, UNSYNCHRONISED, UNMIRRORED = (
-    "without a leader",
-    "that stop when one more node is lost",
-    "with fewer members than there are nodes",
-    "with a mirror that is not synchronised",
-    "that lack a mirror",
-)
-IS_DOWN = "that are down"
-# The worst first.
-KINDS = (IS_DOWN, LEADERLESS, CRITICAL, SHORT, UNMIRRORED, UNSYNCHRONISED)
+NOT_SYNCING_STATES = ("running", "flow", "idle")
+DOWN_STATES = ("down", "crashed", "stopped", "minority", "terminated", "noproc", "timeout")
+
+# Queue problems. Each completes the phrase "queues ...".
+DOWN = "that are down"
+LEADERLESS = "without a leader"
+QUORUM_CRITICAL = "that lose quorum if one more node fails"
+TOO_FEW_MEMBERS = "with too few members"
+MISSING_MIRRORS = "with missing mirrors"
+UNSYNCHRONISED = "with unsynchronised mirrors"
+BY_SEVERITY = (DOWN, LEADERLESS, QUORUM_CRITICAL, TOO_FEW_MEMBERS, MISSING_MIRRORS, UNSYNCHRONISED)
 
 
-def serving(status: Row) -> list[str]:
-    """What cluster_status says against this node's own service: partitions and alarms."""
+def version_of(status: Status, broker: str) -> tuple[int, int]:
+    """Return the (major, minor) RabbitMQ version of *broker*, or (0, 0) if it is unknown."""
+    versions = status.get("versions")
+    entry = versions.get(broker) if isinstance(versions, dict) else None
+    text = str(entry.get("rabbitmq_version", "")) if isinstance(entry, dict) else ""
+    major, _, rest = text.partition(".")
+    minor = rest.partition(".")[0]
+    return (int(major), int(minor)) if major.isdecimal() and minor.isdecimal() else (0, 0)
+
+
+def members_of(status: Status) -> list[str]:
+    return string_list(status.get("disk_nodes")) + string_list(status.get("ram_nodes"))
+
+
+def service_problems(status: Status) -> list[str]:
+    """Describe any partitions and alarms."""
     problems = []
     if status.get("partitions"):
         problems.append(f"partitions: {status['partitions']}")
@@ -39,135 +54,132 @@ def serving(status: Row) -> list[str]:
     return problems
 
 
-def divided(status: Row, me: str) -> list[str]:
-    """The brokers that *me*, which says *status*, has been divided from: it does not take them back by itself."""
+def partitioned_from(status: Status, me: str) -> list[str]:
+    """Return the brokers from which broker *me* is partitioned."""
     partitions = status.get("partitions")
-    return _names(partitions.get(me)) if isinstance(partitions, dict) else []
+    return string_list(partitions.get(me)) if isinstance(partitions, dict) else []
 
 
-def outvoting(me: str, status: Row, theirs: Row) -> list[str]:
-    """The members that go on without *me*, which says *status*, if they are the majority; *theirs* is what one says.
+def majority_without(me: str, status: Status, peer_status: Status) -> list[str]:
+    """Return the brokers that run as a majority without *me*, given our status and one from the other side.
 
-    None while another broker is outside as well. All that come back have to be stopped before the first of them starts:
-    Mnesia would bring what is outside into the cluster together with the one that joins.
+    The result is empty if another live broker is also outside that majority. All minority brokers must stop before any
+    restarts, or Mnesia would bring the remaining ones into the cluster together with the one that rejoins.
     """
-    members = {me, *_names(status.get("disk_nodes")), *_names(status.get("ram_nodes"))}
-    running = _names(theirs.get("running_nodes"))
-    alive = {*_names(status.get("running_nodes")), *divided(status, me)} - {me}
+    members = {me, *members_of(status)}
+    running = string_list(peer_status.get("running_nodes"))
+    alive = {*string_list(status.get("running_nodes")), *partitioned_from(status, me)} - {me}
     return sorted(running) if me not in running and 2 * len(running) > len(members) and alive <= {*running} else []
 
 
-def maintained(status: Row) -> list[str]:
-    """Nodes that an operator has drained, which serve no client until they are revived."""
+def maintenance_problems(status: Status) -> list[str]:
+    """Describe the brokers that an operator has drained. They serve no clients until they are revived."""
     states = status.get("maintenance_status")
     normal = ("not under maintenance", "regular", "unknown")
     drained = (
         [name for name, state in sorted(states.items()) if state not in normal] if isinstance(states, dict) else []
     )
-    return [f"{', '.join(drained)} is in maintenance mode"] if drained else []
+    return [f"{', '.join(drained)} is in RabbitMQ maintenance mode"] if drained else []
 
 
-def away(status: Row, expected: Sequence[str]) -> list[str]:
-    """Members that do not run, and *expected* brokers that are no members. Their own node reports the failure."""
-    running, members = _names(status.get("running_nodes")), _names(status.get("disk_nodes"))
-    members += _names(status.get("ram_nodes"))
-    gone = [name for name in members if name not in running]
-    strange = [name for name in expected if name not in members]
-    found = [f"members not running: {', '.join(sorted(gone))}"] if gone else []
-    return found + ([f"not members of the cluster: {', '.join(strange)}"] if strange else [])
+def missing_members(status: Status, expected: Sequence[str]) -> list[str]:
+    """Describe the members that are not running, and the *expected* brokers that are not members."""
+    running, members = string_list(status.get("running_nodes")), members_of(status)
+    stopped = [name for name in members if name not in running]
+    non_members = [name for name in expected if name not in members]
+    messages = [f"members not running: {', '.join(sorted(stopped))}"] if stopped else []
+    return messages + ([f"not members of the cluster: {', '.join(non_members)}"] if non_members else [])
 
 
-def judge(row: Row, nodes: int, running: Collection[str], wanted: int = 1) -> str:
-    """What is wrong with one queue (a row of list_queues), one of ``KINDS`` or the empty string.
-
-    *nodes* is how many brokers the cluster shall have, *running* are those that do, and *wanted* is how many mirrors a
-    mirrored queue shall have.
-    """
+def queue_problem(row: Row, cluster_size: int, running: Collection[str], expected_mirrors: int = 1) -> str:
+    """Classify a ``list_queues`` row, given the *running* brokers. Return one of BY_SEVERITY or an empty string."""
     if row.get("type") == "quorum":
-        members, online = _names(row.get("members")), _names(row.get("online"))
+        members, online = string_list(row.get("members")), string_list(row.get("online"))
         leader = str(row.get("leader") or "")
         if leader not in online:
             return LEADERLESS
-        if row.get("state") in DOWN:
-            return IS_DOWN
-        if len(members) < min(3, nodes):
-            return SHORT
-        # More than half of the members decide.
-        return CRITICAL if len(online) <= len(members) // 2 + 1 and nodes > 1 else ""
-    if row.get("state") in DOWN:
-        return IS_DOWN
+        if row.get("state") in DOWN_STATES:
+            return DOWN
+        if len(members) < min(3, cluster_size):
+            return TOO_FEW_MEMBERS
+        quorum = len(members) // 2 + 1
+        return QUORUM_CRITICAL if len(online) <= quorum and cluster_size > 1 else ""
+    if row.get("state") in DOWN_STATES:
+        return DOWN
     mirrors, synchronised = row.get("slave_pids"), row.get("synchronised_slave_pids")
     if isinstance(mirrors, list):
-        if len(mirrors) < wanted and len(running) > 1 and row.get("policy"):
-            return UNMIRRORED
-        if len(mirrors) > len(_names(synchronised)):
+        if len(mirrors) < expected_mirrors and len(running) > 1 and row.get("policy"):
+            return MISSING_MIRRORS
+        if len(mirrors) > len(string_list(synchronised)):
             return UNSYNCHRONISED
     return ""
 
 
-def doubtful(row: Row, nodes: int) -> bool:
-    """Whether a quorum queue's members should be asked what they hold: a dead one can look alive in the list."""
+def needs_raft_check(row: Row, cluster_size: int) -> bool:
+    """Return whether a quorum queue may be unavailable, which ``list_queues`` alone cannot show reliably."""
     if row.get("type") != "quorum":
         return False
-    leader, online = str(row.get("leader") or ""), _names(row.get("online"))
-    return len(_names(row.get("members"))) < min(3, nodes) or leader not in online or row.get("state") in DOWN
+    leader, online = str(row.get("leader") or ""), string_list(row.get("online"))
+    return (
+        len(string_list(row.get("members"))) < min(3, cluster_size)
+        or leader not in online
+        or row.get("state") in DOWN_STATES
+    )
 
 
-def stopped_at(row: Row, broker: str) -> bool:
-    """Whether a quorum queue's member at *broker* is down, while most of the others are up and have a leader."""
+def has_replaceable_member(row: Row, broker: str) -> bool:
+    """Return whether a quorum queue's member on *broker* is down while a majority is online and has a leader."""
     if row.get("type") != "quorum":
         return False
-    members, online = _names(row.get("members")), _names(row.get("online"))
+    members, online = string_list(row.get("members")), string_list(row.get("online"))
     missing = broker in members and broker not in online
     return missing and str(row.get("leader") or "") in online and 2 * len(online) > len(members)
 
 
-def summary(found: Iterable[tuple[str, str]]) -> list[str]:
-    """One phrase for each kind of finding, from pairs of a kind and the queue's name."""
+def summarise(problems: Iterable[tuple[str, str]]) -> list[str]:
+    """Turn (problem, queue name) pairs into one message per problem, the most severe first."""
     names: dict[str, list[str]] = {}
-    for kind, name in found:
-        names.setdefault(kind, []).append(name)
-    phrases = []
-    for kind in KINDS:
-        if kind in names:
-            many = len(names[kind])
-            more = f" and {many - 1} more" if many > 1 else ""
-            phrases.append(f"queues {kind}: {names[kind][0]}{more}")
-    return phrases
+    for problem, name in problems:
+        names.setdefault(problem, []).append(name)
+    return [f"queues {problem}: {abbreviate(names[problem])}" for problem in BY_SEVERITY if problem in names]
 
 
-def members_say(name: str, rows: Sequence[Row]) -> list[str]:
-    """What the members of the quorum queue *name* say of themselves (quorum_status)."""
+def abbreviate(names: Sequence[str]) -> str:
+    return names[0] + (f" and {len(names) - 1} more" if len(names) > 1 else "")
+
+
+def raft_problems(name: str, rows: Sequence[Row]) -> list[str]:
+    """Describe why quorum queue *name* is unavailable, if it is, given its ``quorum_status`` rows."""
     states = {str(row.get("Node Name")): str(row.get("Raft State")) for row in rows}
     if not states or "leader" in states.values():
         return []
-    empty = all(_index(row) == 0 for row in rows if row.get("Raft State") == "follower")
+    empty = all(_log_index(row) == 0 for row in rows if row.get("Raft State") == "follower")
     if "follower" in states.values() and empty:
-        # It answers, has no message and no leader, and every publisher to it waits for ever.
-        return [f"queue {name} is dead: its members {', '.join(sorted(states))} have never held anything (index 0)"]
-    said = ", ".join(f"{node} {state}" for node, state in sorted(states.items()))
-    return [f"queue {name} has no leader: {said}"]
+        # The members respond but never elect a leader, so publishers wait forever.
+        return [f"queue {name} is unavailable: no leader and empty Raft logs on {', '.join(sorted(states))}"]
+    details = ", ".join(f"{node} {state}" for node, state in sorted(states.items()))
+    return [f"queue {name} has no leader: {details}"]
 
 
-def expiring(answer: str) -> list[str]:
-    """Certificates that check_certificate_expiration, having failed, names in its JSON; empty if it names none."""
+def expiring_certificates(output: str) -> list[str]:
+    """Describe the certificates listed in the JSON *output* of ``check_certificate_expiration``."""
     import json
 
     try:
-        said = json.loads(answer)
+        data = json.loads(output)
     except ValueError:
         return []
-    listeners = said.get("expired", ()) if isinstance(said, dict) else ()
-    found = []
+    listeners = data.get("expired", ()) if isinstance(data, dict) else ()
+    messages = []
     for listener in listeners:
         for file in ("certfile", "cacertfile"):
-            dates = _names(listener.get(f"{file}_expires_on"))
+            dates = string_list(listener.get(f"{file}_expires_on"))
             if dates:
-                found.append(f"the certificate {listener.get(file)} expires on {min(dates)}")
-    return list(dict.fromkeys(found))
+                messages.append(f"the certificate {listener.get(file)} expires on {min(dates)}")
+    return list(dict.fromkeys(messages))
 
 
-def _index(row: Row) -> int:
+def _log_index(row: Row) -> int:
     for key in ("Log Index", "Last Log Index", "Commit Index"):
         text = str(row.get(key, ""))
         if text.isdecimal():
@@ -175,5 +187,5 @@ def _index(row: Row) -> int:
     return 0
 
 
-def _names(value: object) -> list[str]:
+def string_list(value: object) -> list[str]:
     return [str(each) for each in value] if isinstance(value, list | tuple) else []

@@ -1,14 +1,13 @@
-"""How a broker gets its code in a third of the time, so that it boots in two thirds.
+"""Preload RabbitMQ's Erlang modules, which cuts loading time by two thirds and boot time by one third.
 
-While it boots, RabbitMQ asks each of the 700 modules of its applications for upgrades and feature flags. Erlang would
-look for every one in some 90 directories, and halt all its schedulers for each. Loaded at once, before RabbitMQ begins,
-from the directories in which they are, they are the same modules.
+At boot, RabbitMQ inspects about 700 modules for upgrade steps and feature flags. Loading them on demand searches about
+90 directories and pauses all schedulers for each module. Loading them in one batch avoids that.
 """
 
 from __future__ import annotations
 
-# Erlang. An error of it stops no broker: what is not loaded is looked for as ever. The virtual machines that the broker
-# starts for a moment have no use for it.
+# Errors are ignored, as missing modules are still loaded on demand. ERL_AFLAGS is unset so that the broker's
+# short-lived child VMs do not preload too.
 _PRELOAD = """\
 catch begin
   os:unsetenv("ERL_AFLAGS"),
@@ -19,9 +18,9 @@ catch begin
       case lists:keymember(App, 1, Seen) orelse File =:= non_existing of
         true -> Walk(More, Seen);
         false ->
-          {ok, [{application, App, Says}]} = file:consult(File),
-          Needs = proplists:get_value(applications, Says, []),
-          Walk(Needs ++ More, [{App, filename:dirname(File), proplists:get_value(modules, Says, [])} | Seen])
+          {ok, [{application, App, Spec}]} = file:consult(File),
+          Needs = proplists:get_value(applications, Spec, []),
+          Walk(Needs ++ More, [{App, filename:dirname(File), proplists:get_value(modules, Spec, [])} | Seen])
       end
   end,
   Found = Walk([rabbit], []),
@@ -32,5 +31,5 @@ end
 
 
 def flags() -> str:
-    """What Erlang's virtual machine takes from the variable ERL_AFLAGS before its command line."""
+    """Return the value for ERL_AFLAGS."""
     return f"-eval '{' '.join(_PRELOAD.split())}'"

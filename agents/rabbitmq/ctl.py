@@ -1,6 +1,6 @@
-"""Questions and orders to the broker of this node, through RabbitMQ's own command line tools.
+"""Run RabbitMQ's CLI tools against the local broker.
 
-Each call starts an Erlang machine (half a second of a processor): never on the path of a shallow monitor.
+Each call starts an Erlang VM and costs half a second of CPU, so a routine depth-0 monitor must not make any.
 """
 
 from __future__ import annotations
@@ -16,27 +16,28 @@ if TYPE_CHECKING:
 
 TIMEOUT = 30.0
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-# What the tools exit with (sysexits.h): no such command or column in this release; no such thing in the broker.
-USAGE, NO_DATA = 64, 65
-# The tool gave up waiting for the broker, which is then late; and we for the tool, which says nothing of the broker: on
-# a machine with too much to do it has not even asked.
-LATE, UNASKED = 75, 124
-# What of a command's time the broker has for its answer; the rest is for the tool to begin and end.
-_ANSWER = 0.75
+# Exit statuses (sysexits.h).
+EX_USAGE = 64  # This version does not have the command or column.
+EX_DATAERR = 65  # The object does not exist.
+EX_TEMPFAIL = 75  # The broker did not respond in time.
+# The agent killed the tool. On an overloaded host, it may never have contacted the broker.
+TOOL_TIMED_OUT = 124
+# The fraction of a call's timeout that is passed as --timeout. The rest is for the tool to start and exit.
+_BROKER_SHARE = 0.75
 
 
 class ControlError(OcfError):
-    """A tool said no; *status* is its exit status."""
+    """A CLI tool failed with exit status *status*."""
 
-    def __init__(self, what: str, result: Result) -> None:
-        super().__init__(ERR_GENERIC, f"{what}: {result.last_line()}")
+    def __init__(self, command: str, result: Result) -> None:
+        super().__init__(ERR_GENERIC, f"{command}: {result.last_line()}")
         self.status = result.rc
 
 
 class Control:
-    """The tools of one broker. *program* is its rabbitmqctl; every call is bounded by *deadline* and by 30 s.
+    """The CLI tools installed beside *program* (rabbitmqctl). Each call is limited by *deadline* and TIMEOUT.
 
-    Every method raises ControlError.
+    All methods except :meth:`run` raise ControlError if the tool fails.
     """
 
     __slots__ = ("_deadline", "_environment", "_host", "_program", "_user")
@@ -49,40 +50,40 @@ class Control:
         self._program = program
         self._environment = {"PATH": PATH, "LANG": "C.UTF-8", **environment}
 
-    def text(self, *words: str, tool: str = "rabbitmqctl") -> str:
-        """The standard output of ``TOOL WORDS``."""
-        result = self.run(tool, *words)
+    def text(self, *args: str, tool: str = "rabbitmqctl") -> str:
+        """Run a command and return its standard output."""
+        result = self.run(tool, *args)
         if result.rc != 0:
-            raise ControlError(f"{tool} {words[0]}", result)
+            raise ControlError(f"{tool} {args[0]}", result)
         return result.out
 
-    def rows(self, *words: str, tool: str = "rabbitmqctl") -> list[dict[str, object]]:
-        """What a listing says, one object for each row."""
-        said = self._json(tool, *words)
-        return [row for row in said if isinstance(row, dict)] if isinstance(said, list) else []
+    def rows(self, *args: str, tool: str = "rabbitmqctl") -> list[dict[str, object]]:
+        """Run a listing command and return its rows."""
+        data = self._json(tool, *args)
+        return [row for row in data if isinstance(row, dict)] if isinstance(data, list) else []
 
-    def facts(self, *words: str) -> dict[str, object]:
-        """What a command that prints one object says: ``cluster_status``, ``environment``."""
-        said = self._json("rabbitmqctl", *words)
-        return said if isinstance(said, dict) else {}
+    def mapping(self, *args: str) -> dict[str, object]:
+        """Run a command that prints one JSON object, such as ``cluster_status``, and return that object."""
+        data = self._json("rabbitmqctl", *args)
+        return data if isinstance(data, dict) else {}
 
-    def _json(self, tool: str, *words: str) -> object:
+    def _json(self, tool: str, *args: str) -> object:
         import json
 
-        result = self.run(tool, *words, "--formatter", "json")
+        result = self.run(tool, *args, "--formatter", "json")
         if result.rc != 0:
-            raise ControlError(f"{tool} {words[0]}", result)
+            raise ControlError(f"{tool} {args[0]}", result)
         try:
             return json.loads(result.out.strip() or "[]")
         except ValueError:
-            raise ControlError(f"{tool} {words[0]} printed no JSON", result) from None
+            raise ControlError(f"{tool} {args[0]} printed no JSON", result) from None
 
-    def run(self, tool: str, *words: str) -> Result:
-        """How ``TOOL WORDS`` ended; *tool* is rabbitmqctl or one that is installed beside it."""
+    def run(self, tool: str, *args: str) -> Result:
+        """Run *tool* and return its result, whatever the exit status."""
         timeout = self._deadline.at_most(TIMEOUT)
         program = self._program if tool == "rabbitmqctl" else f"{self._program.rpartition('/')[0]}/{tool}"
         return self._host.run(
-            [program, "--quiet", "--timeout", str(max(1, int(_ANSWER * timeout))), *words],
+            [program, "--quiet", "--timeout", str(max(1, int(_BROKER_SHARE * timeout))), *args],
             timeout=timeout,
             user=self._user,
             env=self._environment,

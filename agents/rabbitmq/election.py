@@ -1,116 +1,252 @@
-"""How a RabbitMQ node comes into its cluster: a pure decision over what each node has published about itself.
+"""Pure rules that decide how a node boots, given the states that all nodes have published.
 
-Each node publishes one value: ``fresh`` (waiting, its data directory was never used), ``data`` (starting or waiting
-with the data of an earlier life), ``left`` (waiting, with data that the others went on without), ``form`` (chosen to be
-the first of a new cluster, or of what is left of an old one; ``form:n2,n3`` asks these for help), ``run`` or ``failed``
-(its monitor has failed, and the broker lives).
+In every rule, *me* is the deciding node and *peers* are all nodes, including *me*, in the configured order. Nodes that
+are down or have published nothing are missing from *states*. *statuses* are states without their details.
+
+Boot order matters with Mnesia. If all members boot together and none knows that it stopped last, Mnesia picks the
+tables by timing or by node name. The tables of a broker that stopped earlier bring back its outdated queues.
 """
 
 from __future__ import annotations
 
-FRESH, DATA, LEFT, FORM, RUN, FAILED = "fresh", "data", "left", "form", "run", "failed"
-# Not published: what a node that says 'run' is for the others while its broker waits for the majority of its cluster.
-PAUSED = "paused"
+from enum import StrEnum
+
+from quorate.agents.rabbitmq.state import DATA, FORM, LEFT, PAUSED, RUN, Candidate
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from quorate.agents.rabbitmq.state import States
+
+    Candidates = Mapping[str, Candidate]
+
+
+class StartAction(StrEnum):
+    WAIT = "wait"
+    # Create a new, empty cluster.
+    FORM = "form"
+    # Join the cluster of Decision.peers as an empty node.
+    JOIN = "join"
+    # Move the database aside, then join Decision.peers.
+    JOIN_AS_NEW = "join-as-new"
+    # Boot with the existing database. RabbitMQ reconnects to its peers, or waits for the one that stopped last.
+    REJOIN = "rejoin"
+    # Boot first, without waiting for any peer.
+    FORCE_BOOT = "force-boot"
+    # Remove Decision.peers from the cluster, then boot first.
+    FORGET_ABSENT = "forget-absent"
+    # Boot before the other stopped nodes, to give a paused broker its majority back.
+    UNPAUSE = "unpause"
 
 
 class Decision:
-    """``rejoin`` (start with the data kept), ``join`` (fresh, into *peers*), ``form`` (fresh, first) or ``wait``.
+    """An action, the reason to log for it, and the peers that it applies to."""
 
-    Those that come back from an outage of all brokers have more: see ``rabbitmq_absent``.
-    """
+    __slots__ = ("action", "peers", "reason")
 
-    __slots__ = ("action", "peers", "why")
-
-    def __init__(self, action: str, why: str, peers: tuple[str, ...] = ()) -> None:
+    def __init__(self, action: StartAction, reason: str, peers: tuple[str, ...] = ()) -> None:
         self.action = action
-        self.why = why
+        self.reason = reason
         self.peers = peers
 
     def __repr__(self) -> str:
-        return f"{self.action}: {self.why}"
+        return f"{self.action}: {self.reason}"
 
 
-def decide(me: str, peers: tuple[str, ...], said: dict[str, str], *, fresh: bool, quorate: bool) -> Decision:
-    """What node *me* does, given what each of *peers* (in the configured order) has *said*.
+def wait(reason: str) -> Decision:
+    return Decision(StartAction.WAIT, reason)
 
-    A node with data starts with it: RabbitMQ itself finds its peers again, or waits for the one that stopped last.
-    Only while another node forms the cluster does it wait: that one may be forgetting this node. A fresh node joins a
-    cluster that runs; it founds one only when every peer has said that it is fresh as well, and it is the first of
-    them: so one cluster comes to be, and never one beside data that somebody holds.
+
+def decide(me: str, peers: tuple[str, ...], statuses: States, *, fresh: bool, quorate: bool) -> Decision:
+    """Choose between forming, joining and rejoining. After an outage, the ``elect_*`` rules refine REJOIN.
+
+    Invariants:
+        A cluster is formed only by the first peer, with quorum, after every peer has reported that it has no data.
+        A node with data waits while another node bootstraps, because that node may be removing it.
     """
+
+    def others_with(status: str) -> tuple[str, ...]:
+        return tuple(node for node in peers if node != me and statuses.get(node) == status)
+
     if not fresh:
-        forming = [name for name in peers if name != me and said.get(name) == FORM]
-        if forming:
-            return Decision("wait", f"{forming[0]} is forming the cluster")
-        return Decision("rejoin", "this node has the data of its cluster and starts with it")
-    running = tuple(name for name in peers if name != me and said.get(name) == RUN)
-    if running:
-        return Decision("join", f"{', '.join(running)} runs", running)
+        if bootstrapping := others_with(FORM):
+            return wait(f"{bootstrapping[0]} is bootstrapping the cluster")
+        return Decision(StartAction.REJOIN, "this node is a member and has a database")
+    if running := others_with(RUN):
+        return Decision(StartAction.JOIN, f"the cluster is running on {', '.join(running)}", running)
     if not quorate:
-        return Decision("wait", "this partition has no quorum")
-    for word, why in (
-        (DATA, "has data and starts first"),
-        (FORM, "is forming the cluster"),
-        (LEFT, "has data, though old ones"),
-        (PAUSED, "has paused, and goes on when it sees most of the others"),
+        return wait("this partition has no quorum")
+    for status, reason in (
+        (DATA, "has data and must start first"),
+        (FORM, "is bootstrapping the cluster"),
+        (LEFT, "has a database from an earlier membership"),
+        (PAUSED, "is paused until it can reach a majority"),
     ):
-        others = [name for name in peers if name != me and said.get(name) == word]
-        if others:
-            return Decision("wait", f"{others[0]} {why}")
-    missing = [name for name in peers if name not in said]
-    if missing:
-        return Decision("wait", f"{', '.join(missing)} has not said yet whether it has data")
+        if others := others_with(status):
+            return wait(f"{others[0]} {reason}")
+    if missing := [node for node in peers if node not in statuses]:
+        return wait(f"no state published yet by {', '.join(missing)}")
     if peers[0] != me:
-        return Decision("wait", f"{peers[0]} forms the cluster")
-    return Decision("form", "every node is fresh and this one is the first of them")
+        return wait(f"{peers[0]} will form the cluster")
+    return Decision(StartAction.FORM, "all nodes are empty and this is the first peer")
 
 
-def forsaken(me: str, peers: tuple[str, ...], said: dict[str, str], *, most_suffice: bool = False) -> tuple[str, ...]:
-    """The peers that a start on *me* waits for although nobody starts them; *said* as for :func:`decide`.
+def decide_after_removal(members: tuple[str, ...], statuses: States) -> Decision:
+    """Decide for a node that was removed from the cluster, which now consists of *members*.
 
-    While a start is under way Pacemaker begins nothing new, so a peer that failed a moment later is started only when
-    this start has ended. Others that wait just so help nobody; one that runs or forms makes every wait worth it. One
-    that has paused may go on, or has to be started anew. Where *most_suffice*, a majority with data waits for nobody.
+    Invariant: it never boots with its old database, and joins only when a majority of the members is running. Quorum
+    queues need that majority to drop the node's old replicas.
     """
-    others = [name for name in peers if name != me]
-    if any(said.get(name) in (RUN, FORM) for name in others):
+    running = tuple(node for node in members if statuses.get(node) == RUN)
+    if 2 * len(running) > len(members):
+        reason = f"this node was removed from the cluster running on {', '.join(running)}"
+        return Decision(StartAction.JOIN_AS_NEW, reason, running)
+    return wait("this node was removed from the cluster and needs a running majority to join")
+
+
+def elect_after_outage(me: str, peers: tuple[str, ...], states: States) -> Decision:
+    """Elect the node that boots first when no broker is running and no absent peer has timed out.
+
+    The winner needs ``force_boot``: even the last broker to stop waits for peers that it never saw leave.
+
+    Invariants:
+        At most one node gets FORCE_BOOT, and that node has every confirmed message.
+        At least one candidate does not get WAIT.
+    """
+    candidates = _candidates(states)
+    for node, value in states.items():
+        if value == RUN or (node in candidates and not candidates[node].last_write):
+            return Decision(StartAction.REJOIN, f"{node} can provide the Mnesia tables")
+    last = _stopped_last([node for node in peers if node in candidates], peers, candidates)
+    if me not in last:
+        return wait(f"{', '.join(last)} stopped later and must boot first")
+    others = frozenset(peers) - {me}
+    saw_me_stop = {node for node, candidate in candidates.items() if me in candidate.stopped_earlier}
+    if others and others <= candidates[me].stopped_earlier and not others & saw_me_stop:
+        return Decision(StartAction.FORCE_BOOT, "this broker stopped last")
+    # An absent node is known to be outdated only if a majority saw it stop.
+    outdated = frozenset(peers).intersection(*[candidates[node].stopped_earlier for node in last])
+    absent = others - states.keys() - (outdated if 2 * len(last) > len(peers) else frozenset())
+    if absent:
+        return Decision(StartAction.REJOIN, f"absent peers may have newer data: {', '.join(sorted(absent))}")
+    if not any(candidates[node].stopped_earlier for node in last):
+        return Decision(StartAction.REJOIN, "all brokers stopped at the same time")
+    newest = _written_last(last, peers, candidates)
+    if newest != me:
+        return wait(f"{newest} has the newest data and must boot first")
+    return Decision(StartAction.FORCE_BOOT, "this node has the newest data and some peers are outdated")
+
+
+def elect_without_absent(me: str, peers: tuple[str, ...], states: States) -> Decision:
+    """Elect the node that removes the timed-out peers and boots first. Requires quorum and no running broker.
+
+    Invariants:
+        At most one node gets FORGET_ABSENT: the one with the newest data among the present nodes.
+        All present candidates must agree on who has timed out. One that still waits may have a booting broker.
+    """
+    candidates = _candidates(states)
+    timed_out = candidates[me].timed_out
+    present = [node for node in peers if node not in timed_out]
+    if missing := [node for node in present if node not in states]:
+        return wait(f"no state published yet by {', '.join(missing)}")
+    with_data = [node for node in present if node in candidates]
+    if disagreeing := [node for node in with_data if candidates[node].timed_out != timed_out]:
+        return wait(f"{disagreeing[0]} is still waiting for {', '.join(sorted(timed_out))}")
+    newest = _written_last(_stopped_last(with_data, peers, candidates), peers, candidates)
+    if newest != me:
+        return wait(f"{newest} has the newest data and must boot first")
+    return Decision(StartAction.FORGET_ABSENT, "this node has the newest available data", tuple(sorted(timed_out)))
+
+
+def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decision:
+    """Elect the node that boots when a broker is paused and none is running.
+
+    A paused broker resumes by booting again. If all members booted together, Mnesia could pick outdated tables and
+    lose what the paused broker has confirmed. So if one more node makes a majority, only one boots.
+
+    Invariants:
+        At most one node gets UNPAUSE, preferably one that stopped early and therefore waits for a peer's tables.
+        No node gets UNPAUSE if a candidate has newer data than the paused broker.
+    """
+    paused = [node for node in peers if states.get(node) == PAUSED]
+    candidates = _candidates(states)
+    if 2 * (len(paused) + 1) <= len(peers) or not all(candidate.last_write for candidate in candidates.values()):
+        return Decision(StartAction.REJOIN, f"{paused[0]} can provide the Mnesia tables")
+    present = [node for node in peers if node in candidates]
+    if newer := [node for node in present if candidates[node].stopped_earlier.intersection(paused)]:
+        # The paused broker's monitor will fail after pause_timeout. Then elect_after_outage applies.
+        return wait(f"{paused[0]} is paused and must restart, because {newer[0]} has newer data")
+    last = _stopped_last(present, peers, candidates)
+    first = next((node for node in present if node not in last), present[0])
+    if first == me:
+        return Decision(StartAction.UNPAUSE, f"{paused[0]} is paused and will resume when this node boots")
+    return wait(f"{paused[0]} is paused and will resume when {first} boots")
+
+
+def peers_not_starting(
+    me: str, peers: tuple[str, ...], statuses: States, *, majority_suffices: bool = False
+) -> tuple[str, ...]:
+    """Return the down or paused peers that this start waits for, but that the current transition does not start.
+
+    Pacemaker schedules nothing new until this start returns, so waiting for them is pointless. The result is empty if
+    a peer is running or bootstrapping, or if *majority_suffices* (Khepri) and a majority is starting with data.
+    """
+    others = [node for node in peers if node != me]
+    if any(statuses.get(node) in (RUN, FORM) for node in others):
         return ()
-    if most_suffice and 2 * (1 + sum(said.get(name) == DATA for name in others)) > len(peers):
+    if majority_suffices and 2 * (1 + sum(statuses.get(node) == DATA for node in others)) > len(peers):
         return ()
-    return tuple(name for name in others if said.get(name, PAUSED) == PAUSED)
+    return tuple(node for node in others if statuses.get(node) in (None, PAUSED))
 
 
-# With Khepri there are no tables to have from a peer: a broker that boots waits until most of them can elect a leader.
-_LED = "Found the following metadata store members"
-# What the one logs whose Mnesia has crashed, and the one that was connecting to it.
-_COLLIDED = ("mnesia_monitor crashed", "{connect_nodes,")
+def _candidates(states: States) -> dict[str, Candidate]:
+    return {node: candidate for node, value in states.items() if (candidate := Candidate.decode(value))}
 
 
-def has_tables(log: list[str]) -> bool:
-    """Whether the broker, by the lines that it has logged since its start, has its tables, or a leader for them."""
-    return any("Successfully synced tables" in line or _LED in line for line in log)
+def _written_last(nodes: list[str], peers: tuple[str, ...], candidates: Candidates) -> str:
+    """Break a tie by write time, then by peer order. Clocks differ between nodes, so the stop order is used first."""
+    return max(nodes, key=lambda node: (candidates[node].last_write, -peers.index(node)))
 
 
-def collided(log: list[str]) -> bool:
-    """Whether the broker, by the lines that it has logged since its start, cannot boot because another one does.
+def _stopped_last(nodes: list[str], peers: tuple[str, ...], candidates: Candidates) -> list[str]:
+    """Return the *nodes* that stopped last, or all of them if partitions have made the order cyclic."""
+    earlier = _stop_order(peers, candidates)
 
-    Each agrees with one that runs on Mnesia's protocol, before it begins with its own tables. If a third one connects
-    just then, Mnesia crashes (rabbitmq/rabbitmq-server#15502), and both end ten seconds later.
-    """
-    return any(words in line for line in log for words in _COLLIDED)
+    def stopped_after(node: str, other: str) -> bool:
+        saw_other_stop = other in candidates[node].stopped_earlier
+        if not saw_other_stop or node not in candidates[other].stopped_earlier:
+            return saw_other_stop
+        # Each saw the other stop: they were partitioned, or one was restarted in between.
+        if (other in earlier[node]) is not (node in earlier[other]):
+            return other in earlier[node]
+        return candidates[node].last_write > candidates[other].last_write
+
+    return [node for node in nodes if not any(stopped_after(other, node) for other in nodes)] or nodes
 
 
-def waits(log: list[str], *, khepri: bool = False) -> bool:
-    """Whether the broker, by the lines that it has logged since its start, waits for a peer to have its tables from.
+def _stop_order(peers: tuple[str, ...], candidates: Candidates) -> dict[str, set[str]]:
+    """Map each candidate to the candidates that are known, without using clocks, to have stopped before it."""
+    saw_stop = {node: candidate.stopped_earlier & candidates.keys() for node, candidate in candidates.items()}
+    undisputed = {node: {other for other in others if node not in saw_stop[other]} for node, others in saw_stop.items()}
+    earlier = _transitive_closure(undisputed)
+    if not candidates.keys() >= set(peers):
+        return earlier
+    # All nodes have reported. Two that saw each other stop, and that no third node can order, were partitioned.
+    # The majority side kept running.
+    majority = {node for node, candidate in candidates.items() if 2 * len(candidate.stopped_earlier) < len(peers)}
+    for node in majority:
+        minority = saw_stop[node] - majority - earlier[node]
+        earlier[node] |= {other for other in minority if node not in earlier[other]}
+    return _transitive_closure(earlier)
 
-    With *khepri* it says nothing of the wait, only of its end.
-    """
-    if khepri:
-        return bool(log) and not has_tables(log)
-    waiting = False
-    for line in log:
-        if "Waiting for Mnesia tables" in line:
-            waiting = True
-        elif "Successfully synced tables" in line:
-            waiting = False
-    return waiting
+
+def _transitive_closure(edges: dict[str, set[str]]) -> dict[str, set[str]]:
+    closure = {}
+    for node, frontier in edges.items():
+        reached: set[str] = set()
+        while frontier:
+            reached = reached | frontier
+            frontier = set().union(*(edges[other] for other in frontier)) - reached
+        closure[node] = reached
+    return closure

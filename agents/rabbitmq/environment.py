@@ -44,13 +44,13 @@ class NodeEnv:
         self.base = base
         self.directory = directory
 
-    def encode(self) -> bytes:
-        return f"{self.name}\n{self.base}\n{self.directory}\n".encode()
+    def encode(self) -> str:
+        return f"{self.name}\n{self.base}\n{self.directory}\n"
 
     @classmethod
-    def decode(cls, content: bytes) -> NodeEnv:
+    def decode(cls, content: str) -> NodeEnv:
         """Reverse :meth:`encode`. Raises ValueError."""
-        name, base, directory, _ = content.decode().split("\n")
+        name, base, directory, _ = content.split("\n")
         if not is_node_name(name):
             raise ValueError(name)
         return cls(name, base, directory)

@@ -16,24 +16,25 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from quorate.agents.rabbitmq.state import NodeState
     from quorate.lib.system.host import Host
 
 
 class Membership:
-    """The record of Pacemaker node *node*, whose broker is *name*: stored at *path*, published as *attribute*.
+    """The record of Pacemaker node *node*, whose broker is *name*.
 
     Methods that change it raise OSError if it cannot be stored, and OcfError if it cannot be published.
     """
 
-    def __init__(self, host: Host, path: str, attribute: str, peers: Collection[str], node: str, name: str) -> None:
+    def __init__(self, host: Host, state: NodeState, peers: Collection[str], node: str, name: str) -> None:
         self._host = host
-        self._path = path
-        self._attribute = attribute
+        self._marker = state.membership
+        self._attribute = state.membership_attribute
         self._peers = peers
         self._node = node
         self._published = ""
         try:
-            self._stored = host.files.read(path).decode(errors="replace")
+            self._stored = self._marker.read()
         except OSError:
             self._stored = ""
         epochs, names, members = [*self._stored.split("\n"), "", ""][:3]
@@ -89,7 +90,7 @@ class Membership:
         self._save()
 
     def _observe(self, members: frozenset[str]) -> None:
-        """Record an operator's forget_cluster_node or join_cluster. A minority, such as a reset node, has no say."""
+        """Record an operator's forget_cluster_node or join_cluster. A minority, such as a reset node, is ignored."""
         # If names both appear and disappear, a node may only have been renamed.
         nested = members <= self._members or members >= self._members
         if nested and 2 * min(len(members), len(self._members)) > len(self._peers):
@@ -118,7 +119,7 @@ class Membership:
         value = f"{self._names[self._node]}/{epochs}"
         try:
             if content != self._stored:
-                self._host.files.write(self._path, content.encode())
+                self._marker.write(content)
                 self._stored = content
         finally:
             if value != self._published:

@@ -1,8 +1,8 @@
-"""Clients that consume from a queue that is no more: they are disconnected, so that they come back and declare it.
+"""Disconnect clients that consume from a deleted queue, so that they reconnect and redeclare it.
 
-When a broker dies, the others delete the queues that died with it, by name, one after the other. A client that came
-back at once has declared its queue anew by then, loses it again, and is not told: its connection stands, and it waits
-for ever. That is the service that "hangs after a failover until it is restarted".
+When a broker dies, the others delete its transient queues by name, one at a time. A client that reconnects quickly may
+already have redeclared its queue, which is then deleted without notice. The client stays connected and receives
+nothing: this is the service that "hangs after a failover until it is restarted".
 """
 
 from __future__ import annotations
@@ -10,21 +10,20 @@ from __future__ import annotations
 from collections import Counter
 
 from quorate.agents.rabbitmq.ctl import ControlError
-from quorate.lib.ocf.daemon import RUN_DIR
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.agent import RabbitMQ
+    from quorate.agents.rabbitmq.broker import Broker, MayChange
     from quorate.agents.rabbitmq.ctl import Control
 
-# Seconds for which the deep monitors look for such clients after a connection between brokers has changed.
-UNSETTLED = 300.0
-_WHY = "the queue that this client consumes from was deleted with its broker"
-# What the tools' own close_connection does, for many: a call for each would take half a second of a processor. The
-# broker goes on with it by itself, for each takes it some milliseconds.
+# Seconds for which depth-10 monitors scan after a connection between brokers has changed.
+SCAN_PERIOD = 300.0
+_CLOSE_REASON = "the queue that this client consumes from was deleted with its broker"
+# A batched close_connection, because each CLI call costs half a second of CPU. It runs in the background, as each
+# connection takes several milliseconds.
 _CLOSE = (
-    "Them = [rabbit_misc:string_to_pid(Name) || Name <- [%s]],"
-    ' spawn(fun() -> rabbit_networking:close_connections(Them, "%s") end), ok.'
+    "Pids = [rabbit_misc:string_to_pid(Name) || Name <- [%s]],"
+    ' spawn(fun() -> rabbit_networking:close_connections(Pids, "%s") end), ok.'
 )
 # Consumer counts also differ for a healthy client that keeps subscribing and cancelling. This confirms, twice, that a
 # channel consumes from a queue whose record is gone or belongs to another process. Any error means "healthy".
@@ -52,97 +51,89 @@ timer:sleep(500),
 Second = Orphans(lists:usort([Channel || {Channel, _, _} <- First])),
 [list_to_binary(Channel) || {Channel, _, _} = Each <- Second, lists:member(Each, First)].
 """
-# So many fit into one command.
-_MANY = 1000
+# The number of pids that fit on one command line.
+_BATCH_SIZE = 1000
 
 
-def expect(agent: RabbitMQ) -> None:
-    """A broker came or went: the next deep monitors look for such clients."""
+def schedule_scan(broker: Broker) -> None:
+    """Make the depth-10 monitors scan for orphaned consumers for the next SCAN_PERIOD."""
     try:
-        agent.host.files.write(_path(agent), b"%.0f" % agent.host.clock.time())
+        broker.state.links_changed.write(f"{broker.host.clock.time():.0f}")
     except OSError as error:
-        agent.log.info(f"monitor: clients whose queues are deleted under them will not be looked for: {error.strerror}")
+        broker.log.info(f"monitor: cannot schedule a scan for orphaned consumers: {error.strerror}")
 
 
-def look(agent: RabbitMQ, control: Control) -> None:
-    """Disconnect them, if they are expected. Never raises: they wait for the next look then."""
-    files, path = agent.host.files, _path(agent)
-    if not files.exists(path) or not agent.may_change("disconnect orphaned consumers"):
+def scan_if_scheduled(broker: Broker, may_change: MayChange) -> None:
+    """Find and disconnect orphaned consumers. If a command fails, log it and leave them to the next monitor."""
+    marker, control = broker.state.links_changed, broker.control()
+    if not marker.exists() or not may_change("disconnect orphaned consumers"):
         return
     try:
-        if not 0 <= agent.host.clock.time() - float(files.read(path)) < UNSETTLED:
-            files.remove(path)
+        if not 0 <= broker.host.clock.time() - float(marker.read()) < SCAN_PERIOD:
+            marker.remove()
             return
-        found = deaf(control)
-        close(control, found)
+        connections = _find_orphaned(control)
+        _close_connections(control, connections)
     except ControlError as error:
-        agent.log.info(f"monitor: clients whose queues were deleted under them are not looked for: {error.reason}")
+        broker.log.info(f"monitor: cannot scan for orphaned consumers: {error.reason}")
     except (OSError, ValueError):
-        # Nothing that we have written down.
-        files.remove(path)
+        # The marker is corrupt.
+        marker.remove()
     else:
-        if found:
-            agent.log.warning(
-                f"monitor: {len(found)} clients waited at queues that had been deleted with their broker; they were"
-                " disconnected, to declare them anew"
-            )
+        if connections:
+            broker.log.warning(f"monitor: disconnected {len(connections)} client(s) consuming from deleted queues")
 
 
-def _path(agent: RabbitMQ) -> str:
-    return f"{RUN_DIR}/{agent.context.instance}.unsettled"
-
-
-def deaf(control: Control) -> list[str]:
-    """The connections whose channels have more consumers than the queues know of. Raises ControlError."""
-    seen = _lacking(control)
-    if not seen:
+def _find_orphaned(control: Control) -> list[str]:
+    """Return the pids of the connections that have an orphaned consumer."""
+    first = _mismatched_channels(control)
+    if not first:
         return []
-    # One that is just ending looks the same, and one whose queue is just getting another leader.
-    again = _lacking(control)
-    left = {name: vhost for name, (vhost, _) in seen.items() if name in again}
-    told = {vhost for vhost in set(left.values()) if _all_told(control, vhost)}
-    suspects = [name for name, vhost in left.items() if vhost in told]
-    return sorted({seen[name][1] for name in _confirm_orphaned(control, suspects)})
+    # The counts also differ briefly while a channel closes or a queue changes its leader.
+    second = _mismatched_channels(control)
+    vhosts = {channel: vhost for channel, (vhost, _) in first.items() if channel in second}
+    reliable = {vhost for vhost in set(vhosts.values()) if _lists_all_consumers(control, vhost)}
+    suspects = [channel for channel, vhost in vhosts.items() if vhost in reliable]
+    return sorted({first[channel][1] for channel in _confirm_orphaned(control, suspects)})
 
 
 def _confirm_orphaned(control: Control, channels: list[str]) -> list[str]:
     """Return those *channels* that consume from a deleted queue. Raises ControlError."""
     confirmed = []
-    for first in range(0, len(channels), _MANY):
-        batch = channels[first : first + _MANY]
+    for first in range(0, len(channels), _BATCH_SIZE):
+        batch = channels[first : first + _BATCH_SIZE]
         output = control.text("eval", " ".join(_CONFIRM.split()) % ",".join(f'"{name}"' for name in batch))
         confirmed += [name for name in batch if name in output]
     return confirmed
 
 
-def _lacking(control: Control) -> dict[str, tuple[str, str]]:
-    """Virtual host and connection of each channel that counts more consumers than its virtual host's queues do."""
-    counts, where = {}, {}
-    # As a table: in JSON a process is not named as the tools themselves take it.
+def _mismatched_channels(control: Control) -> dict[str, tuple[str, str]]:
+    """Return ``{channel: (vhost, connection)}`` for the channels that count more consumers than the queues list."""
+    counts, locations = {}, {}
+    # Use the table format: the JSON formatter prints pids in a form that RabbitMQ cannot parse back.
     for line in _table(control, "list_channels", "pid", "connection", "vhost", "consumer_count"):
         name, connection, vhost, count = [*line.split("\t"), "", "", ""][:4]
         if count.isdecimal() and int(count):
-            counts[name], where[name] = int(count), (vhost, connection)
-    known = Counter[str]()
-    for vhost in sorted({vhost for vhost, _ in where.values()}):
-        known.update(_table(control, "list_consumers", "--vhost", vhost, "channel_pid"))
-    return {name: where[name] for name, count in counts.items() if count > known[name]}
+            counts[name], locations[name] = int(count), (vhost, connection)
+    registered = Counter[str]()
+    for vhost in sorted({vhost for vhost, _ in locations.values()}):
+        registered.update(_table(control, "list_consumers", "--vhost", vhost, "channel_pid"))
+    return {name: locations[name] for name, count in counts.items() if count > registered[name]}
 
 
-def _table(control: Control, *words: str) -> list[str]:
-    return control.text(*words, "--no-table-headers").splitlines()
+def _table(control: Control, *args: str) -> list[str]:
+    return control.text(*args, "--no-table-headers").splitlines()
 
 
-def _all_told(control: Control, vhost: str) -> bool:
-    """Whether every queue of *vhost* tells its consumers: a stream never does, nor a quorum queue without a leader."""
+def _lists_all_consumers(control: Control, vhost: str) -> bool:
+    """Return whether ``list_consumers`` is complete for *vhost*. It omits streams and leaderless quorum queues."""
     rows = control.rows("list_queues", "--vhost", vhost, "type", "state")
     return not any(
         row.get("type") == "stream" or (row.get("type") == "quorum" and row.get("state") != "running") for row in rows
     )
 
 
-def close(control: Control, connections: list[str]) -> None:
-    """Close *connections*, as the tools name them. Raises ControlError."""
-    for first in range(0, len(connections), _MANY):
-        some = ",".join(f'"{one}"' for one in connections[first : first + _MANY])
-        control.text("eval", _CLOSE % (some, _WHY))
+def _close_connections(control: Control, connections: list[str]) -> None:
+    for first in range(0, len(connections), _BATCH_SIZE):
+        pids = ",".join(f'"{pid}"' for pid in connections[first : first + _BATCH_SIZE])
+        control.text("eval", _CLOSE % (pids, _CLOSE_REASON))

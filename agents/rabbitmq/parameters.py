@@ -1,4 +1,4 @@
-"""What a RabbitMQ resource can be told."""
+"""The parameters of the RabbitMQ agent."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ PARAMETERS = (
     Parameter(
         "home",
         default="/var/lib/rabbitmq",
-        shortdesc="Home folder",
+        shortdesc="Home directory",
         unique_group="home",
         longdesc="The broker's home directory, with the Erlang cookie and the agent's state files. It does not move "
         "the database: set MNESIA_BASE or MNESIA_DIR in rabbitmq-env.conf for that.",
@@ -37,7 +37,7 @@ PARAMETERS = (
         "integer",
         "5672",
         shortdesc="AMQP port",
-        longdesc="The TCP port of AMQP.",
+        longdesc="The TCP port of the AMQP listener.",
         unique_group="address",
         minimum=1,
         maximum=65535,
@@ -46,10 +46,10 @@ PARAMETERS = (
         "distribution_port",
         "integer",
         "25672",
-        shortdesc="Cluster port",
+        shortdesc="Erlang distribution port",
         minimum=1,
         maximum=65535,
-        longdesc="The TCP port the brokers talk to each other on, the same on all nodes.",
+        longdesc="The TCP port for communication between brokers. It must be the same on all nodes.",
     ),
     Parameter(
         "mirror",
@@ -57,17 +57,17 @@ PARAMETERS = (
         "all",
         choices=("all", "exactly", "none"),
         shortdesc="Mirror classic queues",
-        longdesc="'all' sets a policy that mirrors classic queues on every node, 'exactly' on as many nodes as "
-        "mirror_count says (RabbitMQ before 4.0; later releases have no mirrored queues, and ignore it); 'none' sets "
-        "no policy: for quorum queues, which replicate by themselves.",
+        longdesc="'all' sets a policy that mirrors classic queues to every node, 'exactly' to mirror_count nodes. "
+        "'none' sets no policy: use it with quorum queues. Has no effect on RabbitMQ 4.0 and later, which do not "
+        "support mirroring.",
         reloadable=True,
     ),
     Parameter(
         "mirror_count",
         "integer",
         "2",
-        shortdesc="Copies of a mirrored queue",
-        longdesc="With mirror=exactly: on how many nodes a queue has a copy, the first included.",
+        shortdesc="Replicas per mirrored queue",
+        longdesc="With mirror=exactly, the number of replicas of each queue, including the leader (ha-params).",
         minimum=2,
         maximum=99,
         safest="99",
@@ -78,25 +78,25 @@ PARAMETERS = (
         "select",
         "automatic",
         choices=("automatic", "manual"),
-        shortdesc="When a new mirror gets what the queue holds",
-        longdesc="'automatic': at once, for which the queue stands still; 'manual': only when an operator says so, and "
-        "until then the new mirror is no copy of the messages that were there before it.",
+        shortdesc="Mirror synchronisation mode",
+        longdesc="The policy's ha-sync-mode. 'automatic' synchronises a new mirror immediately, which blocks the queue "
+        "meanwhile. With 'manual', a new mirror lacks older messages until you run 'rabbitmqctl sync_queue'.",
         reloadable=True,
     ),
     Parameter(
         "mirror_pattern",
         default=r"^(?!amq\.)(?!reply_)(?!.*_fanout_).*",
         shortdesc="Names of mirrored queues",
-        longdesc="A regular expression over queue names. The default leaves out the server's own queues and "
-        "OpenStack's reply and fanout queues, which live as short as their one consumer.",
+        longdesc="A regular expression that selects the queues to mirror. The default excludes server-named queues and "
+        "OpenStack's reply and fanout queues, which last only as long as their consumer.",
         reloadable=True,
     ),
     Parameter(
         "vhosts",
         default="/",
         shortdesc="Virtual hosts",
-        longdesc="The virtual hosts, separated by blanks, that get the mirroring policy and the default queue type. "
-        "None is made here.",
+        longdesc="Space-separated virtual hosts to which the mirroring policy and the default queue type are applied. "
+        "This parameter does not create them.",
         reloadable=True,
     ),
     Parameter(
@@ -104,10 +104,10 @@ PARAMETERS = (
         "select",
         UNSET,
         choices=(UNSET, "classic", "quorum"),
-        shortdesc="Type of queues that name none",
-        longdesc="The type of a durable queue that is declared without one. Queues that exist keep theirs. With "
-        "'unset' nothing is set. Needs RabbitMQ 3.11 or later: 3.10 sets it only when a virtual host is made, and the "
-        "monitor at check level 20 says so.",
+        shortdesc="Default queue type",
+        longdesc="The type of durable queues that are declared without one. Existing queues are not changed. 'unset' "
+        "leaves the setting alone. Requires RabbitMQ 3.11 or later: 3.10 can set it only when a virtual host is "
+        "created, and the depth-20 monitor reports any difference.",
         reloadable=True,
     ),
     Parameter(
@@ -115,34 +115,33 @@ PARAMETERS = (
         "select",
         "pause_minority",
         choices=("pause_minority", "autoheal", "ignore"),
-        shortdesc="What a broker does in a partition",
-        longdesc="Given to the broker at its start, for what its own configuration files do not say: where they set "
-        "cluster_partition_handling, they win. 'pause_minority' stops serving on the side that has no majority and "
-        "loses nothing; 'autoheal' serves on both sides and then restarts the one with fewer clients, whose messages "
-        "since the partition are gone; 'ignore' leaves the brokers divided. A change needs a restart of the brokers.",
+        shortdesc="Partition handling mode",
+        longdesc="The value of cluster_partition_handling, unless RabbitMQ's configuration files set it. "
+        "'pause_minority' stops serving on the minority side and loses nothing. 'autoheal' serves on both sides, then "
+        "restarts the side with fewer clients and loses the messages it accepted meanwhile. 'ignore' leaves the "
+        "cluster partitioned. Changing it requires a restart of the brokers.",
     ),
     absent_node_timeout_parameter(
-        "After a total outage the brokers wait for every member that may have been the last to run. One whose "
-        "node is not in Pacemaker's cluster is waited for as long as this. Then the others forget it and go on, in a "
-        "partition with quorum, beginning with the one whose data were written last, and the log says so. A queue that "
-        "was on the absent node alone is gone for the cluster; the node's data are kept, and it joins anew when it "
-        "comes back. 0 waits for ever."
+        "After a total outage, how long to wait for a member that may have stopped last and whose node is offline. "
+        "Then, if the partition has quorum, the node with the newest data removes that member (forget_cluster_node) "
+        "and boots first. The cluster loses queues and messages that only the absent node had. When that node "
+        "returns, its data is moved aside and it joins as a new member. 0 waits forever."
     ),
     disconnection_timeout_parameter(
         "pause_timeout",
-        "Patience with a broker that pauses",
-        "A broker that pauses itself, because it does not see most of the others (partition_handling), goes on by "
-        "itself when they are back. It is reported as degraded for this long, and for twice as long while most of them "
-        "boot; then as failed.",
+        "Time a broker may stay paused",
+        "How long a broker that is paused by partition handling is reported as degraded before its monitor fails. "
+        "It resumes by itself when it can reach a majority. The time is doubled while a majority of the brokers is "
+        "paused or booting.",
     ),
     Parameter(
         "stop_sync_timeout",
         "time",
         "20s",
-        shortdesc="Patience of a planned stop",
-        longdesc="How long the stop of a broker that serves, while others run, waits until no queue needs it: until "
-        "quorum queues would keep a majority without it and mirrored queues have a synchronised copy elsewhere. Never "
-        "more than 30 % of the stop's time; 0 is no wait.",
+        shortdesc="Time to wait for replicas before stopping",
+        longdesc="How long the stop of a healthy broker waits until quorum queues would keep their quorum without it, "
+        "and mirrored queues have a synchronised mirror elsewhere. Applies only while other brokers are running, and "
+        "is limited to 30% of the stop timeout. 0 disables the wait.",
         minimum=0,
         maximum=600,
         safest="600s",
@@ -151,31 +150,30 @@ PARAMETERS = (
     Parameter(
         "credentials_file",
         default="",
-        shortdesc="Login of the monitor",
-        longdesc="A file, readable by root (and its group) alone, with the lines 'username = ...', 'password = ...' "
-        "and, for another virtual host than '/', 'vhost = ...': with it the monitor at check level 10 publishes a "
-        "message to a queue of its own and gets it back. Needs python3-pika.",
+        shortdesc="Monitor credentials file",
+        longdesc="A file with the lines 'username = ...', 'password = ...' and optionally 'vhost = ...' (default '/'), "
+        "readable only by root and its group. If set, monitors at depth 10 and above publish a test message to a "
+        "temporary queue and read it back. Requires python3-pika.",
         reloadable=True,
     ),
     Parameter(
         "definitions",
         default="",
         shortdesc="Definitions file",
-        longdesc="A file in RabbitMQ's own format (users with password hashes, virtual hosts, permissions, policies; "
-        "'rabbitmqctl export_definitions' writes one), readable by root (and its group) alone and the same on all "
-        "nodes. It is imported when a node has begun a new data directory, and whenever the file changes: at a start, "
-        "a reload, and by the monitor at check level 20. When it names an administrator and not 'guest', the user "
-        "'guest' that every new broker is born with is deleted. A node founds no cluster without a usable file; a "
-        "broker with data starts all the same.",
+        longdesc="A file of users, virtual hosts, permissions and policies, as written by 'rabbitmqctl "
+        "export_definitions'. It must be identical on all nodes and readable only by root and its group. It is "
+        "imported into a new database, and after a change by the next start, reload or depth-20 monitor. If it defines "
+        "an administrator and no 'guest', the default user 'guest' is deleted. An unusable file prevents forming a new "
+        "cluster, but not the start of an existing member.",
         reloadable=True,
     ),
     Parameter(
         "tls_port",
         "integer",
         "0",
-        shortdesc="Port of AMQP over TLS",
-        longdesc="The TCP port of AMQP over TLS where RabbitMQ's own configuration has such a listener: the monitor "
-        "greets it too, at check level 10, and looks for certificates about to expire at level 20; 0 is none.",
+        shortdesc="AMQP TLS port",
+        longdesc="The port of a TLS listener defined in RabbitMQ's configuration. The monitor checks its handshake at "
+        "depth 10 and certificate expiry at depth 20. 0 disables these checks.",
         minimum=0,
         maximum=65535,
         reloadable=True,
@@ -184,9 +182,9 @@ PARAMETERS = (
         "certificate_days",
         "integer",
         "14",
-        shortdesc="Days before a certificate's end",
-        longdesc="With tls_port: so many days before a certificate of the broker expires the monitor at check level "
-        "20 begins to say so.",
+        shortdesc="Certificate expiry warning in days",
+        longdesc="With tls_port, the depth-20 monitor reports the broker as degraded if one of its certificates "
+        "expires within this many days.",
         minimum=1,
         maximum=3650,
         reloadable=True,
@@ -195,17 +193,17 @@ PARAMETERS = (
         "check_timeout",
         "time",
         "5s",
-        shortdesc="Monitor's patience",
+        shortdesc="Health check timeout",
         minimum=1,
         maximum=300,
-        longdesc="How long the monitor waits for the broker's greeting before it calls the broker hung.",
+        longdesc="How long the monitor waits for the AMQP handshake before it considers the broker hung.",
         reloadable=True,
     ),
     Parameter(
         "log",
         default="/var/log/rabbitmq/{nodename}@{node}.log",
         shortdesc="Log file",
-        longdesc="The broker's log, quoted when a start fails, and read for whether the broker waits for a peer; "
+        longdesc="The broker's log file. The agent reads it to follow the boot, and quotes it if a start fails. "
         "{nodename} and {node} stand for the parts of the Erlang node name before and after the '@'.",
         reloadable=True,
     ),

@@ -1,64 +1,64 @@
-"""A broker that was divided from the others, and goes on beside them: it yields to the majority.
+"""Recover from a split brain that ``pause_minority`` has missed.
 
-RabbitMQ pauses a broker that does not see most of its cluster, and lets it go on as one of them when they are back. But
-one that stood still for longer than the others wait finds them gone and back in the same instant. It does not pause: it
-stays alone with its own tables, for good, lets clients in, and confirms messages that no other broker hears of.
+A broker that was frozen for longer than ``net_ticktime`` sees its peers leave and return in the same instant, so it
+does not pause. It stays partitioned, accepts clients, and confirms messages that no other broker receives.
 """
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq import cluster_status as health
-from quorate.agents.rabbitmq.ctl import ControlError
+from quorate.agents.rabbitmq.cluster_status import majority_without, partitioned_from
+from quorate.agents.rabbitmq.ctl import Control, ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.agent import RabbitMQ
-    from quorate.agents.rabbitmq.ctl import Control
-
-# The others are left to RabbitMQ, or to the operator who chose them.
-PAUSES = "pause_minority"
+    from quorate.agents.rabbitmq.broker import Broker
+    from quorate.agents.rabbitmq.cluster_status import Status
 
 
-def to_majority(agent: RabbitMQ, status: dict[str, object]) -> None:
-    """Raises OcfError(ERR_GENERIC) when most of the cluster goes on without this node's broker, which says *status*.
+def fail_if_minority(broker: Broker, status: Status) -> None:
+    """Write the ``minority`` marker and raise OcfError(ERR_GENERIC) if a majority is running without this broker.
 
-    Then a restart makes it one of them again. A side that is no minority never yields, nor does anybody while no side
-    has the majority: what each of them holds may be the only copy.
+    The restart makes it rejoin. No broker fails while no side has a majority, because each may hold the only copy of
+    some messages. Modes other than ``pause_minority`` leave recovery to RabbitMQ or the operator.
     """
-    me = agent.broker(agent.node())
-    if not health.divided(status, me):
-        agent.host.files.remove(agent.yields_path())
+    me = broker.name()
+    if not partitioned_from(status, me):
+        broker.state.minority.remove()
         return
-    # Another side may be slow to answer, and this one is still to be looked at.
-    control = agent.control(agent.deadline.share(0.5))
+    # The other side may respond slowly. Leave time for the local checks.
+    control = broker.control(broker.deadline().share(0.5))
     try:
-        majority = _majority(control, me, status)
-        if not majority or handling(control) != PAUSES or not health.divided(control.facts("cluster_status"), me):
+        majority = ", ".join(_find_majority(control, me, status))
+        if not majority or effective_handling(control) != "pause_minority":
+            return
+        if not partitioned_from(control.mapping("cluster_status"), me):
+            # The broker has rejoined in the meantime.
             return
     except ControlError as error:
-        agent.log.info(f"monitor: it is not known which side of the partition has the majority: {error.reason}")
+        broker.log.info(f"monitor: cannot determine which side of the partition has the majority: {error.reason}")
         return
-    agent.host.files.write(agent.yields_path(), b"")
-    others = ", ".join(majority)
-    raise OcfError(ERR_GENERIC, f"this broker yields to the majority ({others}), which was divided from it and goes on")
+    broker.state.minority.write()
+    raise OcfError(
+        ERR_GENERIC, f"Network partition: this broker is in the minority and must restart (majority: {majority})"
+    )
 
 
-def _majority(control: Control, me: str, status: dict[str, object]) -> list[str]:
-    """The brokers that go on without *me*, as the first one that is among them sees it; none if no answer says so."""
-    refused = None
-    for other in health.divided(status, me):
+def _find_majority(control: Control, me: str, status: Status) -> list[str]:
+    """Query the other side until a broker reports a majority. Raises ControlError if none does and a query failed."""
+    last_error = None
+    for other in partitioned_from(status, me):
         try:
-            if found := health.outvoting(me, status, control.facts("cluster_status", "--node", other)):
-                return found
+            if majority := majority_without(me, status, control.mapping("cluster_status", "--node", other)):
+                return majority
         except ControlError as error:
-            refused = error
-    if refused:
-        raise refused
+            last_error = error
+    if last_error:
+        raise last_error
     return []
 
 
-def handling(control: Control) -> object:
-    """What the broker does in a partition: RabbitMQ's own configuration wins over the agent's parameter."""
-    rabbit = control.facts("environment").get("rabbit")
+def effective_handling(control: Control) -> object:
+    """Return the broker's ``cluster_partition_handling``. Its configuration files override the agent's parameter."""
+    rabbit = control.mapping("environment").get("rabbit")
     return rabbit.get("cluster_partition_handling") if isinstance(rabbit, dict) else None

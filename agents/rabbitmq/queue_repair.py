@@ -1,20 +1,22 @@
-"""Mirrored queues that answer nobody, because they wait for a mirror that never will.
-
-RabbitMQ can begin to synchronise a queue with mirrors that are just going, as in a partition between two of three
-brokers. Its leader starts a process for that and waits for it; the process waits for the mirrors. When that process
-ends, the leader goes on.
-"""
+"""Workarounds for RabbitMQ defects that leave replicated queues blocked or without a member."""
 
 from __future__ import annotations
 
+from quorate.agents.rabbitmq.ctl import Control, ControlError
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.ctl import Control
     from quorate.lib.ocf.log import Log
 
-# Erlang, on all brokers at once. Mirrors that are there answer within milliseconds. A queue that goes on may wait once
-# more: as often as it was to be synchronised.
-_FREE = """\
+    # (virtual host, queue name)
+    QueueId = tuple[str, str]
+
+# From this version on, RabbitMQ corrects names.dets when a member starts.
+NAMES_DETS_FIXED_IN = (3, 13)
+
+# Runs on all brokers at once. Live mirrors answer within milliseconds. Several rounds are needed, because a queue
+# blocks again for each pending synchronisation request.
+_KILL_STUCK_SYNCERS = """\
 Waiting = fun() ->
   [Process || Process <- processes(),
     {current_function, {rabbit_mirror_queue_sync, Name, _}} <- [process_info(Process, current_function)],
@@ -34,12 +36,77 @@ end,
 {Counts, _} = rpc:multicall([node() | nodes()], erlang, apply, [Free, [0, 5]], 10000),
 lists:sum([Count || Count <- Counts, is_integer(Count)]).
 """
+# Runs on the local broker. It also removes the entries of queues that were deleted in the meantime.
+_REPAIR_NAMES_DETS = """\
+{ok, Members} = ra_system:lookup_name(quorum_queues, directory),
+{ok, Names} = ra_system:lookup_name(quorum_queues, directory_rev),
+Known = fun(Log) -> ets:member(Members, Log) end,
+Wrong = [{Name, Log} || {Log, Process, _, Name, _} <- ets:tab2list(Members),
+  is_pid(Process), is_process_alive(Process), dets:lookup(Names, Name) =/= [{Name, Log}]],
+ok = dets:insert(Names, Wrong),
+Gone = [Entry || {_, Log} = Entry <- ra_directory:list_registered(quorum_queues),
+  not Known(Log), not filelib:is_dir(ra_env:server_data_dir(quorum_queues, Log))],
+[dets:delete_object(Names, Entry) || Entry <- Gone],
+ok = dets:sync(Names),
+Corrected = length(Wrong) + length(Gone),
+"""
+# Checks twice, to exclude queues that have only just elected another leader. Expects Corrected to be bound.
+_FIND_STALE_LEADERS = """\
+Stale = fun() ->
+  [#{vhost => VHost, name => Queue} || Record <- rabbit_amqqueue:list_local_leaders(),
+    {Member, _} <- [amqqueue:get_pid(Record)],
+    {resource, VHost, queue, Queue} <- [amqqueue:get_name(Record)],
+    (catch ets:lookup_element(ra_state, Member, 2)) =/= leader]
+end,
+Before = Stale(),
+Before =:= [] orelse timer:sleep(2000),
+#{corrected => Corrected, stale_leaders => [Each || Before =/= [], Each <- Stale(), lists:member(Each, Before)]}.
+"""
 
 
 def unblock_queues(log: Log, control: Control) -> int:
-    """Let the queues of all brokers that run go on; how many waits that ended. Raises ControlError."""
-    said = control.text("eval", " ".join(_FREE.split())).strip()
-    count = int(said) if said.isdigit() else 0
+    """Abort stuck mirror synchronisations on all brokers, and return their number. Raises ControlError.
+
+    RabbitMQ can start to synchronise a mirror that is just disappearing, as in a partition between two of three
+    brokers. The syncer process then waits forever, and the queue is unresponsive until that process exits.
+    """
+    output = control.text("eval", " ".join(_KILL_STUCK_SYNCERS.split())).strip()
+    count = int(output) if output.isdigit() else 0
     if count:
-        log.warning(f"monitor: mirrored queues waited for mirrors that do not answer, and go on without: {count}")
+        log.warning(f"monitor: aborted {count} queue synchronisation(s) blocked by unresponsive mirrors")
     return count
+
+
+def check_local_members(log: Log, control: Control, *, repair: bool) -> list[QueueId]:
+    """Return the quorum queues that wrongly list this broker as their leader. Raises ControlError.
+
+    If all members lose their Raft logs, they wait forever for a leader, and so do publishers. RabbitMQ still lists
+    the queue as running, with its last leader.
+
+    With *repair*, first correct ``names.dets``, which maps members to their logs and is written half a second late.
+    After a power failure just after a queue was deleted, it points to the deleted log even if the queue is redeclared.
+    That member does not survive a restart, so a rolling restart would lose all the queue's messages.
+    """
+    script = (_REPAIR_NAMES_DETS if repair else "Corrected = 0, ") + _FIND_STALE_LEADERS
+    value = control.mapping("eval", " ".join(script.split())).get("value")
+    result: dict[str, object] = value if isinstance(value, dict) else {}
+    if corrected := result.get("corrected"):
+        log.warning(f"monitor: corrected {corrected} stale quorum queue log reference(s) in names.dets")
+    rows = result.get("stale_leaders")
+    return [(str(row.get("vhost")), str(row.get("name"))) for row in rows] if isinstance(rows, list) else []
+
+
+def replace_member(log: Log, control: Control, broker: str, queue: QueueId) -> bool:
+    """Delete and re-add the member of a quorum queue on *broker*. Return whether that succeeded.
+
+    A majority of the members must be online, which guarantees that they have every confirmed message.
+    """
+    vhost, name = queue
+    try:
+        for command in ("delete_member", "add_member"):
+            control.text(command, "--vhost", vhost, name, broker, tool="rabbitmq-queues")
+    except ControlError as error:
+        log.warning(f"monitor: cannot replace the failed local member of quorum queue {name}: {error.reason}")
+        return False
+    log.warning(f"monitor: replaced the failed local member of quorum queue {name}")
+    return True

@@ -1,450 +1,496 @@
-"""How a RabbitMQ node is brought up: with its data, into the cluster that runs, or as the first of a new one."""
+"""The start action: publish this node's state, run the election, and boot the broker as decided.
+
+:class:`Coordinator` exchanges states with the peers and chooses the election rule. :class:`Start` carries out its
+decisions. All durations are in seconds.
+"""
 
 from __future__ import annotations
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
-from quorate.agents.rabbitmq import definitions as access
-from quorate.agents.rabbitmq.absent_nodes import (
-    Claim,
-    belong,
-    come_back,
-    forget,
-    plain,
-    precedence,
-    resumption,
-    standing,
-    succession,
-    welcome,
-)
-from quorate.agents.rabbitmq.boot_blockers import Room
-from quorate.agents.rabbitmq.election import (
+from quorate.agents.rabbitmq import boot, definitions, election, removal
+from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
+from quorate.agents.rabbitmq.election import Decision, StartAction
+from quorate.agents.rabbitmq.state import (
     DATA,
+    DOWN,
     FAILED,
     FORM,
     FRESH,
     LEFT,
     PAUSED,
     RUN,
-    Decision,
-    collided,
-    decide,
-    forsaken,
-    has_tables,
-    waits,
+    Candidate,
+    boot_requested_by,
+    statuses_of,
 )
-from quorate.agents.rabbitmq.in_doubt import SILENCE, Standstill, asked_by
 from quorate.lib.probes.tcp import accepts
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.agent import RabbitMQ
+    from typing import Protocol
 
-FORMING_POLL = 0.5
-PEER_TIMEOUT = 1.0
-# Seconds to wait for a peer that nobody starts while this start is under way: it ends, and all start together.
-PATIENCE = 12.0
-# The same for a broker that has paused, while one with data boots: that one's coming up is what it waits for.
-RESUMING = 30.0
-# Seconds in which nodes that Pacemaker starts at the same moment have all said something.
-HEARING = 3.0
-# Seconds for which one that would go first waits for a word of those that Pacemaker sees and that say nothing: their
-# last start may have failed a moment ago, and it has to end before the next. Shorter than a start waits for anybody.
-LISTENING = 10.0
-# Seconds between the boots of two brokers that cannot disturb each other.
-APART = 2.0
-# What a broker may say in its last lines that the others do not count as a member; with Khepri nobody answers it.
-DISOWNED = ("disagrees", "timeout_waiting_for_leader")
-# Starts with data beside a broker that has newer ones.
-BESIDE = ("rejoin", "wake")
-# As many of the broker's last lines are looked through for what it waits for.
+    from quorate.agents.common.absent_peers import AbsentPeers
+    from quorate.agents.rabbitmq.state import States
+    from quorate.lib.ocf.daemon import Command
+
+    class Supervisor(Protocol):
+        """The process control that a start needs from the agent."""
+
+        def spawn(self, command: Command) -> None: ...
+        def startup_problem(self) -> str: ...
+        def wait_until_ready(self, deadline: Deadline) -> None: ...
+        def boot_log(self, lines: int) -> list[str]: ...
+        def abort_start(self) -> None: ...
+        def terminate_broker(self) -> None: ...
+
+
+POLL_INTERVAL = 0.5
+# How long to wait for a peer that is not being started. Then this start fails, and Pacemaker starts both together.
+PEER_START_TIMEOUT = 12.0
+# The same for a paused peer while a node with data is booting, which will let it resume.
+PEER_RESUME_TIMEOUT = 30.0
+# Nodes that Pacemaker starts together have all published a state within this time.
+PUBLISH_WINDOW = 3.0
+# How long the election winner waits for online peers without a state: they may be between two start attempts.
+# Must be shorter than PEER_START_TIMEOUT.
+LATE_PUBLISH_WINDOW = 10.0
+# Brokers that boot this far apart do not collide.
+BOOT_STAGGER = 2.0
 LOG_LINES = 400
 
+# Actions that only one node may take at a time.
+EXCLUSIVE = (StartAction.FORCE_BOOT, StartAction.FORGET_ABSENT, StartAction.UNPAUSE)
+# Actions that boot an existing database, either with its own tables or with a peer's.
+USES_OWN_TABLES = (StartAction.FORCE_BOOT, StartAction.FORGET_ABSENT)
+USES_PEER_TABLES = (StartAction.REJOIN, StartAction.UNPAUSE)
+JOINS = (StartAction.JOIN, StartAction.JOIN_AS_NEW)
 
-class Start:
-    """One start of *agent*'s broker; its deadline is the action's."""
 
-    def __init__(self, agent: RabbitMQ) -> None:
-        self._agent = agent
-        self._host = agent.host
-        self._log = agent.log
-        self._deadline = agent.deadline
-        self._me = agent.node()
-        self._peers = agent.peers()
-        self._absent = agent.absent()
-        self._data = agent.data_directory()
-        self._membership = agent.membership()
-        # Whether the others went on without this node, so that its data are no longer the cluster's.
-        self._forgotten = False
-        self._word = ""
-        self._begun = agent.host.clock.monotonic()
-        # Peers that have said anything, be it that they run.
-        self._heard: frozenset[str] = frozenset()
-        # What those said that have data and no tables: a start that fails takes its word back, and begins again.
-        self._claims: dict[str, str] = {}
-        self._outlived: frozenset[str] = frozenset()
-        self._room = Room(agent)
-        # Peers whose monitor has failed, and whose broker lives.
-        self._failed: list[str] = []
-        # Whether another broker that booted at the same moment has kept this one from it, so that it boots again.
-        self._collided = False
-        # How long a wait that nobody ends is worth, by what the peers said when they were last asked (s).
-        self._patience = PATIENCE
+class Coordinator:
+    """This node's part in the election during one start.
 
-    def run(self) -> Decision:
-        """Form, join or rejoin as the published words of all say; which it was, when the broker answers."""
-        agent, clock = self._agent, self._host.clock
-        agent.note_end()
-        self._read_membership()
-        self._outlived = self._find_outlived()
-        if not self._forgotten and self._data.has_lost_schema():
+    Attributes:
+        published: The state that this start published last.
+        removed: Whether this node was removed from the cluster, so that it must not boot its database.
+        stopped_earlier: The peers that this broker saw stop before it stopped itself.
+        failed_peers: The peers that published ``failed`` and were not paused at the last poll.
+        peer_timeout: How long to wait for peers that are not starting, given the last poll.
+    """
+
+    def __init__(self, broker: Broker, absent: AbsentPeers) -> None:
+        self._broker = broker
+        self._absent = absent
+        self._host = broker.host
+        self._state = broker.state
+        self._me = broker.node()
+        self._addresses = broker.peers()
+        self._peers = tuple(self._addresses)
+        self._data = broker.data_directory()
+        self._membership = broker.membership()
+        self._started_at = broker.host.clock.monotonic()
+        self._peers_with_state: frozenset[str] = frozenset()
+        self._saved_candidates: dict[str, str] = {}
+        self.published = ""
+        self.removed = False
+        self.stopped_earlier: frozenset[str] = frozenset()
+        self.failed_peers: list[str] = []
+        self.peer_timeout = PEER_START_TIMEOUT
+
+    def enter_election(self) -> None:
+        """Examine the local database and publish the first state. Raises OcfError if the node cannot start."""
+        self._broker.record_last_write()
+        self._refresh_membership()
+        self.stopped_earlier = self._record_stopped_earlier()
+        if not self.removed and self._data.has_lost_schema():
             self._replace_damaged_database()
-        # Before it listens: whoever is about to go on without this node hears of it, or is heard.
-        self._say(self._non_member_state() or self._claim().encode())
-        before = ""
-        hopeful = clock.monotonic()
-        while True:
-            said = self._said()
-            if self._data.has_database() and all(said.get(peer) == FRESH for peer in self._peers if peer != self._me):
-                # There is no cluster left to join, and this database is the only one.
-                self._host.files.remove(self._joining_path())
-            self._say(self._word_for(said))
-            decision = self._decide({**said, self._me: self._word})
-            if decision.action != "wait" or not forsaken(self._me, tuple(self._peers), plain(said)):
-                hopeful = clock.monotonic()
-            if clock.monotonic() - hopeful > self._patience:
-                raise OcfError(ERR_GENERIC, f"nothing to form or join for {self._patience:.0f} s: {decision.why}")
-            if repr(decision) != before:
-                self._log.info(f"start: {decision}")
-                before = repr(decision)
-            if decision.action != "wait" and self._come_up(decision):
-                return decision
-            if self._deadline.remaining() < 2 * FORMING_POLL:
-                raise OcfError(ERR_GENERIC, f"waited {self._deadline.length:.0f} s to form or join: {decision.why}")
-            clock.sleep(FORMING_POLL)
+        # Publish before reading: a peer that is about to remove this node either sees our state, or we see its state.
+        self.publish(self._non_member_status() or self._candidate().encode())
 
-    def _fresh(self) -> bool:
-        """Whether this node's data directory never belonged to a cluster that came up.
+    def publish(self, value: str) -> None:
+        if value != self.published:
+            self._state.publish(value)
+            self.published = value
 
-        Data that a join left behind before it was seen to have worked (the agent was killed, the broker did not
-        answer) is no cluster's yet: the join is done, and looked at, again. But a broker that has noted other members
-        is one of them, and they may wait for it.
+    def poll(self) -> dict[str, str]:
+        """Return each node's state, and refresh the membership record and this object's attributes.
+
+        Peers that publish ``run`` or ``failed`` are checked over TCP, because a crashed broker's state remains until
+        Pacemaker stops it. Paused peers are returned as PAUSED. Unreachable and failed peers are omitted.
+
+        Raises:
+            OcfError: To abort the start, if this node has Mnesia data and a peer has newly failed.
         """
-        if not self._data.has_data():
-            return True
-        return self._host.files.exists(self._joining_path()) and len(self._data.members()) < 2
+        published = {node: value for node, value in self._state.published_states().items() if node in self._peers}
+        self._peers_with_state = frozenset(published)
+        # Read the membership after the states: a peer publishes its name and any removal first.
+        self._refresh_membership()
+        observed: dict[str, str] = {
+            node: self._broker.status_at(self._addresses[node])
+            for node, value in published.items()
+            if value in (RUN, FAILED) and node != self._me
+        }
+        self.failed_peers = [node for node in observed if published[node] == FAILED and observed[node] != PAUSED]
+        observed |= dict.fromkeys(self.failed_peers, DOWN)
+        # Only a broker with Mnesia tables waits for a hung peer. Without failed peers, the call resets the marker.
+        if not self.failed_peers or (not self._is_fresh() and not self._data.uses_khepri()):
+            boot.abort_for_failed_peers(self._state.aborted_for, self.failed_peers)
+        states = {node: value for node, value in (published | observed).items() if value and value != DOWN}
+        statuses = statuses_of({**states, self._me: self.published}).values()
+        if PAUSED in statuses and (DATA in statuses or FORM in statuses):
+            self.peer_timeout = PEER_RESUME_TIMEOUT
+        elif PAUSED in statuses or DOWN in observed.values():
+            self.peer_timeout = DEAD_PEER_TIMEOUT
+        else:
+            self.peer_timeout = PEER_START_TIMEOUT
+        return states
 
-    def _non_member_state(self) -> str:
-        """The state to publish if this node has to join, else empty. A node with a database is never FRESH."""
-        if self._fresh():
+    def next_state(self, states: States) -> str:
+        """Update the absent peers' timers, and return the state that this node should publish."""
+        if status := self._non_member_status():
+            return status
+        peer_states = {value for node, value in states.items() if node != self._me}
+        if RUN in peer_states or not self._host.attributes.quorate():
+            return DATA
+        if PAUSED in peer_states:
+            # The paused broker will return, so no peer is removed until then.
+            return self._candidate().encode()
+        timed_out = self._absent.timed_out(node for node in self._peers if node not in states and node != self._me)
+        return self._candidate(timed_out).encode()
+
+    def decide(self, states: States, own_state: str | None = None) -> Decision:
+        """Apply the election rule that fits the situation. *own_state* defaults to the published state."""
+        me, peers = self._me, self._peers
+        states = {**states, me: own_state or self.published}
+        statuses = statuses_of(states)
+        if self.removed and any(statuses.get(node) != FRESH for node in peers):
+            members = tuple(node for node in peers if node != me and not self._membership.is_removed(node))
+            return election.decide_after_removal(members, statuses)
+        fresh = statuses[me] in (FRESH, LEFT)
+        quorate = fresh and self._host.attributes.quorate()
+        if not fresh and (requester := boot_requested_by(me, states)):
+            return Decision(StartAction.REJOIN, f"{requester} needs this broker to resolve an in-doubt transaction")
+        decision = election.decide(me, peers, statuses, fresh=fresh, quorate=quorate)
+        candidate = Candidate.decode(states[me])
+        if decision.action is not StartAction.REJOIN or not candidate or RUN in statuses.values():
+            return decision
+        if candidate.timed_out:
+            return election.elect_without_absent(me, peers, states)
+        return self._decide_after_outage(states) if candidate.last_write else decision
+
+    def claim_bootstrap(self, action: StartAction) -> bool:
+        """Publish ``form``, and return whether the election still gives *action* once attrd has confirmed it.
+
+        attrd delivers writes to all nodes in the same order, but acknowledges them before delivery. Once our write is
+        visible, so is every earlier one, and any node that writes later sees ours and waits.
+        """
+        self.publish(FORM)
+        deadline = Deadline(self._host.clock, self._broker.deadline().at_most(PEER_START_TIMEOUT))
+        while (states := self.poll()).get(self._me) != FORM:
+            if deadline.passed():
+                raise OcfError(ERR_GENERIC, "Timed out waiting for attrd to confirm this node as bootstrap node")
+            self._host.clock.sleep(POLL_INTERVAL / 5)
+        decision = self.decide(states, self.next_state(states))
+        if decision.action is not action:
+            self._broker.log.warning(f"start: bootstrap cancelled: {decision.reason}")
+        return decision.action is action
+
+    def mark_removed(self, reason: str) -> None:
+        """Record this node as removed, so that it moves its data aside and joins as a new member."""
+        self._broker.log.warning(f"start: {reason}: joining as a new member")
+        self._membership.record_removal(self._me)
+        self.removed = True
+
+    def query_own_membership(self) -> bool | None:
+        """Poll, then ask a running peer whether this broker is a member. Return None without a running majority."""
+        running = [node for node, value in self.poll().items() if value == RUN and node != self._me]
+        return removal.is_member_according_to(self._broker, running[0]) if running else None
+
+    def _decide_after_outage(self, states: States) -> Decision:
+        elapsed = self._host.clock.monotonic() - self._started_at
+        pending = set(self._peers) - self._peers_with_state - {self._me} if elapsed < LATE_PUBLISH_WINDOW else set()
+        if pending:
+            pending &= self._host.attributes.members()
+        wait_for_pending = election.wait(f"no state published yet by {', '.join(sorted(pending))}")
+        if pending and elapsed < PUBLISH_WINDOW:
+            return wait_for_pending
+        self._save_candidates(states)
+        paused = sum(value == PAUSED for value in states.values())
+        if 2 * paused > len(self._peers) and elapsed < LATE_PUBLISH_WINDOW:
+            return election.wait("a majority of the brokers is paused and will resume once they reconnect")
+        if paused:
+            return election.elect_to_unpause(self._me, self._peers, states)
+        decision = election.elect_after_outage(self._me, self._peers, {**self._saved_candidates, **states})
+        return wait_for_pending if pending and decision.action is StartAction.FORCE_BOOT else decision
+
+    def _save_candidates(self, states: States) -> None:
+        """Keep the candidates' states across start attempts, because a peer clears its state when its start fails.
+
+        Otherwise a node that had been isolated could conclude on its next attempt that its own data is the newest.
+        """
+
+        def with_write_time(states: States) -> dict[str, str]:
+            return {node: value for node, value in states.items() if (c := Candidate.decode(value)) and c.last_write}
+
+        marker = self._state.candidates
+        if not self._saved_candidates and marker.exists():
+            lines = [line.partition(" ") for line in marker.read().splitlines()]
+            self._saved_candidates = with_write_time({node: value for node, _, value in lines if node in self._peers})
+        merged = self._saved_candidates | with_write_time(states)
+        if merged != self._saved_candidates:
+            self._saved_candidates = merged
+            marker.write("".join(f"{node} {value}\n" for node, value in sorted(merged.items())))
+
+    def _is_fresh(self) -> bool:
+        """Return whether the data directory has never belonged to a running cluster.
+
+        The remains of an interrupted join count as fresh, so that the join is repeated and verified. But a broker that
+        has recorded other members has joined, and they may be waiting for it.
+        """
+        return not self._data.has_data() or (self._state.joining.exists() and len(self._data.members()) < 2)
+
+    def _non_member_status(self) -> str | None:
+        """Return the status to publish if this node has to join. A node with a database is never FRESH."""
+        if self._is_fresh():
             return LEFT if self._data.has_database() else FRESH
-        return LEFT if self._forgotten else ""
+        return LEFT if self.removed else None
 
-    def _read_membership(self) -> None:
-        self._agent.synchronise_membership()
-        self._forgotten = self._membership.is_removed(self._me)
+    def _candidate(self, timed_out: frozenset[str] = frozenset()) -> Candidate:
+        if self._data.uses_khepri():
+            # Khepri holds its own Raft election.
+            return Candidate()
+        return Candidate(self._state.last_write_time(), timed_out, self.stopped_earlier)
+
+    def _refresh_membership(self) -> None:
+        self._broker.synchronise_membership()
+        self.removed = self._membership.is_removed(self._me)
 
     def _replace_damaged_database(self) -> None:
         """Arrange to join as a new member if a majority of the peers is running. Otherwise raise OcfError."""
-        running = [peer for peer, state in self._said().items() if state == RUN and peer != self._me]
         problem = f"{self._data.path}/schema.DAT is missing or corrupt"
-        if not running or standing(self._agent, running[0]) is None:
+        if self.query_own_membership() is None:
             raise OcfError(ERR_GENERIC, f"{problem}: restore it, or start a majority of the brokers without this node")
-        self._begin_anew(problem)
+        self.mark_removed(problem)
 
-    def _claim(self, lost: frozenset[str] = frozenset()) -> Claim:
-        """What this node says of its data before it begins with them; *lost* are the peers that it has given up."""
-        return Claim() if self._data.uses_khepri() else Claim(self._agent.ended(), lost, self._outlived)
+    def _record_stopped_earlier(self) -> frozenset[str]:
+        """Return the peers missing from ``nodes_running_at_shutdown``, as saved by the first start after the outage.
 
-    def _find_outlived(self) -> frozenset[str]:
-        """The peers that this node's broker saw leave before it ended itself.
-
-        As it noted them until the first start since then: a broker that boots takes over what a peer says that boots.
+        A booting broker overwrites that file with the view of another booting peer.
         """
-        files, path = self._host.files, self._agent.state_path("outlived")
+        marker = self._state.stopped_earlier
         try:
-            if files.exists(path):
-                return frozenset(files.read(path).decode(errors="replace").split()).intersection(self._peers)
-            ran = self._data.running_at_shutdown()
-            outlived = self._membership.absent_from(ran) if ran else frozenset()
-            files.write(path, " ".join(sorted(outlived)).encode())
+            if marker.exists():
+                return frozenset(marker.read().split()).intersection(self._peers)
+            running = self._data.running_at_shutdown()
+            stopped_earlier = self._membership.absent_from(running) if running else frozenset()
+            marker.write(" ".join(sorted(stopped_earlier)))
         except OSError:
             return frozenset()
-        return outlived
+        return stopped_earlier
 
-    def _joining_path(self) -> str:
-        """Exists from before a fresh node's join until the node has been seen in the cluster."""
-        return self._agent.state_path("joining")
 
-    def _say(self, word: str) -> None:
-        if word != self._word:
-            self._agent.publish(word)
-            self._word = word
+class Start:
+    """One start action. It may boot the broker several times if the decision changes."""
 
-    def _said(self) -> dict[str, str]:
-        """What the nodes say; of those who say that they run, what they do. Those that are dead say nothing."""
-        peers = self._peers
-        said = {node: word for node, word in self._agent.published_states().items() if node in peers}
-        self._heard = frozenset(said)
-        # After the states: a peer publishes its name and any removal first.
-        self._read_membership()
-        # A crashed node's last word stays until Pacemaker has stopped it.
-        found = {
-            node: self._agent.state_of(peers[node])
-            for node, word in said.items()
-            if word in (RUN, FAILED) and node != self._me
-        }
-        # One that has paused goes on by itself, or is waited for until it is started anew.
-        self._failed = [node for node, state in found.items() if said[node] == FAILED and state != PAUSED]
-        found |= dict.fromkeys(self._failed, "")
-        # Only who has Mnesia's tables waits for one that stands still.
-        if not self._failed or (not self._fresh() and not self._data.uses_khepri()):
-            self._room.make(self._failed)
-        said = {node: state for node, word in said.items() if (state := found.get(node, word))}
-        words = plain({**said, self._me: self._word}).values()
-        if PAUSED in words and (DATA in words or FORM in words):
-            self._patience = RESUMING
-        else:
-            self._patience = DEAD_PEER_TIMEOUT if PAUSED in words or "" in found.values() else PATIENCE
-        return said
+    def __init__(self, broker: Broker, absent: AbsentPeers, supervisor: Supervisor) -> None:
+        self._broker = broker
+        self._supervisor = supervisor
+        self._coordinator = Coordinator(broker, absent)
+        self._clock = broker.host.clock
+        self._log = broker.log
+        self._state = broker.state
+        self._deadline = broker.deadline()
+        self._me = broker.node()
+        self._peers = tuple(broker.peers())
+        self._others = broker.other_peers()
+        self._data = broker.data_directory()
+        self._hung_peers = boot.HungPeerDetector(broker.host, self._others, broker.params.number("port"))
+        self._collided = False
 
-    def _word_for(self, said: dict[str, str]) -> str:
-        """What this node says of itself, given what the others have *said*."""
-        if state := self._non_member_state():
-            return state
-        words = {word for name, word in said.items() if name != self._me}
-        if RUN in words or not self._host.attributes.quorate():
-            return DATA
-        if PAUSED in words:
-            # It comes back, and nobody is given up before.
-            return self._claim().encode()
-        lost = self._absent.timed_out(name for name in self._peers if name not in said and name != self._me)
-        return self._claim(lost).encode()
+    def run(self) -> StartAction:
+        """Start the broker, and return the action that succeeded once it serves clients. Raises OcfError."""
+        coordinator, clock = self._coordinator, self._clock
+        coordinator.enter_election()
+        last_logged = ""
+        last_progress_at = clock.monotonic()
+        while True:
+            states = coordinator.poll()
+            if self._data.has_database() and all(states.get(node) == FRESH for node in self._others):
+                # There is no cluster left to join, and this database is the only one.
+                self._state.joining.remove()
+            coordinator.publish(coordinator.next_state(states))
+            decision = coordinator.decide(states)
+            waiting = decision.action is StartAction.WAIT
+            if not waiting or not election.peers_not_starting(self._me, self._peers, statuses_of(states)):
+                last_progress_at = clock.monotonic()
+            if clock.monotonic() - last_progress_at > coordinator.peer_timeout:
+                raise OcfError(
+                    ERR_GENERIC, f"No cluster to join after {coordinator.peer_timeout:.0f} s: {decision.reason}"
+                )
+            if repr(decision) != last_logged:
+                self._log.info(f"start: {decision}")
+                last_logged = repr(decision)
+            if not waiting and self._carry_out(decision):
+                return decision.action
+            if self._deadline.remaining() < 2 * POLL_INTERVAL:
+                raise OcfError(ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {decision.reason}")
+            clock.sleep(POLL_INTERVAL)
 
-    def _decide(self, said: dict[str, str]) -> Decision:
-        peers, words = tuple(self._peers), plain(said)
-        if self._forgotten and any(words.get(peer) != FRESH for peer in peers):
-            # Others may have been forgotten as well, and come back just so.
-            return welcome(tuple(n for n in peers if n != self._me and not self._membership.is_removed(n)), words)
-        fresh = words[self._me] in (FRESH, LEFT)
-        quorate = fresh and self._host.attributes.quorate()
-        if not fresh and (first := asked_by(self._me, said)):
-            return Decision("rejoin", f"{first} goes first, and asks this node's broker what became of a change")
-        decision = decide(self._me, peers, words, fresh=fresh, quorate=quorate)
-        claim = Claim.decode(said[self._me])
-        if decision.action != "rejoin" or not claim or RUN in words.values():
-            return decision
-        if claim.given_up:
-            return succession(self._me, peers, said)
-        return self._in_turn(said) if claim.written else decision
-
-    def _in_turn(self, said: dict[str, str]) -> Decision:
-        """After an outage of all brokers: whether it is this one's turn to start with its data."""
-        waited = self._host.clock.monotonic() - self._begun
-        silent = self._peers.keys() - self._heard - {self._me} if waited < LISTENING else frozenset()
-        if silent:
-            silent = silent & self._host.attributes.members()
-        hearing = Decision("wait", f"{', '.join(sorted(silent))} may be about to say whose broker ran longer")
-        if silent and waited < HEARING:
-            return hearing
-        self._remember(said)
-        paused = sum(word == PAUSED for word in said.values())
-        if 2 * paused > len(self._peers) and waited < LISTENING:
-            return Decision("wait", "most brokers have paused, and go on when they see each other")
-        if paused:
-            return resumption(self._me, tuple(self._peers), said)
-        decision = precedence(self._me, tuple(self._peers), {**self._claims, **said})
-        return hearing if silent and decision.action == "lead" else decision
-
-    def _remember(self, said: dict[str, str]) -> None:
-        """Keep what the others claim of their data until this broker serves: those whose start fails fall silent.
-
-        One that was cut off, and begins once more, would else take its own data for the newest.
-        """
-        files, path = self._host.files, self._agent.state_path("claims")
-        if not self._claims and files.exists(path):
-            lines = [line.partition(" ") for line in files.read(path).decode(errors="replace").splitlines()]
-            self._claims = {
-                name: text
-                for name, _, text in lines
-                if name in self._peers and (stored := Claim.decode(text)) and stored.written
-            }
-        new = {name: text for name, text in said.items() if (claim := Claim.decode(text)) and claim.written}
-        if any(self._claims.get(name) != text for name, text in new.items()):
-            self._claims |= new
-            files.write(path, "".join(f"{name} {text}\n" for name, text in sorted(self._claims.items())).encode())
-
-    def _goes_first(self, action: str) -> bool:
-        """Whether it still is this node's turn to *lead* or *succeed*, now that it has said so."""
-        self._say(FORM)
-        patience = Deadline(self._host.clock, self._deadline.at_most(PATIENCE))
-        # attrd orders all writes alike on all nodes, but answers before its own have come back. Once ours is seen, so
-        # is everything written before it; and whoever comes back after it sees ours, and waits.
-        while (said := self._said()).get(self._me) != FORM:
-            if patience.passed():
-                raise OcfError(ERR_GENERIC, "the cluster did not take notice that this node goes first")
-            self._host.clock.sleep(FORMING_POLL / 5)
-        decision = self._decide({**said, self._me: self._word_for(said)})
-        if decision.action != action:
-            self._log.warning(f"start: not going first after all: {decision.why}")
-        return decision.action == action
-
-    def _come_up(self, decision: Decision) -> bool:
-        """Start the broker as decided. False if it must be decided anew."""
-        agent, files = self._agent, self._host.files
-        if decision.action in ("lead", "succeed", "wake") and not self._goes_first(decision.action):
+    def _carry_out(self, decision: Decision) -> bool:
+        """Boot the broker as decided. Return False if the election has to be repeated."""
+        broker, action = self._broker, decision.action
+        if not self._confirm(decision):
             return False
-        if decision.action == "join" and not self._data.has_data() and standing(agent, decision.peers[0]):
-            self._begin_anew("this node has no data, and was a member when it had")
-            return False
-        if decision.action == "return":
-            come_back(agent, decision.peers, empty=not self._data.has_data())
+        if action is StartAction.JOIN_AS_NEW:
+            removal.prepare_join_as_new(broker, decision.peers[0])
         for path in self._data.corrupt_status_files():
-            self._log.warning(f"start: moved corrupt {path} to {self._data.set_aside(path)}; RabbitMQ recreates it")
+            new_path = self._data.set_aside(path)
+            self._log.warning(f"start: moved corrupt {path} to {new_path}; RabbitMQ recreates it")
         had_data = self._data.has_data()
-        joins = decision.action in ("join", "return")
-        if decision.action == "form":
-            access.require(agent)
-            self._say(FORM)
-        if decision.action == "succeed":
-            forget(agent, decision.peers)
-        if decision.action == "lead":
-            self._log.warning(f"start: this broker is made to boot without waiting for the others: {decision.why}")
-            agent.control().text("force_boot")
-        if joins or decision.action == "form":
-            access.forget(agent)
-        if joins:
-            files.write(self._joining_path(), b"")
-            self._say(DATA)
+        self._prepare(decision)
+        if not self._boot(decision):
+            self._supervisor.abort_start()
+            return False
+        if action in JOINS and not self._is_clustered_with(decision.peers):
+            self._undo_failed_join(decision.peers, had_data=had_data)
+            return False
+        self._state.joining.remove()
+        if self._coordinator.removed and action in (*JOINS, StartAction.FORM):
+            removal.finish_join_as_new(broker)
+        return True
+
+    def _confirm(self, decision: Decision) -> bool:
+        """Check the decision with the peers before changing any data. Return whether it still holds."""
+        if decision.action in EXCLUSIVE:
+            return self._coordinator.claim_bootstrap(decision.action)
+        joins_empty = decision.action is StartAction.JOIN and not self._data.has_data()
+        if joins_empty and removal.is_member_according_to(self._broker, decision.peers[0]):
+            self._coordinator.mark_removed("this node is listed as a member but has lost its data")
+            return False
+        return True
+
+    def _prepare(self, decision: Decision) -> None:
+        broker = self._broker
+        if decision.action is StartAction.FORM:
+            if path := broker.params.text("definitions"):
+                # Fail now if the file is unusable: no client could log in to the new cluster.
+                definitions.read(broker.host, path)
+            self._coordinator.publish(FORM)
+            self._state.definitions_checksum.remove()
+        elif decision.action is StartAction.FORGET_ABSENT:
+            removal.forget_absent(broker, decision.peers)
+        elif decision.action is StartAction.FORCE_BOOT:
+            self._log.warning(f"start: running force_boot to boot without waiting for peers: {decision.reason}")
+            broker.control().text("force_boot")
+        elif decision.action in JOINS:
+            self._state.definitions_checksum.remove()
+            self._state.joining.write()
+            self._coordinator.publish(DATA)
+
+    def _boot(self, decision: Decision) -> bool:
+        """Spawn the broker and wait until it serves. Return False if it has to be terminated and booted again."""
+        action, coordinator = decision.action, self._coordinator
         if self._collided:
-            self._keep_apart()
-        alone = decision.action == "lead" and self._outlived >= self._peers.keys() - {self._me}
-        agent.spawn(agent.broker_command(decision.peers if joins else (), alone=alone))
+            self._stagger_boot()
+        alone = action is StartAction.FORCE_BOOT and coordinator.stopped_earlier.issuperset(self._others)
+        self._supervisor.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
         try:
-            answers = self._await_broker(decision)
+            if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
+                return False
+            self._supervisor.wait_until_ready(self._deadline)
         except OcfError:
-            if decision.action not in BESIDE:
+            if action not in USES_PEER_TABLES:
                 raise
-            if self._disowned_by():
-                self._begin_anew("this node's broker was a member, and is none any more")
-            elif not self._has_collided(agent.logged(LOG_LINES)):
+            if boot.suggests_removal(self._boot_log()) and coordinator.query_own_membership() is False:
+                coordinator.mark_removed("this broker is no longer a cluster member")
+            elif not self._record_first_collision(self._boot_log()):
                 raise
-            answers = False
-        if not answers:
-            agent.abort_start()
             return False
-        if not joins or self._in_cluster_with(decision.peers):
-            files.remove(self._joining_path())
-            if self._forgotten and (joins or decision.action == "form"):
-                belong(agent)
-            return True
-        if had_data or not self._somebody_runs(decision.peers):
-            # What it holds may be a member's data after all, or the only copy of it: nothing is moved.
-            raise OcfError(
-                ERR_GENERIC, f"the broker runs, but not in one cluster with {', '.join(decision.peers)}, as it should"
-            )
-        # The peers were gone just when this broker looked for them, so it founded a cluster of its own, seconds ago
-        # and unannounced. It must not stay beside theirs; what little it holds is kept for the operator.
-        self._log.warning(f"start: the broker came up alone instead of joining {', '.join(decision.peers)}")
-        agent.end_broker()
-        agent.set_data_aside()
-        access.forget(agent)
-        return False
+        return True
 
-    def _has_collided(self, log: list[str]) -> bool:
-        """Whether this node's broker, by its *log*, has to boot again because another one booted as well.
+    def _wait_for_tables(self, action: StartAction) -> bool:
+        """Follow the peers' states until the broker has loaded its tables. Return False to cancel the boot.
 
-        Once in a start: what comes again has another reason.
+        Raises OcfError if the broker exits, or is blocked by a peer that Pacemaker has to stop or start first.
         """
-        if self._collided or not collided(log):
+        coordinator, clock = self._coordinator, self._clock
+        last_progress_at = clock.monotonic()
+        resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
+        khepri = self._data.uses_khepri()
+        while not self._deadline.passed() and self._supervisor.startup_problem():
+            log = self._boot_log()
+            if boot.has_tables(log):
+                if action is not StartAction.FORGET_ABSENT:
+                    # Lets the peers that stopped earlier boot now.
+                    coordinator.publish(DATA)
+                break
+            if action in USES_PEER_TABLES and self._record_first_collision(log):
+                return False
+            states = coordinator.poll()
+            if coordinator.removed or (action is StartAction.REJOIN and not self._reconfirm_rejoin(states, log)):
+                return False
+            if action in USES_OWN_TABLES and (request := resolver.poll(log, states)) != coordinator.published:
+                self._log.warning(f"start: boot stalled; asking peers to resolve in-doubt transactions ({request})")
+                coordinator.publish(request)
+            if hung := self._hung_peers.poll(states, coordinator.failed_peers):
+                raise OcfError(ERR_GENERIC, f"Start aborted: Mnesia table sync is blocked by unresponsive peer {hung}")
+            missing: tuple[str, ...] = ()
+            if boot.is_waiting_for_peers(log, khepri=khepri) or not log:
+                missing = election.peers_not_starting(
+                    self._me, self._peers, statuses_of(states), majority_suffices=khepri
+                )
+            timeout = coordinator.peer_timeout if log else boot.EMPTY_LOG_TIMEOUT
+            if not missing:
+                last_progress_at = clock.monotonic()
+            if clock.monotonic() - last_progress_at > timeout:
+                raise OcfError(
+                    ERR_GENERIC, f"Broker waited {timeout:.0f} s for peers that are not starting: {', '.join(missing)}"
+                )
+            clock.sleep(POLL_INTERVAL)
+        return True
+
+    def _reconfirm_rejoin(self, states: States, log: list[str]) -> bool:
+        """Repeat the election for a broker that is waiting for tables. Return whether it may keep booting."""
+        if PAUSED in states.values() and RUN not in states.values():
+            # The last running broker has paused. Become a candidate again, as only one node may unpause it.
+            self._coordinator.publish(self._coordinator.next_state(states))
+        if log and (decision := self._coordinator.decide(states)).action is not StartAction.REJOIN:
+            self._log.info(f"start: cancelling the boot because the election result changed to {decision}")
             return False
-        self._log.warning("start: another broker booted at the same moment, and Mnesia crashed over it: once more")
+        return True
+
+    def _boot_log(self) -> list[str]:
+        return self._supervisor.boot_log(LOG_LINES)
+
+    def _record_first_collision(self, log: list[str]) -> bool:
+        """Return whether to retry after a boot collision. A second crash in one start has some other cause."""
+        if self._collided or not boot.has_collided(log):
+            return False
+        self._log.warning("start: Mnesia crashed because another broker booted at the same moment; retrying")
         self._collided = True
         return True
 
-    def _keep_apart(self) -> None:
-        """Let those with data that come first in the peers' order boot first."""
-        said, peers = plain(self._said()), list(self._peers)
-        before = [name for name in peers[: peers.index(self._me)] if said.get(name) == DATA]
-        self._host.clock.sleep(self._deadline.at_most(len(before) * APART))
+    def _stagger_boot(self) -> None:
+        """Give each booting peer that precedes this node in the configured order a head start."""
+        statuses = statuses_of(self._coordinator.poll())
+        ahead = sum(statuses.get(node) == DATA for node in self._peers[: self._peers.index(self._me)])
+        self._clock.sleep(self._deadline.at_most(ahead * BOOT_STAGGER))
 
-    def _begin_anew(self, why: str) -> None:
-        """From now on this node is one that the cluster goes on without."""
-        self._log.warning(f"start: {why}: it joins as a new one")
-        self._membership.record_removal(self._me)
-        self._forgotten = True
+    def _is_clustered_with(self, peers: tuple[str, ...]) -> bool:
+        running = self._broker.control().mapping("cluster_status").get("running_nodes")
+        return isinstance(running, list) and any(self._broker.name_of(node) in running for node in peers)
 
-    def _disowned_by(self) -> str:
-        """A peer whose cluster this node's broker, which has just ended, does not belong to any more; or nothing."""
-        if not any(words in line for line in self._agent.logged(LOG_LINES) for words in DISOWNED):
-            return ""
-        running = [name for name, word in self._said().items() if word == RUN and name != self._me]
-        return running[0] if running and standing(self._agent, running[0]) is False else ""
+    def _undo_failed_join(self, peers: tuple[str, ...], *, had_data: bool) -> None:
+        """Stop a broker that formed its own cluster because *peers* were briefly unreachable, and move its data aside.
 
-    def _await_broker(self, decision: Decision) -> bool:
-        """Wait until the broker answers; one that rejoins waits itself, for the peer that stopped last.
-
-        False if it has no tables yet and, by what the others have said since, must not boot beside them: it goes first,
-        or one of them does.
-        By its own log, that is; one that says nothing at all (it may log elsewhere) is waited for longer.
+        Raises OcfError and moves nothing if that data could be a member's, or the only copy.
         """
-        clock, peers = self._host.clock, tuple(self._peers)
-        hopeful = clock.monotonic()
-        standstill = Standstill(self._me, self._outlived, clock)
-        khepri = self._data.uses_khepri()
-        missing: tuple[str, ...]
-        while (
-            decision.action in ("rejoin", "lead", "succeed", "wake")
-            and not self._deadline.passed()
-            and self._agent.startup_problem()
-        ):
-            lines = self._agent.logged(LOG_LINES)
-            if has_tables(lines):
-                if decision.action != "succeed":
-                    # Now those that it has outlived can start.
-                    self._say(DATA)
-                break
-            if decision.action in BESIDE and self._has_collided(lines):
-                return False
-            said = self._said()
-            if self._forgotten:
-                return False
-            if decision.action == "rejoin" and PAUSED in said.values() and RUN not in said.values():
-                # The last one that ran has paused since, and this one may not be the one that starts beside it.
-                self._say(self._word_for(said))
-            if decision.action == "rejoin" and lines:
-                anew = self._decide({**said, self._me: self._word})
-                if anew.action != "rejoin":
-                    self._log.info(f"start: the broker has no tables yet, and begins anew: {anew}")
-                    return False
-            # One that wakes another waits for that one's tables, not for what a third one knows.
-            if decision.action in ("lead", "succeed") and (word := standstill.word(lines, said)) != self._word:
-                self._log.warning(f"start: the broker stands still, and others are asked to start beside it ({word})")
-                self._say(word)
-            if other := self._room.wanted(said, self._failed):
-                raise OcfError(ERR_GENERIC, f"the broker has no tables yet, and {other}'s has to be ended")
-            missing = ()
-            if waits(lines, khepri=khepri) or not lines:
-                missing = forsaken(self._me, peers, plain(said), most_suffice=khepri)
-            patience = self._patience if lines else SILENCE
-            if not missing:
-                hopeful = clock.monotonic()
-            if clock.monotonic() - hopeful > patience:
-                raise OcfError(
-                    ERR_GENERIC,
-                    f"the broker waits for its peers, and nobody has started {', '.join(missing)} for {patience:.0f} s",
-                )
-            clock.sleep(FORMING_POLL)
-        self._agent.wait_until_ready(self._deadline)
-        return True
-
-    def _somebody_runs(self, peers: tuple[str, ...]) -> bool:
-        """Whether a broker of *peers* answers, and this partition has quorum."""
-        port = self._agent.params.number("port")
-        answers = any(accepts(self._host, (self._peers[node], port), PEER_TIMEOUT) for node in peers)
-        return answers and self._host.attributes.quorate()
-
-    def _in_cluster_with(self, peers: tuple[str, ...]) -> bool:
-        running = self._agent.control().facts("cluster_status").get("running_nodes")
-        return isinstance(running, list) and any(self._agent.broker(node) in running for node in peers)
+        host, port = self._broker.host, self._broker.params.number("port")
+        reachable = (accepts(host, (self._others[node], port), CONNECT_TIMEOUT) for node in peers)
+        if had_data or not any(reachable) or not host.attributes.quorate():
+            raise OcfError(ERR_GENERIC, f"Broker started but did not join {', '.join(peers)}: check the RabbitMQ log")
+        self._log.warning(f"start: broker formed its own cluster instead of joining {', '.join(peers)}; retrying")
+        self._supervisor.terminate_broker()
+        removal.set_data_aside(self._broker)
+        self._state.definitions_checksum.remove()

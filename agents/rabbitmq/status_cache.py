@@ -1,122 +1,110 @@
-"""What RabbitMQ's tools said last, and whether they must be asked again: each call costs half a second of a processor.
+"""Cache the results of deep monitors, because each RabbitMQ CLI call costs half a second of CPU.
 
-A partition begins with a connection between brokers that breaks. As long as those stand that stood when the cluster was
-last found whole, what was said of it holds; one that is made anew has other ports. What only an operator changes
-(virtual hosts, policies) is asked for again after half an hour.
+Every partition starts with a broken *link*, a TCP connection between two brokers, and a new link has a different
+source port. So a healthy ``cluster_status`` remains valid while the links are unchanged.
 """
 
 from __future__ import annotations
 
+import json
 import sys
 
-from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.system.port_block import ESTABLISHED
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from quorate.agents.rabbitmq.agent import RabbitMQ
+    from quorate.agents.rabbitmq.cluster_status import Status
+    from quorate.agents.rabbitmq.state import Marker
+    from quorate.lib.system.host import Clock, Host
 
-TABLE = "/proc/net/tcp"
-# Seconds after which a look asks everything; a little less, so that the sixth look after one, every five minutes, does.
-SETTLED = 1790.0
+# Seconds between checks of virtual hosts and policies: just under six intervals of the depth-20 monitor.
+FULL_CHECK_INTERVAL = 1790.0
 
 
-class Known:
-    """What the last looks at *agent*'s broker found, if it still holds. A look that is asked for by hand knows nothing.
+class StatusCache:
+    """The results in *marker* that are still valid for the current *links*. Empty until :meth:`load` is called.
 
-    *status* is what ``cluster_status`` said; empty if it must be asked for. *vhosts* are the virtual hosts of the last
-    look that asked for everything; None if the next one has to. *changed*: the connections between brokers are others
-    than when the cluster was last found whole.
+    Attributes:
+        status: The last healthy ``cluster_status``, or empty.
+        vhosts: The virtual hosts at the last full check, or None if a full check is due.
+        links_changed: Whether the links differ from the cached ones.
     """
 
-    __slots__ = ("_agent", "_asked", "_links", "_path", "changed", "status", "vhosts")
-
-    def __init__(self, agent: RabbitMQ) -> None:
-        self._agent = agent
-        self._path = f"{RUN_DIR}/{agent.context.instance}.known"
-        self._links = _links(agent)
-        self._asked = 0.0
-        self.status: dict[str, object] = {}
+    def __init__(self, marker: Marker, clock: Clock, links: list[str]) -> None:
+        self._marker = marker
+        self._clock = clock
+        self._links = links
+        self._checked_at = 0.0
+        self.status: Status = {}
         self.vhosts: list[str] | None = None
-        self.changed = False
-        if agent.context.recurring:
-            self._recall()
+        self.links_changed = False
 
-    def _recall(self) -> None:
-        import json
-
+    def load(self) -> None:
         try:
-            said = json.loads(self._agent.host.files.read(self._path))
-            self.changed = said["links"] != self._links
-            if not self.changed:
-                self.status, self._asked = said["status"], said["asked"]
-                if 0 <= self._agent.host.clock.time() - self._asked < SETTLED:
-                    self.vhosts = said["vhosts"]
+            data = json.loads(self._marker.read())
+            self.links_changed = data["links"] != self._links
+            if not self.links_changed:
+                self.status, self._checked_at = data["status"], data["checked_at"]
+                if 0 <= self._clock.time() - self._checked_at < FULL_CHECK_INTERVAL:
+                    self.vhosts = data["vhosts"]
         except (OSError, ValueError, KeyError, TypeError):
-            # Nothing that we have written down: nothing is known.
             self.status, self.vhosts = {}, None
 
-    def whole(self, status: dict[str, object]) -> None:
-        """The cluster is whole: it says *status*."""
-        self.status, self.vhosts, self._asked = status, None, 0.0
-        self._note()
+    def store_status(self, status: Status) -> None:
+        """Cache a healthy status, and make a full check due."""
+        self.status, self.vhosts, self._checked_at = status, None, 0.0
+        self._save()
 
-    def settled(self, vhosts: list[str]) -> None:
-        """Everything was asked for, and nothing found amiss."""
-        self.vhosts, self._asked = vhosts, self._agent.host.clock.time()
-        self._note()
+    def store_full_check(self, vhosts: list[str]) -> None:
+        """Record that a full check has found no problems."""
+        self.vhosts, self._checked_at = vhosts, self._clock.time()
+        self._save()
 
-    def forget(self) -> None:
-        """The next look asks again."""
+    def clear(self) -> None:
         self.status, self.vhosts = {}, None
-        self._agent.host.files.remove(self._path)
+        self._marker.remove()
 
-    def _note(self) -> None:
+    def _save(self) -> None:
         running = self.status.get("running_nodes")
-        far = {link.split()[1].partition(":")[0] for link in self._links}
-        # One that is not seen here cannot be missed; and with a broker that is connected and does not run yet, or no
-        # more, things will change although no connection does.
-        if not far or not isinstance(running, list) or len(far) != len(running) - 1:
+        addresses = {link.split()[1].partition(":")[0] for link in self._links}
+        # The links must match the running peers. We would not notice the loss of a link that we cannot see, and a
+        # connected peer that is starting or stopping changes the status without changing any link.
+        if not addresses or not isinstance(running, list) or len(addresses) != len(running) - 1:
             return
-        import json
-
-        said = {"links": self._links, "status": self.status, "vhosts": self.vhosts, "asked": self._asked}
+        data = {"links": self._links, "status": self.status, "vhosts": self.vhosts, "checked_at": self._checked_at}
         try:
-            self._agent.host.files.write(self._path, json.dumps(said).encode())
+            self._marker.write(json.dumps(data))
         except OSError:
-            # The next look asks again.
+            # The next monitor queries the broker again.
             pass
 
 
-def _links(agent: RabbitMQ) -> list[str]:
-    others = [address for name, address in agent.peers().items() if name != agent.node()]
+def read_links(host: Host, port: int, addresses: Collection[str]) -> list[str]:
+    """Return the established connections with the IPv4 *addresses* that have the distribution *port* at either end."""
     try:
-        lines = agent.host.files.read(TABLE).decode("ascii", "replace").splitlines()[1:]
+        lines = host.files.read("/proc/net/tcp").decode("ascii", "replace").splitlines()[1:]
     except OSError:
         return []
-    return links(lines, agent.params.number("distribution_port"), others)
+    return parse_links(lines, port, addresses)
 
 
-def links(lines: list[str], port: int, others: Collection[str]) -> list[str]:
-    """Those *lines* of ``/proc/net/tcp`` that are connections with brokers at the IPv4 addresses *others*, in short.
-
-    *port* is the one at which each broker takes the others' connections.
-    """
-    theirs, at = {_hexadecimal(address) for address in others}, f"{port:04X}"
-    found = []
+def parse_links(lines: list[str], port: int, addresses: Collection[str]) -> list[str]:
+    """Extract the links from *lines* of ``/proc/net/tcp``, as sorted "LOCAL REMOTE" pairs in the kernel's notation."""
+    hex_addresses, hex_port = {_hex_address(address) for address in addresses}, f"{port:04X}"
+    links = []
     for line in lines:
         fields = line.split()
         if len(fields) > 3 and fields[3] == ESTABLISHED:
-            address, _, far = fields[2].partition(":")
-            if address in theirs and at in (far, fields[1].rpartition(":")[2]):
-                found.append(f"{fields[1]} {fields[2]}")
-    return sorted(found)
+            address, _, remote_port = fields[2].partition(":")
+            if address in hex_addresses and hex_port in (remote_port, fields[1].rpartition(":")[2]):
+                links.append(f"{fields[1]} {fields[2]}")
+    return sorted(links)
 
 
-def _hexadecimal(address: str) -> str:
-    """As the kernel prints an IPv4 address; empty for a host's name, which is then never found."""
+def _hex_address(address: str) -> str:
+    """Format an IPv4 address as in ``/proc/net/tcp``. A host name gives an empty string, which matches nothing."""
     parts = address.split(".")
     if len(parts) != 4 or not all(part.isdecimal() and int(part) < 256 for part in parts):
         return ""

@@ -1,121 +1,145 @@
-"""What a broker that is stopped on purpose waits for, so that its going costs no message: its queues' other copies.
+"""The optional steps of the stop action: wait for queue replicas beforehand, and clean up afterwards.
 
-Nothing here can fail a stop. Leadership is not moved away first (``rabbitmq-upgrade drain`` would also close every
-client's connection and leave the node in maintenance mode): the followers of a leader that ends in good order elect
-another one at once.
+Queue leadership is not transferred first. ``rabbitmq-upgrade drain`` would also close all client connections and leave
+the node in maintenance mode, and followers elect a new leader immediately after a clean shutdown anyway.
 """
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.absent_nodes import plain
-from quorate.agents.rabbitmq.ctl import USAGE
-from quorate.agents.rabbitmq.election import DATA, RUN
-from quorate.lib.probes.tcp import HealthCheckError, accepts
+from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
+from quorate.agents.rabbitmq.cluster_status import abbreviate
+from quorate.agents.rabbitmq.ctl import EX_USAGE, Control
+from quorate.agents.rabbitmq.state import DATA, RUN, statuses_of
+from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts, amqp_start
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import read_recorded_process
+from quorate.lib.system.process import PidRecord, read_recorded_process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.agent import RabbitMQ
-    from quorate.agents.rabbitmq.ctl import Control
-    from quorate.lib.system.host import Result
+    from quorate.lib.system.host import Host, Result
 
-# At most this share of a stop's time is spent on waiting.
-SHARE = 0.3
-POLL = 1.0
-PEER_TIMEOUT = 0.5
-# A broker that is stopped because it hangs must not hold up its own recovery.
-SIGN_OF_LIFE = 0.5
-QUORUM, MIRRORS = "check_if_node_is_quorum_critical", "check_if_node_is_mirror_sync_critical"
-
-
-def questions(running: int, peers: int, *, mirrored: bool, booting: bool = False) -> tuple[str, ...]:
-    """Which checks are worth waiting for when *running* of *peers* other brokers run, or one is *booting*.
-
-    A mirror can be filled by any broker that runs, or soon will. A quorum queue lacks a member because a broker is
-    away, or has only just come back: while one is away, nothing that this broker waits for can come.
-    """
-    checks = (QUORUM,) if running and running == peers else ()
-    return (*checks, MIRRORS) if mirrored and (running or booting) else checks
+# The largest fraction of the stop timeout that is spent waiting for replicas.
+MAX_WAIT_SHARE = 0.3
+POLL_INTERVAL = 1.0
+# Seconds. Short, so that a hung broker does not delay recovery.
+LIVENESS_TIMEOUT = 0.5
+# Seconds that must remain to update the membership record: every command involved may time out.
+MEMBERSHIP_TIME = 45.0
+QUORUM_CHECK = "check_if_node_is_quorum_critical"
+MIRROR_CHECK = "check_if_node_is_mirror_sync_critical"
+EPMD_PORT = 4369
+# https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#get-all-registered-names-from-epmd
+EPMD_NAMES_REQUEST = b"\x00\x01n"
 
 
-def critical(result: Result) -> str:
-    """The queues that a check names, for the log; empty when it names none, or this release does not know it."""
-    import json
-
-    if result.rc in (0, USAGE):
-        return ""
-    for text in (result.err, result.out):
-        try:
-            said = json.loads(text)
-        except ValueError:
-            continue
-        queues = said.get("queues") if isinstance(said, dict) else None
-        if isinstance(queues, list) and queues:
-            names = [str(q.get("readable_name", q.get("name", "?")) if isinstance(q, dict) else q) for q in queues]
-            return names[0] + (f" and {len(names) - 1} more" if len(names) > 1 else "")
-    return ""
-
-
-def wait(agent: RabbitMQ) -> None:
-    """Wait until no queue needs this broker, within ``handover`` and a share of the stop's time. Never raises."""
+def wait_for_replicas(broker: Broker, record: PidRecord | None) -> None:
+    """Wait until no queue depends on this broker, for at most ``stop_sync_timeout``. Never raises."""
     try:
-        _wait(agent)
+        timeout = min(broker.params.seconds("stop_sync_timeout"), MAX_WAIT_SHARE * broker.deadline().remaining())
+        if timeout >= POLL_INTERVAL and _is_serving(broker, record):
+            _wait(broker, timeout)
     except Exception as error:
-        agent.log.info(f"stop: it is not known whether a queue needs this broker: {error}")
+        broker.log.info(f"stop: cannot check whether queues depend on this broker: {error}")
 
 
-def _wait(agent: RabbitMQ) -> None:
-    clock = agent.host.clock
-    limit = min(agent.params.seconds("stop_sync_timeout"), SHARE * agent.deadline.remaining())
-    if limit < POLL or not _serves(agent):
-        return
-    deadline = Deadline(clock, limit)
-    control = agent.control(deadline)
-    before = ""
-    while True:
-        needed = _needed(agent, control)
-        if not needed:
-            if before:
-                agent.log.info(f"stop: waited {limit - deadline.remaining():.0f} s, no queue needs this broker now")
-            return
-        if needed != before:
-            agent.log.info(f"stop: waiting, at most {limit:.0f} s: {needed}")
-            before = needed
-        if deadline.remaining() <= 2 * POLL:
-            agent.log.warning(f"stop: waited {limit:.0f} s in vain: {needed}")
-            return
-        clock.sleep(POLL)
-
-
-def _serves(agent: RabbitMQ) -> bool:
-    """Whether the broker lives and answers: one that does not is not stopped for pleasure."""
-    record = agent.pid_record()
-    process = read_recorded_process(agent.host, record) if record else None
+def _is_serving(broker: Broker, record: PidRecord | None) -> bool:
+    process = read_recorded_process(broker.host, record) if record else None
     if process is None or process.stopped:
         return False
+    deadline = Deadline(broker.host.clock, broker.deadline().at_most(LIVENESS_TIMEOUT))
     try:
-        agent.check_health(Deadline(agent.host.clock, agent.deadline.at_most(SIGN_OF_LIFE)))
+        amqp_start(broker.host, ("127.0.0.1", broker.params.number("port")), deadline)
     except HealthCheckError:
         return False
     return True
 
 
-def _needed(agent: RabbitMQ, control: Control) -> str:
-    """Which queue needs this broker, if the brokers that run can change that."""
-    me, words = agent.node(), plain(agent.published_states())
-    others = {node: address for node, address in agent.peers().items() if node != me}
+def _wait(broker: Broker, timeout: float) -> None:
+    deadline = Deadline(broker.host.clock, timeout)
+    control = broker.control(deadline)
+    last_logged = ""
+    while reason := _reason_to_wait(broker, control):
+        if reason != last_logged:
+            broker.log.info(f"stop: waiting up to {timeout:.0f} s: {reason}")
+            last_logged = reason
+        if deadline.remaining() <= 2 * POLL_INTERVAL:
+            broker.log.warning(f"stop: waited {timeout:.0f} s for replicas, stopping anyway: {reason}")
+            return
+        broker.host.clock.sleep(POLL_INTERVAL)
+    if last_logged:
+        broker.log.info(f"stop: waited {timeout - deadline.remaining():.0f} s, no queue depends on this broker now")
 
-    def there(word: str, port: str) -> int:
-        # Who stops too has withdrawn its word.
-        said = [address for node, address in others.items() if words.get(node) == word]
-        return sum(accepts(agent.host, (address, agent.params.number(port)), PEER_TIMEOUT) for address in said)
 
-    running, booting = there(RUN, "port"), there(DATA, "distribution_port") > 0
-    mirrored = agent.params.text("mirror") != "none" and agent.params.text("mirror_sync") == "automatic"
-    for check in questions(running, len(others), mirrored=mirrored, booting=booting):
-        named = critical(control.run("rabbitmq-queues", check, "--formatter", "json"))
-        if named:
-            what = "would stop without it" if check == QUORUM else "has no other synchronised copy"
-            return f"{named} {what}"
+def _reason_to_wait(broker: Broker, control: Control) -> str:
+    """Describe the queues that depend on this broker. Return an empty string if waiting would not help any."""
+    params, others = broker.params, broker.other_peers()
+    # Peers that are also stopping have already cleared their state.
+    statuses = statuses_of(broker.state.published_states())
+
+    def count_reachable(status: str, port: int) -> int:
+        addresses = [address for node, address in others.items() if statuses.get(node) == status]
+        return sum(accepts(broker.host, (address, port), LIVENESS_TIMEOUT) for address in addresses)
+
+    running = count_reachable(RUN, params.number("port"))
+    booting = count_reachable(DATA, params.number("distribution_port")) > 0
+    mirrored = params.text("mirror") != "none" and params.text("mirror_sync") == "automatic"
+    for check in applicable_checks(running, len(others), mirrored=mirrored, booting=booting):
+        if queues := critical_queues(control.run("rabbitmq-queues", check, "--formatter", "json")):
+            consequence = "would lose quorum" if check == QUORUM_CHECK else "would have no synchronised mirror"
+            return f"{queues} {consequence}"
     return ""
+
+
+def applicable_checks(running: int, peers: int, *, mirrored: bool, booting: bool = False) -> tuple[str, ...]:
+    """Return the checks that waiting can satisfy, if *running* of the *peers* other brokers are running.
+
+    Any running or *booting* peer can synchronise a mirror. A quorum queue cannot regain a member whose broker is down.
+    """
+    checks = (QUORUM_CHECK,) if running and running == peers else ()
+    return (*checks, MIRROR_CHECK) if mirrored and (running or booting) else checks
+
+
+def critical_queues(result: Result) -> str:
+    """Summarise the queues that a check reported. Return an empty string if there are none or it is unsupported."""
+    import json
+
+    if result.rc in (0, EX_USAGE):
+        return ""
+    for output in (result.err, result.out):
+        try:
+            data = json.loads(output)
+        except ValueError:
+            continue
+        queues = data.get("queues") if isinstance(data, dict) else None
+        if isinstance(queues, list) and queues:
+            names = [str(q.get("readable_name", q.get("name", "?")) if isinstance(q, dict) else q) for q in queues]
+            return abbreviate(names)
+    return ""
+
+
+def is_epmd_in_use(host: Host, deadline: Deadline) -> bool:
+    """Return whether another Erlang node is, or may be, registered with epmd."""
+    deadline = Deadline(host.clock, deadline.at_most(CONNECT_TIMEOUT))
+    try:
+        with Connection(host, ("127.0.0.1", EPMD_PORT), deadline) as connection:
+            connection.send(EPMD_NAMES_REQUEST)
+            # Four bytes of port number, then one line per node.
+            connection.exactly(5)
+    except HealthCheckError as error:
+        return error.timed_out
+    return True
+
+
+def clean_up(broker: Broker) -> None:
+    """Save the final membership, remove the stopped broker's markers, and log which of its ports are still in use."""
+    if broker.deadline().remaining() > MEMBERSHIP_TIME and broker.state.membership.exists():
+        broker.try_synchronise_membership()
+    broker.state.node_env.remove()
+    broker.state.clear_monitor_markers()
+    for name in ("port", "distribution_port"):
+        port = broker.params.number(name)
+        if accepts(broker.host, ("127.0.0.1", port), CONNECT_TIMEOUT):
+            broker.log.warning(f"stop: broker stopped, but another process is listening on port {port} ({name})")
+    if accepts(broker.host, ("127.0.0.1", EPMD_PORT), CONNECT_TIMEOUT):
+        # This is harmless: all Erlang programs on a host share one epmd.
+        broker.log.info(f"stop: broker stopped; leaving another program's epmd running on port {EPMD_PORT}")

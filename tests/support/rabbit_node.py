@@ -1,4 +1,4 @@
-"""A fake node with RabbitMQ: a broker that comes up at once, and the command line tools that ask it."""
+"""A fake RabbitMQ node: a broker that starts instantly, and its CLI tools."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PATTERN = next(p.default for p in RabbitMQ.parameters if p.name == "mirror_patte
 
 
 class RabbitNode:
-    """A node with RabbitMQ *release*, whose broker comes up at once; *running* is what it says of its cluster."""
+    """A node with RabbitMQ version *release*. Tests set its attributes to control the output of the CLI tools."""
 
     def __init__(self, cluster: FakeCluster, name: str = "n1", release: str = "3.10.8") -> None:
         self.host = FakeHost(name, cluster)
@@ -28,10 +28,10 @@ class RabbitNode:
         self.log = RecordingLog()
         self.running = [f"rabbit@{name}"]
         self.members = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
-        # What another broker says when it is asked; one that joins is none of them yet.
-        self.theirs = [broker for broker in self.members if broker != f"rabbit@{name}"]
+        # The members according to the other brokers. By default, this node has not joined yet.
+        self.peer_members = [broker for broker in self.members if broker != f"rabbit@{name}"]
         self.status: dict[str, object] = {}
-        # What brokers of other nodes say of their cluster instead; None for one that gives no answer.
+        # Overrides for ``cluster_status --node BROKER``. None makes that broker unreachable.
         self.views: dict[str, dict[str, object] | None] = {}
         self.policies: list[dict[str, object]] = []
         self.vhosts: dict[str, str] = {"/": "undefined"}
@@ -53,17 +53,17 @@ class RabbitNode:
         self.certificates = Result(0, '{"result":"ok"}', "")
         self.users = {"guest"}
         self.refuses_definitions = False
-        # Queues that wait for a mirror, and whether they can be freed.
+        # The number of queues that are stuck in mirror synchronisation.
         self.stuck = 0
-        self.frees = True
-        # Logs of quorum queues that the broker would not find again.
-        self.misnamed = 0
-        # Quorum queues that are listed as led by this broker, and are not.
-        self.unled: list[str] = []
-        self.needed: dict[str, list[str]] = {}
+        self.can_unblock = True
+        # The number of wrong entries in names.dets.
+        self.stale_log_names = 0
+        # Quorum queues that wrongly list this broker as their leader.
+        self.stale_leaders: list[str] = []
+        self.critical_queues: dict[str, list[str]] = {}
         self.partition_handling = "pause_minority"
-        self.shrunk: list[dict[str, object]] = []
-        # What clients' channels are, and the consumers that queues know of.
+        self.shrink_errors: list[dict[str, object]] = []
+        # Rows of list_channels and list_consumers.
         self.channels: list[dict[str, object]] = []
         self.consumers: list[dict[str, object]] = []
 
@@ -89,163 +89,165 @@ class RabbitNode:
         self.host.serve(("127.0.0.1", 5672), AMQP_START)
 
     def ctl(self, argv: Sequence[str]) -> Result:
-        """What rabbitmqctl answers: ``--quiet --timeout N COMMAND ...``."""
-        command, words = argv[4], list(argv[5:])
-        vhost = words[words.index("--vhost") + 1] if "--vhost" in words else "/"
+        """Dispatch ``TOOL --quiet --timeout N COMMAND ...`` to the method ``ctl_COMMAND``."""
+        command, args = argv[4], list(argv[5:])
+        vhost = args[args.index("--vhost") + 1] if "--vhost" in args else "/"
         if vhost not in self.vhosts:
             return Result(65, "", f"Virtual host '{vhost}' does not exist")
         handler = getattr(self, f"ctl_{command}", None)
-        return handler(words, vhost) if handler else NO_SUCH_COMMAND
+        return handler(args, vhost) if handler else NO_SUCH_COMMAND
 
-    def ctl_cluster_status(self, words: list[str], vhost: str) -> Result:
+    def ctl_cluster_status(self, args: list[str], vhost: str) -> Result:
         versions = {name: {"rabbitmq_version": self.release} for name in self.running}
-        members, said = self.members, self.status
-        if "--node" in words:
-            members = self.theirs
-            view = self.views.get(words[words.index("--node") + 1], said)
+        members, data = self.members, self.status
+        if "--node" in args:
+            members = self.peer_members
+            view = self.views.get(args[args.index("--node") + 1], data)
             if view is None:
                 return Result(69, "", "Error: unable to perform an operation on node")
-            said = view
-        status = {"running_nodes": self.running, "disk_nodes": members, "versions": versions, **said}
+            data = view
+        status = {"running_nodes": self.running, "disk_nodes": members, "versions": versions, **data}
         return Result(0, json.dumps(status), "")
 
-    def ctl_list_policies(self, words: list[str], vhost: str) -> Result:
+    def ctl_list_policies(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps([row for row in self.policies if row.get("vhost", "/") == vhost]), "")
 
-    def ctl_set_policy(self, words: list[str], vhost: str) -> Result:
-        name, pattern, definition = words[-3:]
+    def ctl_set_policy(self, args: list[str], vhost: str) -> Result:
+        name, pattern, definition = args[-3:]
         if pattern == "(":
             return Result(70, "", "Error:\nValidation failed\n(, invalid regular expression")
         if "ha-mode" in definition and not self.mirrors:
             return Result(70, "", "Error:\nValidation failed\n[...] are not recognised policy settings")
         self.ctl_clear_policy([name], vhost)
-        priority = next((int(word.partition("=")[2]) for word in words if word.startswith("--priority=")), 0)
+        priority = next((int(arg.partition("=")[2]) for arg in args if arg.startswith("--priority=")), 0)
         row = {"vhost": vhost, "name": name, "pattern": pattern, "definition": definition, "priority": priority}
-        self.policies.append({**row, "apply-to": words[words.index("--apply-to") + 1]})
+        self.policies.append({**row, "apply-to": args[args.index("--apply-to") + 1]})
         return Result(0, "", "")
 
-    def ctl_clear_policy(self, words: list[str], vhost: str) -> Result:
-        self.policies = [row for row in self.policies if (row.get("vhost", "/"), row["name"]) != (vhost, words[-1])]
+    def ctl_clear_policy(self, args: list[str], vhost: str) -> Result:
+        self.policies = [row for row in self.policies if (row.get("vhost", "/"), row["name"]) != (vhost, args[-1])]
         return Result(0, "", "")
 
-    def ctl_list_vhosts(self, words: list[str], vhost: str) -> Result:
+    def ctl_list_vhosts(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps([{"name": n, "default_queue_type": t} for n, t in self.vhosts.items()]), "")
 
-    def ctl_update_vhost_metadata(self, words: list[str], vhost: str) -> Result:
+    def ctl_update_vhost_metadata(self, args: list[str], vhost: str) -> Result:
         if tuple(map(int, self.release.split(".")[:2])) < (3, 11):
             return NO_SUCH_COMMAND
-        self.vhosts[words[0]] = words[2]
+        self.vhosts[args[0]] = args[2]
         return Result(0, "", "")
 
-    def ctl_list_queues(self, words: list[str], vhost: str) -> Result:
-        if "slave_pids" in words and not self.mirrors:
+    def ctl_list_queues(self, args: list[str], vhost: str) -> Result:
+        if "slave_pids" in args and not self.mirrors:
             return Result(64, "", "Info key(s) slave_pids are not supported")
         if self.stuck:
             return Result(75, "", 'value: {:badrpc, {:timeout, 8.0, "Some queue(s) are unresponsive"}}')
         return Result(0, json.dumps([row for row in self.queues if row.get("vhost", "/") == vhost]), "")
 
-    def ctl_eval(self, words: list[str], vhost: str) -> Result:
-        """What is evaluated disconnects clients, frees mirrored queues, or sees to quorum queues' logs or leaders."""
-        if "sys:get_state" in words[0]:
+    def ctl_eval(self, args: list[str], vhost: str) -> Result:
+        """Recognise each of the agent's Erlang scripts and simulate its effect."""
+        if "sys:get_state" in args[0]:
             return Result(0, str([row["pid"] for row in self.channels if not row.get("healthy")]), "")
-        if "close_connections" in words[0]:
-            self.channels = [row for row in self.channels if f'"{row["connection"]}"' not in words[0]]
+        if "close_connections" in args[0]:
+            self.channels = [row for row in self.channels if f'"{row["connection"]}"' not in args[0]]
             return Result(0, "ok\n", "")
-        if "list_local_leaders" in words[0]:
+        if "list_local_leaders" in args[0]:
             corrected = 0
-            if "ra_directory" in words[0]:
-                corrected, self.misnamed = self.misnamed, 0
-            unled = [{"vhost": "/", "name": name} for name in self.unled]
-            return Result(0, json.dumps({"result": "ok", "value": {"corrected": corrected, "unled": unled}}), "")
-        freed = self.stuck if self.frees else 0
+            if "ra_directory" in args[0]:
+                corrected, self.stale_log_names = self.stale_log_names, 0
+            stale_leaders = [{"vhost": "/", "name": name} for name in self.stale_leaders]
+            return Result(
+                0, json.dumps({"result": "ok", "value": {"corrected": corrected, "stale_leaders": stale_leaders}}), ""
+            )
+        freed = self.stuck if self.can_unblock else 0
         self.stuck -= freed
         return Result(0, f"{freed}\n", "")
 
-    def ctl_list_channels(self, words: list[str], vhost: str) -> Result:
-        return Result(0, "".join("\t".join(str(row[key]) for key in words[:4]) + "\n" for row in self.channels), "")
+    def ctl_list_channels(self, args: list[str], vhost: str) -> Result:
+        return Result(0, "".join("\t".join(str(row[key]) for key in args[:4]) + "\n" for row in self.channels), "")
 
-    def ctl_list_consumers(self, words: list[str], vhost: str) -> Result:
+    def ctl_list_consumers(self, args: list[str], vhost: str) -> Result:
         rows = [row for row in self.consumers if row.get("vhost", "/") == vhost]
-        return Result(0, "".join(f"{row[words[2]]}\n" for row in rows), "")
+        return Result(0, "".join(f"{row[args[2]]}\n" for row in rows), "")
 
-    def ctl_sync_queue(self, words: list[str], vhost: str) -> Result:
-        (row,) = [row for row in self.queues if (row.get("vhost", "/"), row["name"]) == (vhost, words[-1])]
+    def ctl_sync_queue(self, args: list[str], vhost: str) -> Result:
+        (row,) = [row for row in self.queues if (row.get("vhost", "/"), row["name"]) == (vhost, args[-1])]
         if row.get("too long"):
             row["state"] = "syncing"
             return Result(69, "", "Error: operation sync_queue timed out")
         row["synchronised_slave_pids"] = row["slave_pids"]
         return Result(0, "", "")
 
-    def ctl_quorum_status(self, words: list[str], vhost: str) -> Result:
+    def ctl_quorum_status(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps(self.raft), "")
 
-    def ctl_check_certificate_expiration(self, words: list[str], vhost: str) -> Result:
+    def ctl_check_certificate_expiration(self, args: list[str], vhost: str) -> Result:
         return self.certificates
 
-    def critical(self, what: str) -> Result:
-        queues = self.needed.get(what, [])
+    def critical(self, check: str) -> Result:
+        queues = self.critical_queues.get(check, [])
         if not queues:
             return Result(0, '{"result":"ok"}', "")
         named = [{"name": name, "readable_name": f"queue '{name}' in virtual host '/'"} for name in queues]
         return Result(69, "", json.dumps({"queues": named, "result": "error"}))
 
-    def ctl_check_if_node_is_quorum_critical(self, words: list[str], vhost: str) -> Result:
+    def ctl_check_if_node_is_quorum_critical(self, args: list[str], vhost: str) -> Result:
         return self.critical("quorum")
 
-    def ctl_check_if_node_is_mirror_sync_critical(self, words: list[str], vhost: str) -> Result:
+    def ctl_check_if_node_is_mirror_sync_critical(self, args: list[str], vhost: str) -> Result:
         return self.critical("mirrors")
 
-    def ctl_import_definitions(self, words: list[str], vhost: str) -> Result:
-        path = words[0]
+    def ctl_import_definitions(self, args: list[str], vhost: str) -> Result:
+        path = args[0]
         assert self.host.files.owners[path] == "rabbitmq", "the tool runs as the broker's user"
-        said = json.loads(self.host.files.read(path))
+        data = json.loads(self.host.files.read(path))
         if self.refuses_definitions:
-            return Result(70, "", f"Error: cannot import {said}")
-        self.users |= {user["name"] for user in said.get("users", [])}
-        self.vhosts |= {row["name"]: "undefined" for row in said.get("vhosts", [])}
+            return Result(70, "", f"Error: cannot import {data}")
+        self.users |= {user["name"] for user in data.get("users", [])}
+        self.vhosts |= {row["name"]: "undefined" for row in data.get("vhosts", [])}
         return Result(0, "", "")
 
-    def ctl_list_users(self, words: list[str], vhost: str) -> Result:
+    def ctl_list_users(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps([{"user": name, "tags": []} for name in sorted(self.users)]), "")
 
-    def ctl_delete_user(self, words: list[str], vhost: str) -> Result:
-        self.users.remove(words[0])
+    def ctl_delete_user(self, args: list[str], vhost: str) -> Result:
+        self.users.remove(args[0])
         return Result(0, "", "")
 
-    def ctl_forget_cluster_node(self, words: list[str], vhost: str) -> Result:
-        if "--node" in words:
-            self.theirs.remove(words[0])
+    def ctl_forget_cluster_node(self, args: list[str], vhost: str) -> Result:
+        if "--node" in args:
+            self.peer_members.remove(args[0])
             return Result(0, "", "")
-        if words[-1] not in self.members:
+        if args[-1] not in self.members:
             return Result(70, "", 'Error:\n{:not_a_cluster_node, ~c"The node selected is not in the cluster."}')
         return Result(0, "", "")
 
-    def ctl_force_boot(self, words: list[str], vhost: str) -> Result:
+    def ctl_force_boot(self, args: list[str], vhost: str) -> Result:
         return Result(0, "", "")
 
-    def ctl_shrink(self, words: list[str], vhost: str) -> Result:
-        return Result(0, json.dumps(self.shrunk), "")
+    def ctl_shrink(self, args: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps(self.shrink_errors), "")
 
-    def ctl_grow(self, words: list[str], vhost: str) -> Result:
+    def ctl_grow(self, args: list[str], vhost: str) -> Result:
         return Result(0, "", "")
 
-    def ctl_delete_member(self, words: list[str], vhost: str) -> Result:
+    def ctl_delete_member(self, args: list[str], vhost: str) -> Result:
         for row in self.queues:
-            if row["name"] == words[-2]:
-                row["members"] = [name for name in self.members if name != words[-1]]
+            if row["name"] == args[-2]:
+                row["members"] = [name for name in self.members if name != args[-1]]
         return Result(0, "", "")
 
-    def ctl_add_member(self, words: list[str], vhost: str) -> Result:
+    def ctl_add_member(self, args: list[str], vhost: str) -> Result:
         for row in self.queues:
-            if row["name"] == words[-2]:
+            if row["name"] == args[-2]:
                 row["members"] = row["online"] = self.members
         return Result(0, "", "")
 
-    def ctl_environment(self, words: list[str], vhost: str) -> Result:
+    def ctl_environment(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps({"rabbit": {"cluster_partition_handling": self.partition_handling}}), "")
 
     def calls_to(self, command: str) -> list[list[str]]:
-        """Each call of *command* of one of the tools: its words."""
+        """Return the arguments of each CLI call of *command*."""
         return [argv[5:] for argv in self.host.ran if argv[4:5] == [command]]
 
     def act(
@@ -256,13 +258,13 @@ class RabbitNode:
         timeout: float = 60,
         probe: bool = False,
         recurring: bool = False,
-        **given: str,
+        **params: str,
     ) -> tuple[Rc, str]:
         return run_action(
             RabbitMQ,
             self.host,
             action,
-            {**PEERS, **given},
+            {**PEERS, **params},
             instance="rabbitmq",
             timeout=timeout,
             depth=depth,
@@ -273,15 +275,15 @@ class RabbitNode:
         )
 
 
-def publish_states(cluster: FakeCluster, **words: str) -> None:
-    for name, word in words.items():
-        cluster.write(name, "quorate-rabbitmq", word)
+def publish_states(cluster: FakeCluster, **states: str) -> None:
+    for name, state in states.items():
+        cluster.write(name, "quorate-rabbitmq", state)
 
 
-def started(cluster: FakeCluster, release: str = "3.10.8", **given: str) -> RabbitNode:
-    """The first of three fresh nodes, which has formed its cluster."""
+def started(cluster: FakeCluster, release: str = "3.10.8", **params: str) -> RabbitNode:
+    """Return n1 after it has formed a new cluster."""
     node = RabbitNode(cluster, release=release)
     publish_states(cluster, n2="fresh", n3="fresh")
-    rc, reason = node.act("start", **given)
+    rc, reason = node.act("start", **params)
     assert (int(rc), reason) == (0, "")
     return node

@@ -1,4 +1,4 @@
-"""What the deep monitor makes of the answers that RabbitMQ's tools give."""
+"""Interpreting the output of RabbitMQ's CLI tools."""
 
 from __future__ import annotations
 
@@ -7,23 +7,23 @@ import json
 import pytest
 
 from quorate.agents.rabbitmq.cluster_status import (
-    CRITICAL,
-    IS_DOWN,
+    DOWN,
     LEADERLESS,
-    SHORT,
-    UNMIRRORED,
+    MISSING_MIRRORS,
+    QUORUM_CRITICAL,
+    TOO_FEW_MEMBERS,
     UNSYNCHRONISED,
-    away,
-    doubtful,
-    expiring,
-    judge,
-    maintained,
-    members_say,
-    serving,
-    summary,
+    expiring_certificates,
+    maintenance_problems,
+    missing_members,
+    needs_raft_check,
+    queue_problem,
+    raft_problems,
+    service_problems,
+    summarise,
 )
 
-THREE = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
+BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
 
 
 def quorum(members: list[str], online: list[str], leader: str, state: str = "running") -> dict[str, object]:
@@ -31,7 +31,7 @@ def quorum(members: list[str], online: list[str], leader: str, state: str = "run
 
 
 def classic(mirrors: object, synchronised: object, policy: str = "p", state: str = "running") -> dict[str, object]:
-    # As RabbitMQ 3.10 prints it: what does not apply to a queue is an empty string.
+    # RabbitMQ 3.10 prints an empty string for columns that do not apply.
     mirrored = {"slave_pids": mirrors, "synchronised_slave_pids": synchronised}
     return {"type": "classic", "members": "", "online": "", "leader": "", "policy": policy, "state": state, **mirrored}
 
@@ -39,54 +39,54 @@ def classic(mirrors: object, synchronised: object, policy: str = "p", state: str
 @pytest.mark.parametrize(
     ("row", "expected"),
     [
-        (quorum(THREE, THREE, THREE[0]), ""),
-        (quorum(THREE, THREE, ""), LEADERLESS),
-        (quorum(THREE, THREE[:2], THREE[2]), LEADERLESS),
-        (quorum(THREE, THREE, THREE[0], "minority"), IS_DOWN),
-        (quorum(THREE, THREE[:2], THREE[1]), CRITICAL),
-        # A queue with one member is lost with that member's disk, and one with two stops with either.
-        (quorum(THREE[:1], THREE[:1], THREE[0]), SHORT),
-        (quorum(THREE[:2], THREE[:2], THREE[0]), SHORT),
+        (quorum(BROKERS, BROKERS, BROKERS[0]), ""),
+        (quorum(BROKERS, BROKERS, ""), LEADERLESS),
+        (quorum(BROKERS, BROKERS[:2], BROKERS[2]), LEADERLESS),
+        (quorum(BROKERS, BROKERS, BROKERS[0], "minority"), DOWN),
+        (quorum(BROKERS, BROKERS[:2], BROKERS[1]), QUORUM_CRITICAL),
+        # One member does not survive a disk failure, and two lose quorum if either stops.
+        (quorum(BROKERS[:1], BROKERS[:1], BROKERS[0]), TOO_FEW_MEMBERS),
+        (quorum(BROKERS[:2], BROKERS[:2], BROKERS[0]), TOO_FEW_MEMBERS),
         (classic(["a", "b"], ["b", "a"]), ""),
         (classic(["a", "b"], ["b"]), UNSYNCHRONISED),
         (classic(["a"], ""), UNSYNCHRONISED),
-        (classic([], []), UNMIRRORED),
+        (classic([], []), MISSING_MIRRORS),
         (classic("", "", ""), ""),
-        (classic("", "", "", "down"), IS_DOWN),
+        (classic("", "", "", "down"), DOWN),
         ({"type": "classic", "state": "running"}, ""),
-        ({"type": "stream", "members": THREE, "online": THREE, "leader": THREE[0], "state": "running"}, ""),
+        ({"type": "stream", "members": BROKERS, "online": BROKERS, "leader": BROKERS[0], "state": "running"}, ""),
     ],
 )
-def test_a_queue_is_judged(row: dict[str, object], expected: str) -> None:
-    assert judge(row, 3, THREE) == expected
+def test_queue_classification(row: dict[str, object], expected: str) -> None:
+    assert queue_problem(row, 3, BROKERS) == expected
 
 
-def test_five_nodes_of_which_three_hold_a_queue_are_no_fault() -> None:
-    five = [*THREE, "rabbit@n4", "rabbit@n5"]
-    assert judge(quorum(THREE, THREE, THREE[0]), 5, five) == ""
-    assert judge(quorum(five, five[:3], five[0]), 5, five) == CRITICAL
-    assert judge(quorum(five, five[:4], five[0]), 5, five) == ""
+def test_three_members_suffice_in_a_cluster_of_five() -> None:
+    five = [*BROKERS, "rabbit@n4", "rabbit@n5"]
+    assert queue_problem(quorum(BROKERS, BROKERS, BROKERS[0]), 5, five) == ""
+    assert queue_problem(quorum(five, five[:3], five[0]), 5, five) == QUORUM_CRITICAL
+    assert queue_problem(quorum(five, five[:4], five[0]), 5, five) == ""
 
 
 def test_one_node_has_no_mirrors_and_one_member() -> None:
-    assert judge(quorum(THREE[:1], THREE[:1], THREE[0]), 1, THREE[:1]) == ""
-    assert judge(classic([], []), 1, THREE[:1]) == ""
-    assert judge(classic([], []), 3, THREE[:1]) == ""
+    assert queue_problem(quorum(BROKERS[:1], BROKERS[:1], BROKERS[0]), 1, BROKERS[:1]) == ""
+    assert queue_problem(classic([], []), 1, BROKERS[:1]) == ""
+    assert queue_problem(classic([], []), 3, BROKERS[:1]) == ""
 
 
-def test_only_queues_that_may_be_dead_are_looked_at_closely() -> None:
-    assert not doubtful(quorum(THREE, THREE[:2], THREE[0]), 3)
-    assert doubtful(quorum(THREE[:1], THREE[:1], THREE[0]), 3)
-    assert doubtful(quorum(THREE, THREE, ""), 3)
-    assert doubtful(quorum(THREE, THREE, THREE[0], "down"), 3)
-    assert not doubtful(classic([], []), 3)
+def test_only_suspect_quorum_queues_need_a_raft_check() -> None:
+    assert not needs_raft_check(quorum(BROKERS, BROKERS[:2], BROKERS[0]), 3)
+    assert needs_raft_check(quorum(BROKERS[:1], BROKERS[:1], BROKERS[0]), 3)
+    assert needs_raft_check(quorum(BROKERS, BROKERS, ""), 3)
+    assert needs_raft_check(quorum(BROKERS, BROKERS, BROKERS[0], "down"), 3)
+    assert not needs_raft_check(classic([], []), 3)
 
 
 def member(node: str, state: str, index: object = "") -> dict[str, object]:
     return {"Node Name": node, "Raft State": state, "Log Index": index, "Commit Index": index}
 
 
-DEAD = "queue q is dead: its members"
+UNAVAILABLE = "queue q is unavailable: no leader and empty Raft logs on"
 
 
 @pytest.mark.parametrize(
@@ -94,30 +94,30 @@ DEAD = "queue q is dead: its members"
     [
         ([member("a", "leader", 5), member("b", "noproc"), member("c", "follower", 0)], []),
         ([], []),
-        ([member("a", "follower", 0)], [f"{DEAD} a have never held anything (index 0)"]),
+        ([member("a", "follower", 0)], [f"{UNAVAILABLE} a"]),
         (
             [member("a", "follower", 0), member("b", "noproc")],
-            [f"{DEAD} a, b have never held anything (index 0)"],
+            [f"{UNAVAILABLE} a, b"],
         ),
         ([member("a", "follower", 9), member("b", "noproc")], ["queue q has no leader: a follower, b noproc"]),
         ([member("a", "noproc"), member("b", "noproc")], ["queue q has no leader: a noproc, b noproc"]),
         ([{"Node Name": "a", "Raft State": "follower", "Last Log Index": 4}], ["queue q has no leader: a follower"]),
     ],
 )
-def test_a_queue_that_looks_alive_and_is_dead_is_known(rows: list[dict[str, object]], expected: list[str]) -> None:
-    assert members_say("q", rows) == expected
+def test_raft_problems(rows: list[dict[str, object]], expected: list[str]) -> None:
+    assert raft_problems("q", rows) == expected
 
 
-def test_many_queues_make_one_phrase_for_each_kind_the_worst_first() -> None:
-    found = [(UNSYNCHRONISED, "a"), (LEADERLESS, "b"), (UNSYNCHRONISED, "c"), (UNSYNCHRONISED, "d")]
-    assert summary(found) == [
+def test_summary_groups_queues_by_problem_in_order_of_severity() -> None:
+    problems = [(UNSYNCHRONISED, "a"), (LEADERLESS, "b"), (UNSYNCHRONISED, "c"), (UNSYNCHRONISED, "d")]
+    assert summarise(problems) == [
         "queues without a leader: b",
-        "queues with a mirror that is not synchronised: a and 2 more",
+        "queues with unsynchronised mirrors: a and 2 more",
     ]
-    assert summary([]) == []
+    assert summarise([]) == []
 
 
-def test_what_a_status_says() -> None:
+def test_cluster_status_problems() -> None:
     status = {
         "partitions": {"rabbit@n1": ["rabbit@n2"]},
         "alarms": ["disk"],
@@ -125,11 +125,14 @@ def test_what_a_status_says() -> None:
         "running_nodes": ["rabbit@n1"],
         "maintenance_status": {"rabbit@n1": "not under maintenance", "rabbit@n2": "under maintenance"},
     }
-    assert serving(status) == ["partitions: {'rabbit@n1': ['rabbit@n2']}", "alarms: ['disk']"]
-    assert away(status, THREE) == ["members not running: rabbit@n2", "not members of the cluster: rabbit@n3"]
-    assert maintained(status) == ["rabbit@n2 is in maintenance mode"]
-    whole = {"partitions": {}, "alarms": [], "disk_nodes": THREE, "running_nodes": THREE}
-    assert (serving(whole), away(whole, THREE), maintained(whole)) == ([], [], [])
+    assert service_problems(status) == ["partitions: {'rabbit@n1': ['rabbit@n2']}", "alarms: ['disk']"]
+    assert missing_members(status, BROKERS) == [
+        "members not running: rabbit@n2",
+        "not members of the cluster: rabbit@n3",
+    ]
+    assert maintenance_problems(status) == ["rabbit@n2 is in RabbitMQ maintenance mode"]
+    healthy = {"partitions": {}, "alarms": [], "disk_nodes": BROKERS, "running_nodes": BROKERS}
+    assert (service_problems(healthy), missing_members(healthy, BROKERS), maintenance_problems(healthy)) == ([], [], [])
 
 
 def test_certificates_about_to_expire() -> None:
@@ -140,6 +143,6 @@ def test_certificates_about_to_expire() -> None:
         "cacertfile_expires_on": [],
         "port": 5671,
     }
-    said = json.dumps({"expired": [listener, {**listener, "port": 15671}], "result": "error"})
-    assert expiring(said) == ["the certificate /etc/c.pem expires on 2026-12-03 18:34:02"]
-    assert expiring('{"result":"ok"}') == expiring("Error: unable to connect") == []
+    output = json.dumps({"expired": [listener, {**listener, "port": 15671}], "result": "error"})
+    assert expiring_certificates(output) == ["the certificate /etc/c.pem expires on 2026-12-03 18:34:02"]
+    assert expiring_certificates('{"result":"ok"}') == expiring_certificates("Error: unable to connect") == []

@@ -1,4 +1,4 @@
-"""RabbitMQ's definitions: imported once and on change, kept secret, and no reason for a broker to stay down."""
+"""The definitions file is imported initially and on change, stays secret, and never blocks a member's start."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from quorate.agents.rabbitmq.definitions import superseded
+from quorate.agents.rabbitmq.definitions import replaces_guest
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_PERM, SUCCESS
 from tests.support.fake_host import AMQP_START, FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states, started
@@ -21,11 +21,11 @@ def cluster() -> FakeCluster:
     return FakeCluster(("n1", "n2", "n3"))
 
 
-def formed(cluster: FakeCluster, text: str = TEXT, **given: str) -> RabbitNode:
+def formed(cluster: FakeCluster, text: str = TEXT, **params: str) -> RabbitNode:
     node = RabbitNode(cluster)
     node.host.files.put(PATH, text, 0o600)
     publish_states(cluster, n2="fresh", n3="fresh")
-    assert node.act("start", definitions=PATH, **given) == (SUCCESS, "")
+    assert node.act("start", definitions=PATH, **params) == (SUCCESS, "")
     return node
 
 
@@ -45,9 +45,9 @@ def imports(node: RabbitNode) -> int:
         ({}, False),
     ],
 )
-def test_the_guest_goes_only_when_another_administrator_comes(users: object, expected: bool) -> None:
-    assert superseded({"users": users}) == expected
-    assert not superseded({})
+def test_guest_is_replaced_only_by_another_administrator(users: object, expected: bool) -> None:
+    assert replaces_guest({"users": users}) == expected
+    assert not replaces_guest({})
 
 
 def test_definitions_are_imported_before_the_policy_and_once(cluster: FakeCluster) -> None:
@@ -57,8 +57,8 @@ def test_definitions_are_imported_before_the_policy_and_once(cluster: FakeCluste
     for action, depth in (("reload-agent", 0), ("monitor", 20), ("monitor", 10)):
         assert node.act(action, depth=depth, definitions=PATH, vhosts="/ /nova") == (SUCCESS, "")
     assert imports(node) == 1
-    holding = [path for path, content in node.host.files.content.items() if b"password_hash" in content]
-    assert holding == [PATH], "no copy is left"
+    copies = [path for path, content in node.host.files.content.items() if b"password_hash" in content]
+    assert copies == [PATH], "no copy is left"
 
 
 @pytest.mark.parametrize("action", ["reload-agent", "monitor"])
@@ -70,7 +70,7 @@ def test_a_changed_file_is_imported(cluster: FakeCluster, action: str) -> None:
     assert imports(node) == 2
 
 
-def test_what_was_imported_survives_a_restart_and_not_a_new_data_directory(cluster: FakeCluster) -> None:
+def test_import_is_repeated_for_a_new_database_but_not_after_a_restart(cluster: FakeCluster) -> None:
     node = formed(cluster)
 
     def restart() -> None:
@@ -96,40 +96,40 @@ BAD = [
 ]
 
 
-@pytest.mark.parametrize(("text", "mode", "rc", "words"), BAD)
-def test_without_a_usable_file_no_cluster_is_founded(
-    cluster: FakeCluster, text: str | None, mode: int, rc: int, words: str
+@pytest.mark.parametrize(("text", "mode", "rc", "message"), BAD)
+def test_unusable_file_prevents_forming_a_cluster(
+    cluster: FakeCluster, text: str | None, mode: int, rc: int, message: str
 ) -> None:
     node = RabbitNode(cluster)
     if text is not None:
         node.host.files.put(PATH, text, mode)
     publish_states(cluster, n2="fresh", n3="fresh")
     for action in ("start", "validate-all"):
-        got, reason = node.act(action, definitions=PATH)
-        assert got == rc
-        assert words in reason
+        actual_rc, reason = node.act(action, definitions=PATH)
+        assert actual_rc == rc
+        assert message in reason
         assert "sesame" not in reason
     assert node.host.spawned == []
     assert "form" not in [value for _, _, value in cluster.history]
 
 
-@pytest.mark.parametrize(("text", "mode", "rc", "words"), BAD)
-def test_a_broker_with_data_starts_without_a_usable_file_and_says_so(
-    cluster: FakeCluster, text: str | None, mode: int, rc: int, words: str
+@pytest.mark.parametrize(("text", "mode", "rc", "message"), BAD)
+def test_member_starts_with_an_unusable_file_and_reports_it(
+    cluster: FakeCluster, text: str | None, mode: int, rc: int, message: str
 ) -> None:
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
     if text is not None:
         node.host.files.put(PATH, text, mode)
     assert node.act("start", definitions=PATH) == (SUCCESS, "")
-    assert any(line.startswith("WARNING: start: ") and words in line for line in node.log.lines)
-    got, reason = node.act("monitor", depth=20, definitions=PATH)
-    assert got == DEGRADED
-    assert words in reason
+    assert any(line.startswith("WARNING: start: ") and message in line for line in node.log.lines)
+    actual_rc, reason = node.act("monitor", depth=20, definitions=PATH)
+    assert actual_rc == DEGRADED
+    assert message in reason
     assert imports(node) == 0
 
 
-def test_definitions_that_the_broker_refuses_are_said_without_content_and_tried_again(
+def test_failed_import_is_reported_without_content_and_retried(
     cluster: FakeCluster,
 ) -> None:
     node = RabbitNode(cluster)
@@ -137,9 +137,9 @@ def test_definitions_that_the_broker_refuses_are_said_without_content_and_tried_
     node.host.files.put(PATH, TEXT, 0o600)
     publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", definitions=PATH) == (SUCCESS, "")
-    got, reason = node.act("monitor", depth=20, definitions=PATH)
-    assert (got, imports(node)) == (DEGRADED, 2)
-    assert "did not take the definitions in /etc/quorate/definitions.json (exit status 70)" in reason
+    actual_rc, reason = node.act("monitor", depth=20, definitions=PATH)
+    assert (actual_rc, imports(node)) == (DEGRADED, 2)
+    assert "Cannot import definitions from /etc/quorate/definitions.json (exit status 70)" in reason
     assert not any("sesame" in line for line in [reason, *node.log.lines])
     assert node.users == {"guest"}
     node.refuses_definitions = False
@@ -147,12 +147,12 @@ def test_definitions_that_the_broker_refuses_are_said_without_content_and_tried_
     assert node.users == {"nova", "root"}
 
 
-def test_the_content_is_no_argument(cluster: FakeCluster) -> None:
+def test_content_never_appears_on_a_command_line(cluster: FakeCluster) -> None:
     node = formed(cluster)
-    assert not any("sesame" in word for argv in node.host.ran for word in argv)
+    assert not any("sesame" in arg for argv in node.host.ran for arg in argv)
 
 
-def test_without_the_parameter_users_are_left(cluster: FakeCluster) -> None:
+def test_users_are_unchanged_without_the_parameter(cluster: FakeCluster) -> None:
     node = started(cluster)
     assert node.users == {"guest"}
     assert not node.calls_to("list_users")

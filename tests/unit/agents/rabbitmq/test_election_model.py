@@ -1,4 +1,4 @@
-"""Who goes first after outages of RabbitMQ's brokers: every order of ends and returns of three, samples of five."""
+"""Model checks of the boot elections: exhaustive for three brokers, randomised for five."""
 
 from __future__ import annotations
 
@@ -10,132 +10,146 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from quorate.agents.rabbitmq.absent_nodes import Claim, precedence, succession
+from quorate.agents.rabbitmq.election import elect_after_outage, elect_without_absent
+from quorate.agents.rabbitmq.state import Candidate
 
 PEERS = ("n1", "n2", "n3")
-EVERYBODY = frozenset(range(3))
-# By how much each broker's clock is wrong, up to what can make a difference: which is ahead of which.
+ALL_NODES = frozenset(range(3))
+# Clock offsets per broker. Only their order matters.
 CLOCKS = [clocks for clocks in product(range(3), repeat=3) if set(clocks) == set(range(max(clocks) + 1))]
 
-# One broker: whether it runs, the last message that it has, when it wrote that, and whom it saw run last.
+# (is running, last stored message, time of that write, the brokers it last saw running)
 Node = tuple[bool, int, int, frozenset[int]]
 # All brokers, the last message that was confirmed, and the time.
 State = tuple[tuple[Node, ...], int, int]
 
 
-def groups(nodes: frozenset[int], least: int = 1) -> Iterator[frozenset[int]]:
-    sizes = range(least, len(nodes) + 1)
+def subsets(nodes: frozenset[int], min_size: int = 1) -> Iterator[frozenset[int]]:
+    sizes = range(min_size, len(nodes) + 1)
     return map(frozenset, chain.from_iterable(combinations(sorted(nodes), size) for size in sizes))
 
 
-def brief(state: State) -> State:
-    """The same with the smallest numbers: only their order matters."""
+def normalise(state: State) -> State:
+    """Replace message numbers and times by their ranks, which makes the state space finite."""
     nodes, message, now = state
     messages = sorted({message, *(node[1] for node in nodes)})
     times = sorted({now, *(node[2] for node in nodes)})
-    short = tuple((runs, messages.index(stored), times.index(when), saw) for runs, stored, when, saw in nodes)
-    return short, messages.index(message), times.index(now)
+    ranked = tuple((runs, messages.index(stored), times.index(when), view) for runs, stored, when, view in nodes)
+    return ranked, messages.index(message), times.index(now)
 
 
 def running(nodes: tuple[Node, ...]) -> frozenset[int]:
     return frozenset(number for number, node in enumerate(nodes) if node[0])
 
 
-def seen(nodes: tuple[Node, ...]) -> tuple[Node, ...]:
-    """Those that run see who does."""
-    there = running(nodes)
-    return tuple((True, *node[1:3], there) if node[0] else node for node in nodes)
+def update_views(nodes: tuple[Node, ...]) -> tuple[Node, ...]:
+    """Let each running broker see which brokers are running."""
+    up = running(nodes)
+    return tuple((True, *node[1:3], up) if node[0] else node for node in nodes)
 
 
-def following(state: State) -> Iterator[State]:
-    """What can come next: a message is confirmed while most run, some end together, one is cut off or comes back."""
+def successors(state: State) -> Iterator[State]:
+    """Yield the states after one event: a confirmed message, a stop, an isolation or a restart."""
     nodes, message, now = state
-    there = running(nodes)
-    if len(there) > 1:
-        written = (True, message + 1, now + 1)
-        yield tuple((*written, node[3]) if node[0] else node for node in nodes), message + 1, now + 1
-    for gone in groups(there):
+    up = running(nodes)
+    if len(up) > 1:
+        last_write = (True, message + 1, now + 1)
+        yield tuple((*last_write, node[3]) if node[0] else node for node in nodes), message + 1, now + 1
+    for stopping in subsets(up):
         yield (
-            seen(tuple((False, *node[1:]) if number in gone else node for number, node in enumerate(nodes))),
+            update_views(
+                tuple((False, *node[1:]) if number in stopping else node for number, node in enumerate(nodes))
+            ),
             message,
             now,
         )
-    for one in there if len(there) > 2 else ():
-        # It is cut off, and pauses. What it writes down is that the others have left.
-        cut = (False, *nodes[one][1:3], frozenset({one}))
-        yield seen(tuple(cut if number == one else node for number, node in enumerate(nodes))), message, now
-    for one in EVERYBODY - there if there else ():
-        back = (True, message, now, EVERYBODY)
-        yield seen(tuple(back if number == one else node for number, node in enumerate(nodes))), message, now
+    for one in up if len(up) > 2 else ():
+        # An isolated broker pauses and records that the others have left.
+        isolated = (False, *nodes[one][1:3], frozenset({one}))
+        yield (
+            update_views(tuple(isolated if number == one else node for number, node in enumerate(nodes))),
+            message,
+            now,
+        )
+    for one in ALL_NODES - up if up else ():
+        restarted = (True, message, now, ALL_NODES)
+        yield (
+            update_views(tuple(restarted if number == one else node for number, node in enumerate(nodes))),
+            message,
+            now,
+        )
 
 
-def parted(nodes: tuple[Node, ...], here: frozenset[int]) -> bool:
-    """Whether two of those that are *here* have each seen the other one leave."""
-    return any(one not in nodes[other][3] and other not in nodes[one][3] for one, other in combinations(here, 2))
+def saw_each_other_stop(nodes: tuple[Node, ...], present: frozenset[int]) -> bool:
+    return any(one not in nodes[other][3] and other not in nodes[one][3] for one, other in combinations(present, 2))
 
 
-def judge(state: State, clocks: tuple[int, ...]) -> None:
-    """Nobody runs. With whom there is a quorum: who goes first at once, or when the others are given up, has it all."""
+def check_elections(state: State, clocks: tuple[int, ...]) -> None:
+    """After a total outage, check that every quorate subset elects a node with the newest messages."""
     nodes, message, _ = state
 
-    def claims(here: frozenset[int], given_up: frozenset[str]) -> dict[str, str]:
+    def candidate_states(present: frozenset[int], timed_out: frozenset[str]) -> dict[str, str]:
         return {
-            PEERS[number]: Claim(
+            PEERS[number]: Candidate(
                 1000.0 * clocks[number] + nodes[number][2] + 1,
-                given_up,
-                frozenset(PEERS[other] for other in EVERYBODY - nodes[number][3]),
+                timed_out,
+                frozenset(PEERS[other] for other in ALL_NODES - nodes[number][3]),
             ).encode()
-            for number in here
+            for number in present
         }
 
-    for here in groups(EVERYBODY, 2):
-        said = claims(here, frozenset())
-        actions = {number: precedence(PEERS[number], PEERS, said).action for number in here}
-        lead = [number for number, action in actions.items() if action == "lead"]
-        assert len(lead) <= 1, state
+    for present in subsets(ALL_NODES, 2):
+        states = candidate_states(present, frozenset())
+        actions = {number: elect_after_outage(PEERS[number], PEERS, states).action for number in present}
+        winners = [number for number, action in actions.items() if action == "force-boot"]
+        assert len(winners) <= 1, state
         assert set(actions.values()) != {"wait"}, state
-        assert all(nodes[number][1] == message for number in lead), state
-        lost = frozenset(PEERS[number] for number in EVERYBODY - here)
-        if lost:
-            said = claims(here, lost)
-            (first,) = [number for number in here if succession(PEERS[number], PEERS, said).action == "succeed"]
-            best = nodes[first][1] == max(nodes[number][1] for number in here)
-            # Of two that saw each other leave, one started again since: only the time of their last words tells which.
-            assert best or (len(set(clocks)) > 1 and parted(nodes, here)), state
+        assert all(nodes[number][1] == message for number in winners), state
+        absent = frozenset(PEERS[number] for number in ALL_NODES - present)
+        if absent:
+            states = candidate_states(present, absent)
+            (first,) = [
+                number
+                for number in present
+                if elect_without_absent(PEERS[number], PEERS, states).action == "forget-absent"
+            ]
+            best = nodes[first][1] == max(nodes[number][1] for number in present)
+            # If two saw each other stop, only their clocks can tell which one was restarted in between.
+            assert best or (len(set(clocks)) > 1 and saw_each_other_stop(nodes, present)), state
 
 
 @pytest.mark.parametrize("clocks", CLOCKS)
-def test_whoever_goes_first_has_every_confirmed_message(clocks: tuple[int, ...]) -> None:
-    """All states that three brokers can come to, in whatever order they end and return, however long that takes."""
-    new = [brief((((True, 0, 0, EVERYBODY),) * 3, 0, 0))]
+def test_elected_node_has_every_confirmed_message(clocks: tuple[int, ...]) -> None:
+    """Explore every state that three brokers can reach."""
+    new = [normalise((((True, 0, 0, ALL_NODES),) * 3, 0, 0))]
     known = set(new)
     while new:
         state = new.pop()
         if not running(state[0]):
-            judge(state, clocks)
-        for each in map(brief, following(state)):
+            check_elections(state, clocks)
+        for each in map(normalise, successors(state)):
             if each not in known:
                 known.add(each)
                 new.append(each)
     assert len(known) > 100
 
 
-# --- five
+# --- five brokers
 
 
 class Broker:
-    """*stored* is the last message that it has, and *saw* who ran when it ended; its clock is *ahead* (s)."""
+    """*stored* is its last message, and *view* the brokers it last saw running. *clock_offset* is in seconds."""
 
-    def __init__(self, ahead: float, everybody: frozenset[str]) -> None:
-        self.ahead = ahead
+    def __init__(self, clock_offset: float, all_nodes: frozenset[str]) -> None:
+        self.clock_offset = clock_offset
         self.runs = True
         self.stored = 0
-        self.written = 0.0
-        self.saw = everybody
+        self.last_write = 0.0
+        self.view = all_nodes
 
 
 class Outages(RuleBasedStateMachine):
-    """Brokers end and return one by one while messages are confirmed, until none runs, or most are back after that.
+    """Brokers stop and restart while messages are confirmed. Each total outage is followed by an election.
 
     A message reaches every broker that runs, and is confirmed only while most of them do (``pause_minority``).
     """
@@ -144,16 +158,16 @@ class Outages(RuleBasedStateMachine):
 
     @initialize(data=st.data())
     def begin(self, data: st.DataObject) -> None:
-        everybody = frozenset(self.names)
+        all_nodes = frozenset(self.names)
         self.now, self.message = 1000.0, 0
-        self.brokers = {name: Broker(data.draw(st.integers(-99, 99)), everybody) for name in self.names}
+        self.brokers = {name: Broker(data.draw(st.integers(-99, 99)), all_nodes) for name in self.names}
 
     def running(self) -> frozenset[str]:
         return frozenset(name for name, broker in self.brokers.items() if broker.runs)
 
-    def see(self) -> None:
+    def update_views(self) -> None:
         for name in self.running():
-            self.brokers[name].saw = self.running()
+            self.brokers[name].view = self.running()
 
     @rule()
     def confirm(self) -> None:
@@ -162,54 +176,56 @@ class Outages(RuleBasedStateMachine):
             self.message += 1
             for name in self.running():
                 broker = self.brokers[name]
-                broker.stored, broker.written = self.message, self.now + broker.ahead
+                broker.stored, broker.last_write = self.message, self.now + broker.clock_offset
 
     @rule(together=st.data())
-    def end(self, together: st.DataObject) -> None:
+    def stop(self, together: st.DataObject) -> None:
         if self.running():
-            gone = together.draw(st.sets(st.sampled_from(sorted(self.running())), min_size=1))
-            for name in gone:
+            stopping = together.draw(st.sets(st.sampled_from(sorted(self.running())), min_size=1))
+            for name in stopping:
                 self.brokers[name].runs = False
-            self.see()
+            self.update_views()
 
     @rule(data=st.data())
-    def come_back(self, data: st.DataObject) -> None:
-        """To the others, if one runs; else with enough others for a quorum."""
-        away = sorted(set(self.names) - self.running())
-        if not away:
+    def restart(self, data: st.DataObject) -> None:
+        """Restart one broker or, after a total outage, enough brokers for a quorum."""
+        stopped = sorted(set(self.names) - self.running())
+        if not stopped:
             return
         if self.running():
-            one = self.brokers[data.draw(st.sampled_from(away))]
-            one.runs, one.stored, one.written = True, self.message, self.now + one.ahead
-            self.see()
+            one = self.brokers[data.draw(st.sampled_from(stopped))]
+            one.runs, one.stored, one.last_write = True, self.message, self.now + one.clock_offset
+            self.update_views()
             return
-        here = data.draw(st.sets(st.sampled_from(away), min_size=len(self.names) // 2 + 1))
-        lost = frozenset(self.names) - here
-        self.first_of(here, lost)
+        present = data.draw(st.sets(st.sampled_from(stopped), min_size=len(self.names) // 2 + 1))
+        absent = frozenset(self.names) - present
+        self.check_elections(present, absent)
         self.message = 0
         for broker in self.brokers.values():
             broker.runs, broker.stored = True, 0
-        self.see()
+        self.update_views()
 
-    def first_of(self, here: set[str], lost: frozenset[str]) -> None:
-        """Who goes first at once, or when the *lost* are given up, has every message that anybody has who is there."""
+    def check_elections(self, present: set[str], absent: frozenset[str]) -> None:
+        """Check that the winner has the newest messages, both before and after the *absent* nodes time out."""
 
-        def claims(given_up: frozenset[str]) -> dict[str, str]:
-            brokers = {name: self.brokers[name] for name in here}
+        def candidate_states(timed_out: frozenset[str]) -> dict[str, str]:
+            brokers = {name: self.brokers[name] for name in present}
             return {
-                name: Claim(broker.written or 1.0, given_up, frozenset(self.names) - broker.saw).encode()
+                name: Candidate(broker.last_write or 1.0, timed_out, frozenset(self.names) - broker.view).encode()
                 for name, broker in brokers.items()
             }
 
-        said = claims(frozenset())
-        lead = [name for name in here if precedence(name, self.names, said).action == "lead"]
-        assert len(lead) <= 1
-        for name in lead:
-            assert self.brokers[name].stored == self.message, "with all that was ever confirmed"
-        if lost:
-            said = claims(lost)
-            (first,) = [name for name in here if succession(name, self.names, said).action == "succeed"]
-            assert self.brokers[first].stored == max(self.brokers[name].stored for name in here)
+        states = candidate_states(frozenset())
+        winners = [name for name in present if elect_after_outage(name, self.names, states).action == "force-boot"]
+        assert len(winners) <= 1
+        for name in winners:
+            assert self.brokers[name].stored == self.message, "the winner must have every confirmed message"
+        if absent:
+            states = candidate_states(absent)
+            (first,) = [
+                name for name in present if elect_without_absent(name, self.names, states).action == "forget-absent"
+            ]
+            assert self.brokers[first].stored == max(self.brokers[name].stored for name in present)
 
 
 TestOutagesOfFive = Outages.TestCase

@@ -1,4 +1,4 @@
-"""How RabbitMQ's cluster comes to be: literal cases, and every order of events on three nodes."""
+"""Forming a RabbitMQ cluster: examples, properties, and a state machine of three nodes."""
 
 from __future__ import annotations
 
@@ -8,66 +8,69 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from quorate.agents.rabbitmq.datadir import MEMBERS, RUNNING, SCHEMA, DataDirectory
-from quorate.agents.rabbitmq.election import DATA, FORM, FRESH, RUN, decide
+from quorate.agents.rabbitmq.election import decide
 from quorate.agents.rabbitmq.environment import NodeEnv
+from quorate.agents.rabbitmq.state import DATA, FORM, FRESH, RUN
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode
 
 PEERS = ("n1", "n2", "n3")
 
 
-def action(me: str, said: dict[str, str], fresh: bool = True, quorate: bool = True) -> str:
-    return decide(me, PEERS, said, fresh=fresh, quorate=quorate).action
+def action(me: str, states: dict[str, str], fresh: bool = True, quorate: bool = True) -> str:
+    return decide(me, PEERS, states, fresh=fresh, quorate=quorate).action
 
 
 @pytest.mark.parametrize(
-    ("me", "said", "expected"),
+    ("me", "states", "expected"),
     [
         ("n1", {"n1": FRESH, "n2": FRESH, "n3": FRESH}, "form"),
         ("n2", {"n1": FRESH, "n2": FRESH, "n3": FRESH}, "wait"),
         ("n3", {"n1": FRESH, "n2": FRESH, "n3": FRESH}, "wait"),
-        # One has not spoken: it may hold data.
+        # A peer without a state may have data.
         ("n1", {"n1": FRESH, "n2": FRESH}, "wait"),
         ("n1", {"n1": FRESH}, "wait"),
         ("n1", {}, "wait"),
-        # Somebody holds data, or forms.
+        # A peer has data or is bootstrapping.
         ("n1", {"n1": FRESH, "n2": DATA, "n3": FRESH}, "wait"),
         ("n2", {"n1": FORM, "n2": FRESH, "n3": FRESH}, "wait"),
-        # Somebody runs.
+        # A peer is running.
         ("n1", {"n1": FRESH, "n2": FRESH, "n3": RUN}, "join"),
         ("n1", {"n1": FRESH, "n2": RUN}, "join"),
         ("n1", {"n1": FRESH, "n2": DATA, "n3": RUN}, "join"),
-        # Its own last word is no peer's.
+        # The node ignores its own stale state.
         ("n1", {"n1": RUN, "n2": FRESH, "n3": FRESH}, "form"),
-        # A word from a later version of the agent is not 'fresh', and not data either.
+        # An unknown status from a later agent version does not count as data.
         ("n1", {"n1": FRESH, "n2": FRESH, "n3": "resting"}, "form"),
     ],
 )
-def test_decisions_of_a_fresh_node(me: str, said: dict[str, str], expected: str) -> None:
-    assert action(me, said) == expected
+def test_decisions_of_a_fresh_node(me: str, states: dict[str, str], expected: str) -> None:
+    assert action(me, states) == expected
 
 
-words = st.sampled_from([FRESH, DATA, FORM, RUN])
+statuses = st.sampled_from([FRESH, DATA, FORM, RUN])
 
 
-@given(st.dictionaries(st.sampled_from(PEERS), words), st.sampled_from(PEERS), st.booleans())
-def test_a_node_with_data_starts_with_it_unless_another_one_forms(said: dict[str, str], me: str, quorate: bool) -> None:
-    forming = FORM in [word for name, word in said.items() if name != me]
-    assert action(me, said, fresh=False, quorate=quorate) == ("wait" if forming else "rejoin")
+@given(st.dictionaries(st.sampled_from(PEERS), statuses), st.sampled_from(PEERS), st.booleans())
+def test_a_node_with_data_starts_with_it_unless_another_one_forms(
+    states: dict[str, str], me: str, quorate: bool
+) -> None:
+    forming = FORM in [status for name, status in states.items() if name != me]
+    assert action(me, states, fresh=False, quorate=quorate) == ("wait" if forming else "rejoin")
 
 
-@given(st.dictionaries(st.sampled_from(PEERS), words), st.sampled_from(PEERS), st.booleans())
-def test_a_cluster_is_formed_only_over_fresh_peers(said: dict[str, str], me: str, quorate: bool) -> None:
-    decision = decide(me, PEERS, said, fresh=True, quorate=quorate)
+@given(st.dictionaries(st.sampled_from(PEERS), statuses), st.sampled_from(PEERS), st.booleans())
+def test_a_cluster_is_formed_only_over_fresh_peers(states: dict[str, str], me: str, quorate: bool) -> None:
+    decision = decide(me, PEERS, states, fresh=True, quorate=quorate)
     if decision.action == "form":
         assert quorate
         assert me == PEERS[0]
-        assert {said.get(name) for name in PEERS if name != me} == {FRESH}
+        assert {states.get(name) for name in PEERS if name != me} == {FRESH}
     if decision.action == "join":
-        assert decision.peers == tuple(n for n in PEERS if n != me and said.get(n) == RUN)
+        assert decision.peers == tuple(n for n in PEERS if n != me and states.get(n) == RUN)
         assert decision.peers
     if decision.action == "wait":
-        assert decision.why
+        assert decision.reason
 
 
 def test_joining_needs_no_quorum_but_forming_does() -> None:
@@ -82,7 +85,7 @@ class Node:
         self.disk = disk
         self.stage = "off"
         self.peers: tuple[str, ...] = ()
-        self.seen = 0
+        self.delivered = 0
         # State files with replaced content; None for a missing file.
         self.damage: dict[str, str | None] = {}
 
@@ -103,10 +106,10 @@ class Node:
 
 
 class Forming(RuleBasedStateMachine):
-    """Three nodes, each acting on what has been delivered to it so far of one totally ordered list of words.
+    """Three nodes, each acting on the part of a totally ordered attribute log that it has received so far.
 
-    A crash leaves the last word standing until Pacemaker cleans up; a 'run' is believed only while the port answers.
-    A node that came up alone instead of joining sets its new data aside (not modelled: its death in between).
+    A crashed node's state remains until Pacemaker cleans up. 'run' is trusted only while the port answers. A node that
+    forms its own cluster instead of joining moves its new data aside. A crash during that step is not modelled.
     """
 
     def __init__(self) -> None:
@@ -114,22 +117,22 @@ class Forming(RuleBasedStateMachine):
         self.log: list[tuple[str, str]] = []
         self.nodes: dict[str, Node] = {}
         self.clusters = 1
-        self.wrong = ""
+        self.violation = ""
 
-    @initialize(held=st.tuples(*[st.booleans()] * 3))
-    def begin(self, held: tuple[bool, ...]) -> None:
-        for name, data in zip(PEERS, held, strict=True):
+    @initialize(has_data=st.tuples(*[st.booleans()] * 3))
+    def begin(self, has_data: tuple[bool, ...]) -> None:
+        for name, data in zip(PEERS, has_data, strict=True):
             self.nodes[name] = Node(1 if data else 0)
 
-    def write(self, name: str, word: str) -> None:
-        self.log.append((name, word))
+    def write(self, name: str, status: str) -> None:
+        self.log.append((name, status))
 
     def view(self, name: str) -> dict[str, str]:
-        said = dict(self.log[: self.nodes[name].seen])
-        return {n: w for n, w in said.items() if w and (w != RUN or n == name or self.nodes[n].up)}
+        states = dict(self.log[: self.nodes[name].delivered])
+        return {n: w for n, w in states.items() if w and (w != RUN or n == name or self.nodes[n].up)}
 
-    @rule(names=st.lists(st.sampled_from(PEERS), min_size=1, max_size=6), hears=st.booleans())
-    def go_on(self, names: list[str], hears: bool) -> None:
+    @rule(names=st.lists(st.sampled_from(PEERS), min_size=1, max_size=6), deliver=st.booleans())
+    def advance(self, names: list[str], deliver: bool) -> None:
         steps = {
             "off": self.publish,
             "waiting": self.decide,
@@ -137,14 +140,14 @@ class Forming(RuleBasedStateMachine):
             "rejoining": self.rejoin,
             "joining": self.join,
             "alone": self.set_aside,
-            "up": self.say_run,
+            "up": self.publish_run,
             "stopping": self.end_stop,
             "crashed": self.clean_up,
         }
         for name in names:
             node = self.nodes[name]
-            if hears:
-                node.seen = len(self.log)
+            if deliver:
+                node.delivered = len(self.log)
             if node.stage in steps:
                 steps[node.stage](name, node)
 
@@ -164,14 +167,14 @@ class Forming(RuleBasedStateMachine):
     def form(self, name: str, node: Node) -> None:
         holders = [n for n, other in self.nodes.items() if other.disk]
         if holders:
-            self.wrong = f"{name} forms a cluster, but {', '.join(holders)} has data"
+            self.violation = f"{name} forms a cluster, but {', '.join(holders)} has data"
         self.clusters += 1
         node.disk = self.clusters
         node.stage = "up"
 
     def rejoin(self, name: str, node: Node) -> None:
         if SCHEMA in node.damage:
-            self.wrong = f"{name} boots without its schema, which erases its tables"
+            self.violation = f"{name} boots without its schema, which erases its tables"
         node.damage.clear()
         node.stage = "up"
 
@@ -186,7 +189,7 @@ class Forming(RuleBasedStateMachine):
     def set_aside(self, name: str, node: Node) -> None:
         node.stage = "waiting"
 
-    def say_run(self, name: str, node: Node) -> None:
+    def publish_run(self, name: str, node: Node) -> None:
         self.write(name, RUN)
         node.stage = "running"
 
@@ -220,20 +223,20 @@ class Forming(RuleBasedStateMachine):
 
     @invariant()
     def one_cluster(self) -> None:
-        assert not self.wrong, self.wrong
+        assert not self.violation, self.violation
         assert len({node.disk for node in self.nodes.values()} - {0}) <= 1
 
     def teardown(self) -> None:
-        """However it came here, with everybody started and everything heard all end up in one cluster."""
+        """From any state, all nodes end up in one cluster once they are started and all updates are delivered."""
         if not self.nodes:
             return
         for name in PEERS:
             # The operator restores a lost schema.
             self.nodes[name].damage.pop(SCHEMA, None)
             if self.nodes[name].stage == "stopping":
-                self.go_on([name], True)
+                self.advance([name], True)
         for _ in range(12):
-            self.go_on(list(PEERS), True)
+            self.advance(list(PEERS), True)
         assert {node.stage for node in self.nodes.values()} == {"running"}
         assert len({node.disk for node in self.nodes.values()}) == 1
         self.one_cluster()
@@ -243,7 +246,7 @@ Forming.TestCase.settings = settings(max_examples=150, stateful_step_count=25)
 TestEveryOrderOfEvents = Forming.TestCase
 
 
-def test_the_machine_knows_a_second_cluster() -> None:
+def test_model_detects_a_second_cluster() -> None:
     machine = Forming()
     machine.begin((False, True, False))
     machine.form("n1", machine.nodes["n1"])

@@ -1,4 +1,4 @@
-"""How RabbitMQ's queues are replicated: the policy, the default queue type, what a broker does in a partition."""
+"""The mirroring policy, the default queue type and the partition handling mode."""
 
 from __future__ import annotations
 
@@ -6,16 +6,13 @@ import json
 
 import pytest
 
+from quorate.agents.rabbitmq.cluster_status import version_of
 from quorate.agents.rabbitmq.policies import (
-    CLEAR,
-    KEEP,
     NAME,
     PRIORITY,
-    SET,
+    mirror_definition,
     overriding_without_mirrors,
-    release,
-    step,
-    wanted,
+    required_change,
 )
 from quorate.lib.rc import ERR_CONFIGURED, SUCCESS
 from tests.support.fake_host import FakeCluster
@@ -39,8 +36,8 @@ ALL = {"ha-mode": "all", "ha-sync-mode": "automatic"}
         ("none", "automatic", None),
     ],
 )
-def test_the_definition_of_the_policy(mirror: str, sync: str, expected: dict[str, object] | None) -> None:
-    assert wanted(mirror, 2, sync) == expected
+def test_mirror_definition(mirror: str, sync: str, expected: dict[str, object] | None) -> None:
+    assert mirror_definition(mirror, 2, sync) == expected
 
 
 OURS: dict[str, object] = {"name": NAME, "pattern": ".*", "definition": ALL, "apply-to": "queues", "priority": PRIORITY}
@@ -49,22 +46,22 @@ OURS: dict[str, object] = {"name": NAME, "pattern": ".*", "definition": ALL, "ap
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ({}, KEEP),
-        ({"definition": json.dumps(ALL)}, KEEP),
-        ({"pattern": "^x"}, SET),
-        ({"definition": {"ha-mode": "all"}}, SET),
-        ({"apply-to": "exchanges"}, SET),
-        ({"priority": 0}, SET),
-        ({"name": "another"}, SET),
+        ({}, "keep"),
+        ({"definition": json.dumps(ALL)}, "keep"),
+        ({"pattern": "^x"}, "set"),
+        ({"definition": {"ha-mode": "all"}}, "set"),
+        ({"apply-to": "exchanges"}, "set"),
+        ({"priority": 0}, "set"),
+        ({"name": "another"}, "set"),
     ],
 )
-def test_what_is_done_for_the_policy(change: dict[str, object], expected: str) -> None:
-    has = [{**OURS, **change}, {"name": "x", "pattern": ".*"}]
-    assert step(has, ".*", ALL) == expected
-    assert step(has, ".*", None) == (KEEP if "name" in change else CLEAR)
+def test_required_change(change: dict[str, object], expected: str) -> None:
+    rows = [{**OURS, **change}, {"name": "x", "pattern": ".*"}]
+    assert required_change(rows, ".*", ALL) == expected
+    assert required_change(rows, ".*", None) == ("keep" if "name" in change else "clear")
 
 
-def test_an_operator_s_policy_that_outranks_ours_is_known() -> None:
+def test_overriding_policies_are_detected() -> None:
     rows: list[dict[str, object]] = [
         OURS,
         {"name": "ttl", "apply-to": "queues", "priority": 0},
@@ -78,7 +75,7 @@ def test_an_operator_s_policy_that_outranks_ours_is_known() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("status", "expected"),
     [
         ({"versions": {"rabbit@n1": {"rabbitmq_version": "4.0.5"}}}, (4, 0)),
         ({"versions": {"rabbit@n1": {"rabbitmq_version": "3.13.0-rc.1"}}}, (3, 13)),
@@ -87,11 +84,11 @@ def test_an_operator_s_policy_that_outranks_ours_is_known() -> None:
         ({}, (0, 0)),
     ],
 )
-def test_the_release_of_a_broker(said: dict[str, object], expected: tuple[int, int]) -> None:
-    assert release(said, "rabbit@n1") == expected
+def test_version_is_parsed(status: dict[str, object], expected: tuple[int, int]) -> None:
+    assert version_of(status, "rabbit@n1") == expected
 
 
-def test_a_changed_parameter_is_applied_by_a_reload_and_what_is_so_already_is_left(cluster: FakeCluster) -> None:
+def test_reload_applies_only_changed_parameters(cluster: FakeCluster) -> None:
     node = started(cluster)
     assert [(row["pattern"], json.loads(str(row["definition"]))) for row in node.policies] == [(PATTERN, ALL)]
     assert node.act("reload-agent") == (SUCCESS, "")
@@ -106,26 +103,26 @@ def test_a_changed_parameter_is_applied_by_a_reload_and_what_is_so_already_is_le
     assert node.policies == []
 
 
-def test_the_policy_is_set_in_every_virtual_host_that_is_named_and_a_missing_one_is_told(cluster: FakeCluster) -> None:
+def test_policy_is_set_in_listed_virtual_hosts_and_missing_ones_are_logged(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.vhosts = {"/": "undefined", "/nova": "undefined", "other": "undefined"}
     publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", vhosts="/ /nova cell1") == (SUCCESS, "")
     assert [row["vhost"] for row in node.policies] == ["/", "/nova"]
-    assert any("there is no virtual host 'cell1'" in line for line in node.log.lines)
+    assert any("Virtual host 'cell1' does not exist" in line for line in node.log.lines)
 
 
-def test_an_operator_s_policy_is_told_and_left(cluster: FakeCluster) -> None:
+def test_overriding_policy_is_logged_and_kept(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    theirs: dict[str, object] = {"name": "theirs", "pattern": "^x", "apply-to": "all", "priority": 5}
-    node.policies = [theirs]
+    operator_policy: dict[str, object] = {"name": "theirs", "pattern": "^x", "apply-to": "all", "priority": 5}
+    node.policies = [operator_policy]
     publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
-    assert node.policies[0] == theirs
+    assert node.policies[0] == operator_policy
     assert any(line.startswith("WARNING") and "theirs" in line for line in node.log.lines)
 
 
-def test_a_release_without_mirrored_queues_is_told_once_and_starts(cluster: FakeCluster) -> None:
+def test_rabbitmq_4_starts_with_a_warning_about_mirroring(cluster: FakeCluster) -> None:
     node = started(cluster, release="4.0.5")
     assert node.policies == []
     assert [line for line in node.log.lines if "RabbitMQ 4.0 has no mirrored queues" in line]
@@ -133,39 +130,39 @@ def test_a_release_without_mirrored_queues_is_told_once_and_starts(cluster: Fake
     assert not [line for line in quiet.log.lines if "WARNING" in line]
 
 
-def test_a_pattern_that_the_broker_refuses_is_told_and_restarts_nothing(cluster: FakeCluster) -> None:
+def test_invalid_pattern_is_logged_and_does_not_fail_the_reload(cluster: FakeCluster) -> None:
     node = started(cluster)
     assert node.act("reload-agent", mirror_pattern="(") == (SUCCESS, "")
     assert any("WARNING" in line and "rabbitmqctl set_policy: " in line for line in node.log.lines)
 
 
-def test_the_default_queue_type_where_the_release_has_it(cluster: FakeCluster) -> None:
+def test_default_queue_type_is_set(cluster: FakeCluster) -> None:
     node = started(cluster, release="3.13.7", default_queue_type="quorum")
     assert node.vhosts == {"/": "quorum"}
     assert node.act("reload-agent", default_queue_type="quorum") == (SUCCESS, "")
     assert len(node.calls_to("update_vhost_metadata")) == 1
 
 
-def test_the_default_queue_type_where_the_release_cannot_change_it(cluster: FakeCluster) -> None:
+def test_unsupported_default_queue_type_is_logged(cluster: FakeCluster) -> None:
     node = started(cluster, default_queue_type="quorum")
     assert node.vhosts == {"/": "undefined"}
     assert any("cannot be changed to quorum" in line for line in node.log.lines)
 
 
-def test_classic_is_what_a_virtual_host_has_that_was_never_told(cluster: FakeCluster) -> None:
+def test_undefined_default_queue_type_counts_as_classic(cluster: FakeCluster) -> None:
     node = started(cluster, default_queue_type="classic")
     assert not node.calls_to("update_vhost_metadata")
     assert not [line for line in node.log.lines if "WARNING" in line]
 
 
-def test_without_the_parameters_nobody_is_asked_for_types(cluster: FakeCluster) -> None:
+def test_default_queue_type_is_not_queried_without_the_parameter(cluster: FakeCluster) -> None:
     assert not started(cluster).calls_to("list_vhosts")
 
 
-def test_partition_handling_is_given_to_the_broker_and_words_are_checked(cluster: FakeCluster) -> None:
+def test_partition_handling_is_validated_and_passed_to_the_broker(cluster: FakeCluster) -> None:
     node = started(cluster, partition_handling="autoheal")
-    waits = ["-mnesia", "max_wait_for_decision", "60000"]
-    assert node.host.spawned[0][1:] == ["-rabbit", "cluster_partition_handling", "autoheal", *waits]
+    mnesia_flags = ["-mnesia", "max_wait_for_decision", "60000"]
+    assert node.host.spawned[0][1:] == ["-rabbit", "cluster_partition_handling", "autoheal", *mnesia_flags]
     rc, reason = node.act("start", partition_handling="pause_if_all_down")
     assert rc == ERR_CONFIGURED
     assert "partition_handling must be one of pause_minority, autoheal, ignore" in reason

@@ -14,14 +14,23 @@ from quorate.agents.rabbitmq.policies import PRIORITY
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states, started
-from tests.unit.agents.rabbitmq.test_absent import MARK, PEERS, removed, running, said_by
-from tests.unit.agents.rabbitmq.test_deaf import Node
+from tests.unit.agents.rabbitmq.test_orphaned_consumers import Node
+from tests.unit.agents.rabbitmq.test_start import (
+    MEMBERSHIP_ATTRIBUTE,
+    PEERS,
+    is_removed,
+    published_by,
+    with_running_peers,
+)
 
 STATE = "/var/lib/rabbitmq/quorate-rabbitmq"
 DATA = "/var/lib/rabbitmq/mnesia/rabbit@n1"
 STATE_FILES = [
     *(f"{DATA}/{name}" for name in ("cluster_nodes.config", "nodes_running_at_shutdown", "schema.DAT")),
-    *(f"{STATE}.{name}" for name in ("ended", "outlived", "claims", "room", "joining", "membership")),
+    *(
+        f"{STATE}.{name}"
+        for name in ("last-write", "stopped-earlier", "candidates", "aborted-for", "joining", "membership")
+    ),
 ]
 
 
@@ -53,7 +62,7 @@ def test_existing_database_is_used(cluster: FakeCluster, env: dict[str, str], di
     node.put_database(name)
     publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start") == (SUCCESS, "")
-    assert "fresh" not in said_by(cluster, "n1")
+    assert "fresh" not in published_by(cluster, "n1")
     assert set(node.host.ran_as.values()) == {"rabbitmq"}
     node.env["NODENAME"] = "edited@later"
     node.act("monitor", depth=10)
@@ -62,7 +71,7 @@ def test_existing_database_is_used(cluster: FakeCluster, env: dict[str, str], di
 
 @pytest.mark.parametrize("env", [{"NODENAME": "rabbit@other"}, {"MNESIA_BASE": "/srv"}, {"NODENAME": "../x@y"}])
 def test_no_empty_start_beside_another_database(cluster: FakeCluster, env: dict[str, str]) -> None:
-    node = running(cluster)
+    node = with_running_peers(cluster)
     node.put_database()
     node.env |= env
     assert node.act("start")[0] == ERR_ARGS
@@ -71,8 +80,8 @@ def test_no_empty_start_beside_another_database(cluster: FakeCluster, env: dict[
 
 
 def test_peers_are_joined_by_their_published_names(cluster: FakeCluster) -> None:
-    node = running(cluster)
-    cluster.write("n2", MARK, "mq@c2-int/")
+    node = with_running_peers(cluster)
+    cluster.write("n2", MEMBERSHIP_ATTRIBUTE, "mq@c2-int/")
     node.running = ["rabbit@n1", "mq@c2-int"]
     assert node.act("start") == (SUCCESS, "")
 
@@ -99,14 +108,14 @@ def test_damaged_state_files_never_make_a_node_empty(damage: dict[str, bytes | N
     bootable = f"{DATA}/schema.DAT" not in damage
     assert node.act("start")[0] == (SUCCESS if bootable else ERR_GENERIC)
     assert bool(node.host.spawned) == bootable
-    assert "fresh" not in said_by(cluster, "n1")
+    assert "fresh" not in published_by(cluster, "n1")
     assert not node.calls_to("force_boot")
     assert node.host.files.exists(f"{DATA}/msg_stores")
     assert node.act("stop") == (SUCCESS, "")
 
 
 def test_database_without_schema_is_kept_when_the_node_rejoins(cluster: FakeCluster) -> None:
-    node = running(cluster)
+    node = with_running_peers(cluster)
     node.put_database()
     node.host.files.remove(f"{DATA}/schema.DAT")
     assert node.act("start") == (SUCCESS, "")
@@ -129,7 +138,7 @@ def test_manual_removal_survives_a_cluster_restart_but_a_reset_is_no_removal(
     assert survivor.act("monitor", probe=True)[0] == NOT_RUNNING
     returning.put_database()
     returning.act("start")
-    assert removed(returning, "n3") == expected
+    assert is_removed(returning, "n3") == expected
     assert bool(returning.host.spawned) != expected
     assert returning.host.files.exists(f"{returning.data}/msg_stores")
 
@@ -140,11 +149,11 @@ def test_members_written_by_a_booting_broker_remove_nobody(cluster: FakeCluster)
     node.host.on_spawn = lambda process: node.put_database("rabbit@n1,rabbit@n2")
     assert node.act("start")[0] == ERR_GENERIC
     node.act("stop", timeout=120)
-    assert not removed(node, "n3")
+    assert not is_removed(node, "n3")
 
 
 def test_start_lowers_the_priority_of_an_old_policy(cluster: FakeCluster) -> None:
-    node = running(cluster)
+    node = with_running_peers(cluster)
     node.put_database()
     node.policies = [{**started(FakeCluster(PEERS)).policies[0], "priority": 0}]
     assert node.act("start") == (SUCCESS, "")
@@ -154,22 +163,22 @@ def test_start_lowers_the_priority_of_an_old_policy(cluster: FakeCluster) -> Non
 def test_monitor_changes_nothing_while_unmanaged() -> None:
     clients = Node()
     node = clients.fake
-    before = clients.look()
+    before = clients.monitor()
     clients.connect("A2")
     node.host.attributes.unmanaged = "rabbitmq is not managed"
-    assert clients.look() == before
+    assert clients.monitor() == before
     node.policies = []
-    node.misnamed = 1
+    node.stale_log_names = 1
     node.queues = [
         {"name": "a", "policy": "quorate-mirror", "state": "running", "slave_pids": ["x"]},
-        {"name": "b", "type": "quorum", "members": node.members, "online": node.theirs, "leader": "rabbit@n2"},
+        {"name": "b", "type": "quorum", "members": node.members, "online": node.peer_members, "leader": "rabbit@n2"},
     ]
     node.host.files.put("/etc/definitions.json", "{}", 0o600)
     for stuck in (0, 1):
         node.stuck = stuck
         node.act("monitor", depth=20, recurring=True, definitions="/etc/definitions.json", default_queue_type="quorum")
     assert {argv[4] for argv in node.host.ran if not argv[4].startswith("list_")} == {"cluster_status", "eval"}
-    assert (node.misnamed, node.stuck) == (1, 1)
+    assert (node.stale_log_names, node.stuck) == (1, 1)
     node.host.attributes.unmanaged = ""
     node.act("monitor", depth=20, recurring=True)
     assert node.policies
@@ -177,7 +186,7 @@ def test_monitor_changes_nothing_while_unmanaged() -> None:
 
 def test_differing_consumer_counts_alone_disconnect_nobody() -> None:
     clients = Node()
-    before = clients.look()
+    before = clients.monitor()
     clients.fake.channels = [{**row, "healthy": True} for row in clients.fake.channels]
     clients.connect("A2")
-    assert clients.look() == before
+    assert clients.monitor() == before

@@ -1,11 +1,11 @@
-"""What a planned stop of RabbitMQ waits for, and that nothing of it can fail or hold up a stop for long."""
+"""A planned stop waits for queue replicas, but only for a limited time and without ever failing."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.agents.rabbitmq.election import FAILED, RUN
-from quorate.agents.rabbitmq.stop import MIRRORS, QUORUM, critical, questions
+from quorate.agents.rabbitmq.state import FAILED, RUN
+from quorate.agents.rabbitmq.stop import MIRROR_CHECK, QUORUM_CHECK, applicable_checks, critical_queues
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import AMQP_START, SIGCONT, SIGKILL, SIGSTOP, FakeCluster
@@ -17,9 +17,9 @@ def cluster() -> FakeCluster:
     return FakeCluster(("n1", "n2", "n3"))
 
 
-def among(cluster: FakeCluster, *others: str, **given: str) -> RabbitNode:
-    """A broker that runs beside those of *others*."""
-    node = started(cluster, **given)
+def running_with(cluster: FakeCluster, *others: str, **params: str) -> RabbitNode:
+    """Return a running n1 whose peers *others* are also running."""
+    node = started(cluster, **params)
     for name in others:
         publish_states(cluster, **{name: "run"})
         node.host.serve((f"10.0.0.{name[1]}", 5672), AMQP_START)
@@ -29,11 +29,11 @@ def among(cluster: FakeCluster, *others: str, **given: str) -> RabbitNode:
     return node
 
 
-def stop(node: RabbitNode, **given: str) -> float:
-    """Seconds that a stop took."""
+def stop(node: RabbitNode, **params: str) -> float:
+    """Stop the broker and return the duration in seconds."""
     clock = node.host.clock
     before = clock.now
-    assert node.act("stop", timeout=120, **given) == (SUCCESS, "")
+    assert node.act("stop", timeout=120, **params) == (SUCCESS, "")
     assert all(process.gone for process in node.host.processes.values())
     return clock.now - before
 
@@ -41,15 +41,15 @@ def stop(node: RabbitNode, **given: str) -> float:
 @pytest.mark.parametrize(
     ("running", "mirrored", "expected"),
     [
-        (2, True, (QUORUM, MIRRORS)),
-        (2, False, (QUORUM,)),
-        (1, True, (MIRRORS,)),
+        (2, True, (QUORUM_CHECK, MIRROR_CHECK)),
+        (2, False, (QUORUM_CHECK,)),
+        (1, True, (MIRROR_CHECK,)),
         (1, False, ()),
         (0, True, ()),
     ],
 )
-def test_what_is_worth_waiting_for(running: int, mirrored: bool, expected: tuple[str, ...]) -> None:
-    assert questions(running, 2, mirrored=mirrored) == expected
+def test_applicable_checks(running: int, mirrored: bool, expected: tuple[str, ...]) -> None:
+    assert applicable_checks(running, 2, mirrored=mirrored) == expected
 
 
 @pytest.mark.parametrize(
@@ -66,96 +66,94 @@ def test_what_is_worth_waiting_for(running: int, mirrored: bool, expected: tuple
         (Result(124, "", "did not end"), ""),
     ],
 )
-def test_the_queues_that_a_check_names(result: Result, expected: str) -> None:
-    assert critical(result) == expected
+def test_critical_queues_are_parsed(result: Result, expected: str) -> None:
+    assert critical_queues(result) == expected
 
 
-def test_a_healthy_broker_is_stopped_after_two_questions(cluster: FakeCluster) -> None:
-    node = among(cluster, "n2", "n3")
+def test_a_healthy_broker_is_stopped_after_two_checks(cluster: FakeCluster) -> None:
+    node = running_with(cluster, "n2", "n3")
     assert stop(node) < 1
     assert [argv[0].rpartition("/")[2] for argv in node.host.ran] == ["rabbitmq-queues"] * 2
     assert not [line for line in node.log.lines if "waiting" in line]
 
 
-def test_a_stop_waits_until_a_mirror_is_filled(cluster: FakeCluster) -> None:
-    node = among(cluster, "n2")
-    node.needed = {"mirrors": ["q", "r"], "quorum": ["never asked for"]}
-    cluster.clock.at(7, node.needed.clear)
+def test_a_stop_waits_until_a_mirror_is_synchronised(cluster: FakeCluster) -> None:
+    node = running_with(cluster, "n2")
+    node.critical_queues = {"mirrors": ["q", "r"], "quorum": ["not checked"]}
+    cluster.clock.at(7, node.critical_queues.clear)
     assert 7 <= stop(node) < 9
-    said = [line for line in node.log.lines if "stop: wait" in line]
-    assert "queue 'q' in virtual host '/' and 1 more has no other synchronised copy" in said[0]
-    assert said[1].endswith("no queue needs this broker now")
+    lines = [line for line in node.log.lines if "stop: wait" in line]
+    assert "queue 'q' in virtual host '/' and 1 more would have no synchronised mirror" in lines[0]
+    assert lines[1].endswith("no queue depends on this broker now")
 
 
 @pytest.mark.parametrize(
-    ("given", "longest"), [({}, 20), ({"stop_sync_timeout": "5s"}, 5), ({"stop_sync_timeout": "10m"}, 36)]
+    ("params", "limit"), [({}, 20), ({"stop_sync_timeout": "5s"}, 5), ({"stop_sync_timeout": "10m"}, 36)]
 )
-def test_a_stop_that_waits_in_vain_ends_in_time_and_says_so(
-    cluster: FakeCluster, given: dict[str, str], longest: int
-) -> None:
-    node = among(cluster, "n2", "n3")
-    node.needed = {"quorum": ["q"]}
-    assert longest - 3 <= stop(node, **given) < longest + 1
-    assert any(line.startswith("WARNING: stop: waited") and "in vain" in line for line in node.log.lines)
+def test_wait_times_out_with_a_warning(cluster: FakeCluster, params: dict[str, str], limit: int) -> None:
+    node = running_with(cluster, "n2", "n3")
+    node.critical_queues = {"quorum": ["q"]}
+    assert limit - 3 <= stop(node, **params) < limit + 1
+    assert any(line.startswith("WARNING: stop: waited") and "stopping anyway" in line for line in node.log.lines)
 
 
 def test_a_stop_waits_for_a_mirror_on_a_broker_that_boots(cluster: FakeCluster) -> None:
-    """It gets its copy from this one, which may be the only one that has the last messages."""
-    node = among(cluster)
+    """The stopping broker may have the only copy of the latest messages."""
+    node = running_with(cluster)
     publish_states(cluster, n2="data:12.000:n3")
     node.host.serve(("10.0.0.2", 25672))
-    node.needed = {"mirrors": ["q"], "quorum": ["never asked for"]}
-    cluster.clock.at(7, node.needed.clear)
+    node.critical_queues = {"mirrors": ["q"], "quorum": ["not checked"]}
+    cluster.clock.at(7, node.critical_queues.clear)
     assert 7 <= stop(node) < 9
 
 
 def test_brokers_that_stop_together_do_not_wait_for_each_other(cluster: FakeCluster) -> None:
-    node = among(cluster, "n2", "n3")
-    node.needed = {"quorum": ["q"], "mirrors": ["m"]}
+    node = running_with(cluster, "n2", "n3")
+    node.critical_queues = {"quorum": ["q"], "mirrors": ["m"]}
     for name in ("n2", "n3"):
         cluster.clock.at(2, lambda name=name: cluster.write(name, "quorate-rabbitmq", None))
     assert stop(node) < 4
 
 
-@pytest.mark.parametrize("why", ["alone", "killed", "held", "mute", "no wait", "no cluster", "yields"])
-def test_what_waits_for_nothing(cluster: FakeCluster, why: str) -> None:
-    node = among(cluster, *(() if why == "alone" else ("n2", "n3")))
-    node.needed = {"quorum": ["q"], "mirrors": ["m"]}
+@pytest.mark.parametrize("case", ["alone", "killed", "suspended", "unresponsive", "no wait", "no cluster", "minority"])
+def test_wait_is_skipped(cluster: FakeCluster, case: str) -> None:
+    node = running_with(cluster, *(() if case == "alone" else ("n2", "n3")))
+    node.critical_queues = {"quorum": ["q"], "mirrors": ["m"]}
     (process,) = node.host.processes.values()
-    if why == "killed":
+    if case == "killed":
         process.end(-9)
-    if why == "held":
+    if case == "suspended":
         process.signalled(SIGSTOP)
-    if why == "mute":
+    if case == "unresponsive":
         node.host.serve(("127.0.0.1", 5672))
-    if why == "no cluster":
+    if case == "no cluster":
         node.host.attributes.unavailable = True
-    if why == "yields":
-        # What it confirms while it waits would be lost.
+    if case == "minority":
+        # Messages confirmed during the wait would be lost.
         node.running, node.status = ["rabbit@n1"], {"partitions": {"rabbit@n1": ["rabbit@n2", "rabbit@n3"]}}
         node.views = {"rabbit@n2": {"running_nodes": ["rabbit@n2", "rabbit@n3"]}}
         assert node.act("monitor", depth=10)[0] == ERR_GENERIC
         node.host.ran.clear()
-    # A broker that accepts and does not answer costs the half second that it is given for a sign of life.
-    assert stop(node, **({"stop_sync_timeout": "0"} if why == "no wait" else {})) < 3
+    # An unresponsive broker delays the stop only by LIVENESS_TIMEOUT.
+    assert stop(node, **({"stop_sync_timeout": "0"} if case == "no wait" else {})) < 3
     assert not [argv for argv in node.host.ran if "rabbitmq-queues" in argv[0]]
 
 
-def test_mirrors_that_nobody_fills_are_not_waited_for(cluster: FakeCluster) -> None:
-    node = among(cluster, "n2")
-    node.needed = {"mirrors": ["m"]}
+def test_no_wait_without_automatic_synchronisation(cluster: FakeCluster) -> None:
+    node = running_with(cluster, "n2")
+    node.critical_queues = {"mirrors": ["m"]}
     assert stop(node, mirror_sync="manual") < 1
-    assert stop(among(FakeCluster(("n1", "n2", "n3")), "n2"), mirror="none") < 1
+    assert stop(running_with(FakeCluster(("n1", "n2", "n3")), "n2"), mirror="none") < 1
 
 
-def test_an_answer_that_makes_no_sense_fails_no_stop(cluster: FakeCluster) -> None:
-    node = among(cluster, "n2", "n3")
+def test_unexpected_output_does_not_fail_the_stop(cluster: FakeCluster) -> None:
+    node = running_with(cluster, "n2", "n3")
     node.host.commands["/usr/sbin/rabbitmq-queues"] = Result(69, "", '["what"]')
     assert stop(node) < 1
 
 
-def test_a_broker_that_is_held_stopped_never_goes_on(cluster: FakeCluster) -> None:
-    """For the moment until it ended it would give a broker that boots the tables from before."""
+def test_suspended_broker_is_killed_without_resuming(cluster: FakeCluster) -> None:
+    """While shutting down, it could give its outdated tables to a booting peer."""
     node = started(cluster)
     (broker,) = node.host.processes.values()
     broker.signalled(SIGSTOP)
@@ -163,13 +161,13 @@ def test_a_broker_that_is_held_stopped_never_goes_on(cluster: FakeCluster) -> No
     assert broker.signals[1] == SIGKILL
 
 
-def test_the_others_are_told_of_a_broker_that_has_failed_and_lives(cluster: FakeCluster) -> None:
+def test_failed_state_is_published_until_the_broker_recovers(cluster: FakeCluster) -> None:
     node = started(cluster)
     (broker,) = node.host.processes.values()
     broker.signalled(SIGSTOP)
     assert node.act("monitor", recurring=True)[0] == ERR_GENERIC
     assert node.act("monitor")[0] == ERR_GENERIC
-    assert cluster.history[-1] == ("n1", "quorate-rabbitmq", FAILED), "whoever asks by hand takes nothing back"
+    assert cluster.history[-1] == ("n1", "quorate-rabbitmq", FAILED), "a manual monitor keeps the failed state"
     node.host.attributes.unavailable = True
     broker.signalled(SIGCONT)
     assert node.act("monitor") == (SUCCESS, "")
@@ -178,9 +176,9 @@ def test_the_others_are_told_of_a_broker_that_has_failed_and_lives(cluster: Fake
     assert cluster.history[-1] == ("n1", "quorate-rabbitmq", RUN)
 
 
-def test_a_stranger_on_its_port_is_named_after_a_stop(cluster: FakeCluster) -> None:
-    node = among(cluster)
+def test_foreign_listener_is_logged_after_a_stop(cluster: FakeCluster) -> None:
+    node = running_with(cluster)
     node.host.sockets.clear()
     node.host.serve(("127.0.0.1", 25672))
     assert stop(node) < 1
-    assert any("a stranger serves port 25672 (distribution_port)" in line for line in node.log.lines)
+    assert any("another process is listening on port 25672 (distribution_port)" in line for line in node.log.lines)

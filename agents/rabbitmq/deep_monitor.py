@@ -1,0 +1,219 @@
+"""The monitors at depth 10 (partitions, alarms, a test message) and depth 20 (also queues and configuration).
+
+Problems are reported as OCF_DEGRADED, because a restart would not fix them. The monitor fails only if the broker
+rejects ``cluster_status``, is unresponsive twice in a row without being overloaded, or serves as a minority.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.rabbitmq import cluster_status, definitions, orphaned_consumers, partitions, policies
+from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
+from quorate.agents.rabbitmq.monitor import describe_overload
+from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, run_check
+from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
+from quorate.lib.system.deadline import Deadline
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Literal
+
+    from quorate.agents.rabbitmq.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.cluster_status import Status
+    from quorate.lib.system.process import PidRecord
+
+    Check = Literal["status", "message"]
+
+
+class DeepMonitor:
+    """One deep monitor. Its checks return lists of problems, worded for the exit reason.
+
+    *skipped_changes* returns whether *may_change* has refused a repair during this action.
+    """
+
+    def __init__(
+        self, broker: Broker, record: PidRecord | None, may_change: MayChange, skipped_changes: Callable[[], bool]
+    ) -> None:
+        self._broker = broker
+        self._record = record
+        self._may_change = may_change
+        self._skipped_changes = skipped_changes
+        self._host = broker.host
+        self._params = broker.params
+        self._depth = broker.context.depth
+        self._deadline = broker.deadline()
+        links = read_links(broker.host, broker.params.number("distribution_port"), broker.other_peers().values())
+        self._cache = StatusCache(broker.state.status_cache, broker.host.clock, links)
+        self._control = broker.control()
+
+    def run(self) -> None:
+        """Raise OcfError with DEGRADED and all problems found, or with ERR_GENERIC if the broker must restart."""
+        # Probes and manual calls always query the broker.
+        if self._broker.context.recurring:
+            self._cache.load()
+        if self._cache.links_changed:
+            orphaned_consumers.schedule_scan(self._broker)
+        status, problems = self._check_service()
+        if self._params.number("tls_port"):
+            problems += self._check_tls()
+        if self._depth >= 20:
+            problems += self._check_cluster(status)
+        if problems:
+            raise OcfError(DEGRADED, "; ".join(problems))
+        if self._depth < 20:
+            # This comes last because it may use all the remaining time.
+            orphaned_consumers.scan_if_scheduled(self._broker, self._may_change)
+
+    # --- depth 10
+
+    def _check_service(self) -> tuple[Status, list[str]]:
+        """Return the cluster status, and the problems that affect this broker's clients."""
+        cache = self._cache
+        # A delivered message proves that there is no alarm, which makes the cached status sufficient.
+        message_sent = bool(cache.status and self._params.text("credentials_file"))
+        message_problems = self._check_message() if message_sent else []
+        if message_sent and not message_problems and (self._depth < 20 or cache.vhosts is not None):
+            return cache.status, []
+        cache.clear()
+        status = self._query_status(message_sent=message_sent)
+        partitions.fail_if_minority(self._broker, status)
+        if status.get("alarms"):
+            # An alarm blocks publishers on purpose.
+            self._clear_failure("message")
+        elif not message_sent:
+            message_problems = self._check_message()
+        problems = cluster_status.service_problems(status) + message_problems
+        if not problems:
+            cache.store_status(status)
+        return status, problems
+
+    def _query_status(self, *, message_sent: bool) -> Status:
+        try:
+            status = self._control.mapping("cluster_status")
+        except ControlError as error:
+            if error.status == TOOL_TIMED_OUT:
+                # The host is overloaded, which also explains a slow message. Failing could restart all brokers at once.
+                if message_sent:
+                    self._clear_failure("message")
+                raise OcfError(DEGRADED, error.reason) from None
+            if error.status != EX_TEMPFAIL:
+                raise
+            raise OcfError(DEGRADED, self._record_failure("status", error.reason)) from None
+        self._clear_failure("status")
+        return status
+
+    def _check_message(self) -> list[str]:
+        from quorate.agents.rabbitmq import amqp_check
+
+        path = self._params.text("credentials_file")
+        if not path:
+            return []
+        # Monitors of different depths may overlap, so each has its own queue.
+        queue = f"quorate-probe-{self._broker.node()}-{self._depth}"
+        try:
+            login = amqp_check.read_login(self._host, path)
+            timeout = self._deadline.at_most(2 * self._params.seconds("check_timeout"))
+            amqp_check.publish_and_get(self._params.number("port"), login, queue, timeout)
+        except OcfError as error:
+            return [error.reason]
+        except ImportError:
+            return ["Cannot publish a test message: install python3-pika"]
+        except (amqp_check.AccessRefused, amqp_check.PublisherBlocked) as error:
+            # A refusal shows that the broker is responsive.
+            self._clear_failure("message")
+            return [str(error)]
+        except HealthCheckError as error:
+            return [self._record_failure("message", error.detail)]
+        self._clear_failure("message")
+        return []
+
+    def _record_failure(self, check: Check, detail: str) -> str:
+        """Record that *check* got no proper response, and return the problem to report.
+
+        Raises OcfError(ERR_GENERIC) on the second failure in a row at the same depth, unless the broker is overloaded.
+        Failures at different depths do not add up, because both monitors may hit the same load peak.
+        """
+        marker, since = self._broker.state.unresponsive, self._host.clock.time()
+        failure = f"{self._depth} {check}"
+        if marker.exists():
+            previous, _, timestamp = marker.read().partition(" since ")
+            since = float(timestamp or since)
+            if previous == failure:
+                overload = describe_overload(self._host, self._record, since)
+                if not overload:
+                    raise OcfError(ERR_GENERIC, f"{detail} (second consecutive failure)")
+                detail = f"{overload}: {detail}"
+        marker.write(f"{failure} since {since:.3f}")
+        return detail
+
+    def _clear_failure(self, check: Check) -> None:
+        marker = self._broker.state.unresponsive
+        if marker.exists() and marker.read().split()[1:2] == [check]:
+            marker.remove()
+
+    def _check_tls(self) -> list[str]:
+        from quorate.agents.rabbitmq.amqp_check import tls_handshake
+
+        deadline = Deadline(self._host.clock, self._deadline.at_most(self._params.seconds("check_timeout")))
+        try:
+            tls_handshake(self._host, self._params.number("tls_port"), deadline)
+        except HealthCheckError as error:
+            return [error.detail]
+        return []
+
+    # --- depth 20
+
+    def _check_cluster(self, status: Status) -> list[str]:
+        broker, cache = self._broker, self._cache
+        queues = QueueCheck(broker, self._may_change, status, cache.vhosts)
+        # Missing members are only logged: their own nodes report the failure, and this broker still serves.
+        for message in cluster_status.missing_members(status, [broker.name_of(node) for node in broker.peers()]):
+            broker.log.info(f"monitor: {message}")
+        if queues.vhosts is not None:
+            problems = self._check_runtime_state(status, queues)
+            if not problems:
+                return []
+            if self._deadline.remaining() < 4 * MIN_COMMAND_TIME:
+                cache.clear()
+                return problems
+            # The cached virtual hosts may be outdated. Repeat the check without them.
+            queues.vhosts = None
+        problems = self._check_runtime_state(status, queues) + self._check_configuration(status)
+        if problems or self._skipped_changes():
+            cache.clear()
+        else:
+            cache.store_full_check(queues.vhosts or [])
+        return problems
+
+    def _check_runtime_state(self, status: Status, queues: QueueCheck) -> list[str]:
+        problems = cluster_status.maintenance_problems(status)
+        problems += run_check(self._deadline, "queues", queues.check_and_repair)
+        return problems + definitions.apply(self._broker, self._may_change)
+
+    def _check_configuration(self, status: Status) -> list[str]:
+        """Check the settings that only an operator changes, and restore the policies."""
+        broker = self._broker
+        version = cluster_status.version_of(status, broker.name())
+        problems = run_check(self._deadline, "policies", lambda: policies.apply(broker, self._may_change, version))
+        if self._params.number("tls_port"):
+            problems += run_check(self._deadline, "certificates", self._check_certificates)
+        if "partition_handling" in self._params.given:
+            problems += run_check(self._deadline, "partition handling", self._check_partition_handling)
+        return problems
+
+    def _check_certificates(self) -> list[str]:
+        options = ("--unit", "days", "--within", self._params.text("certificate_days"), "--formatter", "json")
+        result = self._control.run("rabbitmq-diagnostics", "check_certificate_expiration", *options)
+        problems = cluster_status.expiring_certificates(result.err) or cluster_status.expiring_certificates(result.out)
+        if result.rc not in (0, EX_USAGE) and not problems:
+            raise ControlError("rabbitmq-diagnostics check_certificate_expiration", result)
+        return problems
+
+    def _check_partition_handling(self) -> list[str]:
+        expected = self._params.text("partition_handling")
+        actual = partitions.effective_handling(self._control)
+        if actual in (None, expected):
+            return []
+        return [f"RabbitMQ's configuration overrides partition_handling={expected} with {actual}"]

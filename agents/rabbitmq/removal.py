@@ -1,0 +1,85 @@
+"""Remove absent members from the RabbitMQ cluster, and let a removed node join again.
+
+These functions run during a start and raise OcfError if a command fails.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN, members_of, string_list, version_of
+from quorate.agents.rabbitmq.ctl import ControlError
+from quorate.lib.rc import ERR_GENERIC, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.rabbitmq.broker import Broker
+
+
+def forget_absent(broker: Broker, absent: tuple[str, ...]) -> None:
+    """Remove the *absent* nodes from the stopped broker's database, so that it boots without them."""
+    control = broker.control()
+    membership, members = broker.membership(), broker.data_directory().members()
+    for node in absent:
+        if broker.name_of(node) not in members and node not in membership.absent_from(members):
+            raise OcfError(
+                ERR_GENERIC,
+                f"RabbitMQ node name of absent peer {node} is unknown: run rabbitmqctl forget_cluster_node --offline",
+            )
+        broker.log.warning(f"start: removing absent member {node}; messages stored only there remain on its disk")
+        try:
+            control.text("forget_cluster_node", "--offline", broker.name_of(node))
+        except ControlError as error:
+            if "not_a_cluster_node" not in error.reason:
+                raise
+            # An earlier start removed the node, but was interrupted.
+            control.text("force_boot")
+        membership.record_removal(node)
+
+
+def is_member_according_to(broker: Broker, peer: str) -> bool | None:
+    """Return whether the running broker on *peer* lists the local broker as a member.
+
+    Return None if its cluster lacks a running majority and so has no authority, as after a manual reset.
+    """
+    status = broker.control().mapping("cluster_status", "--node", broker.name_of(peer))
+    members = members_of(status)
+    expected = [broker.name_of(node) for node in broker.peers()]
+    running = [name for name in string_list(status.get("running_nodes")) if name in expected]
+    if 2 * len(running) <= len(expected) or broker.name_of(peer) not in members:
+        return None
+    return broker.name() in members
+
+
+def prepare_join_as_new(broker: Broker, peer: str) -> None:
+    """Have the running *peer* drop this node's old replicas, then move the data directory aside."""
+    empty = not broker.data_directory().has_data()
+    me, control = broker.name(), broker.control()
+    via_peer = ("--node", broker.name_of(peer))
+    # A quorum queue member that returns without its Raft log could vote for a leader that lacks messages.
+    for row in control.rows("shrink", me, "--errors-only", *via_peer, tool="rabbitmq-queues"):
+        queue, error = row.get("name"), str(row.get("result"))
+        if not (empty and "last node" in error):
+            raise OcfError(ERR_GENERIC, f"Cannot remove this node's outdated replica of quorum queue {queue}: {error}")
+        broker.log.warning(f"start: quorum queue {queue} had its only replica on this node and is now empty")
+    status = control.mapping("cluster_status", *via_peer)
+    # Before 4.0, a node that is still listed can join, and its classic queues keep their bindings.
+    if me in string_list(status.get("disk_nodes")) and version_of(status, broker.name_of(peer)) >= MIRRORING_REMOVED_IN:
+        broker.log.warning("start: removing this node's old membership, including the classic queues it hosted")
+        control.text("forget_cluster_node", me, *via_peer)
+    set_data_aside(broker)
+
+
+def finish_join_as_new(broker: Broker) -> None:
+    """Record that this node is a member again, and give it replicas of all quorum queues."""
+    # Record first: from now on the database belongs to the cluster and must not be moved aside.
+    broker.membership().record_join()
+    result = broker.control().run("rabbitmq-queues", "grow", broker.name(), "all")
+    if result.rc != 0:
+        broker.log.warning(f"start: cannot add this node to all quorum queues: {result.last_line()}")
+
+
+def set_data_aside(broker: Broker) -> None:
+    """Rename the data directory, so that the broker starts empty and the operator can still recover the data."""
+    directory = broker.data_directory()
+    if directory.has_data():
+        new_path = directory.set_aside(directory.path)
+        broker.log.warning(f"start: this node's data directory was moved to {new_path}")
