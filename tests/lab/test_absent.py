@@ -196,7 +196,7 @@ def test_a_broker_that_does_not_come_back_is_forgotten(unpowered: Lab) -> None:
         assert took > ABSENCE
         await_leader(lab, "agreed-on", LEFT, 30)
         assert {queue: left(lab, node, queue) for queue in queues for node in LEFT} == dict.fromkeys(queues, MESSAGES)
-        assert f"{GONE} is forgotten" in "".join(log(lab, node, "is forgotten as a member") for node in LEFT)
+        assert f"removing absent member {GONE}" in "".join(log(lab, node, "removing absent member") for node in LEFT)
         lab.power_on(GONE)
         lab.wait_healthy(300)
         assert {queue: left(lab, GONE, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
@@ -290,12 +290,12 @@ def test_a_broker_that_was_gone_before_a_total_outage_gives_its_old_tables_to_no
     while members(lab, "n1", "agreed-on") != list(lab.nodes):
         assert time.monotonic() < until, "a member of the quorum queue stays down"
         time.sleep(1)
-    replaced = log(lab, "n1", "is replaced by a new one")
+    replaced = log(lab, "n1", "replaced the failed local member")
     kill(lab, "n1", name="rabbitmq")
     await_brokers(lab, ("n1",), 120)
     lab.wait_healthy(120)
     assert members(lab, "n1", "agreed-on") == list(lab.nodes)
-    assert log(lab, "n1", "is replaced by a new one") == replaced
+    assert log(lab, "n1", "replaced the failed local member") == replaced
 
 
 @pytest.mark.timeout(900)

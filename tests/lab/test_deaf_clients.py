@@ -23,7 +23,7 @@ def test_a_client_that_consumes_from_a_deleted_queue_is_disconnected(lab: Lab) -
         # What the others do with the queues of a broker that died, also with those that are declared anew by then.
         forget = f'mnesia:dirty_delete(rabbit_queue, rabbit_misc:r(<<"/">>, queue, <<"{GONE}">>)).'
         lab.exec(NODE, ["rabbitmqctl", "--quiet", "eval", forget], timeout=40)
-        lab.exec(NODE, ["sh", "-c", "date +%s > /run/quorate/rabbitmq.unsettled"])
+        lab.exec(NODE, ["sh", "-c", "date +%s > /run/quorate/rabbitmq.links-changed"])
         assert act(lab, "rabbitmq", "monitor", depth=10).rc == SUCCESS
         with pytest.raises(exceptions.ConnectionClosedByBroker, match="was deleted with its broker"):
             deaf.connection.process_data_events(5)

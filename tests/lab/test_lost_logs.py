@@ -44,6 +44,8 @@ def dead(lab: Lab) -> Iterator[str]:
 def test_a_queue_that_looks_whole_and_is_dead_is_degraded(lab: Lab, dead: str) -> None:
     found = act(lab, "rabbitmq", "monitor", depth=20, node=dead)
     assert found.rc == DEGRADED
-    assert f"queue {QUEUE} is dead: its members rabbit@n1, rabbit@n2, rabbit@n3 have never held" in reason(found)
+    assert f"queue {QUEUE} is unavailable: no leader and empty Raft logs on rabbit@n1, rabbit@n2, rabbit@n3" in reason(
+        found
+    )
     others = [act(lab, "rabbitmq", "monitor", depth=20, node=node) for node in lab.nodes if node != dead]
     assert [(other.rc, reason(other)) for other in others] == [(SUCCESS, "")] * 2, "one node tells of it"

@@ -56,7 +56,7 @@ def test_a_queue_that_waits_for_a_mirror_for_ever_is_freed(lab: Lab) -> None:
         unresponsive = ("list_unresponsive_queues", "--queue-timeout", "2", "name")
         assert QUEUE in tool.text(*unresponsive)
         assert unblock_queues(cast(Log, log), cast(Control, tool)) == 1
-        assert "go on without" in log.warnings[0]
+        assert "aborted 1 queue synchronisation" in log.warnings[0]
         assert QUEUE not in tool.text(*unresponsive)
         assert left(lab, node, QUEUE) == 20
     finally:

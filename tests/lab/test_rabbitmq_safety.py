@@ -42,7 +42,7 @@ def test_data_policies_and_healthy_clients_are_preserved(sandbox: Sandbox) -> No
     expect("start")
     sandbox.sh("""rabbitmqctl set_policy ha-all plain '{"dead-letter-exchange":"dlx"}'""")
     assert sandbox.run("python3", "-c", CLIENTS).rc == 0
-    sandbox.sh(f"rabbitmqctl eval '{DELETE}'; date +%s > /run/quorate/rabbitmq.unsettled")
+    sandbox.sh(f"rabbitmqctl eval '{DELETE}'; date +%s > /run/quorate/rabbitmq.links-changed")
     expect("monitor", depth=10)
     assert sandbox.sh("rabbitmqctl -s list_connections state").split().count("running") == 2
     expect("stop")

@@ -43,7 +43,7 @@ def test_a_broker_that_stood_still_yields_to_the_majority(maintenance: Lab) -> N
     result = act(lab, "rabbitmq", "monitor", depth=10, node=NODE)
     assert (result.rc, reason(result).partition(",")[0]) == (
         ERR_GENERIC,
-        "this broker yields to the majority (rabbit@n1",
+        "Network partition: this broker is in the minority and must restart (majority: rabbit@n1",
     )
 
     lab.exec("n1", ["crm_attribute", "--name", "maintenance-mode", "--update", "false"])

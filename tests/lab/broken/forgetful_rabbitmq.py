@@ -21,7 +21,7 @@ MESSAGES = ("msg_stores", "quorum")
 class ForgetfulRabbitMQ(RabbitMQ):
     def launch(self) -> None:
         for folder in MESSAGES:
-            shutil.rmtree(f"{self.data_path()}/{folder}", ignore_errors=True)
+            shutil.rmtree(f"{self.broker.env().directory}/{folder}", ignore_errors=True)
         super().launch()
 
 
