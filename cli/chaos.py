@@ -1,4 +1,4 @@
-"""``quorate chaos``: break a real cluster, and say what its clients saw and what was lost."""
+"""``quorate chaos``: inject faults into the lab and report availability and data loss."""
 
 from __future__ import annotations
 
@@ -19,20 +19,19 @@ from quorate.lab.docker import engine
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import ConsoleProgress
-from quorate.lab.report import compare as comparison
-from quorate.lab.report import write as reports
+from quorate.lab.report import comparison, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
-from quorate.lab.report.model import put, read_report
+from quorate.lab.report.model import read_report, write_atomically
 
 
 @click.group()
 def chaos() -> None:
-    """Break a real cluster, and say what its clients saw and what was lost.
+    """Inject faults into the lab under client load, and report availability and data loss.
 
     \b
     Examples:
       quorate chaos list
-      quorate chaos run kill-galera --report out/
+      quorate chaos run smoke --report out/
       quorate chaos run all --report out/
       quorate chaos compare out/a out/b
     """
@@ -40,13 +39,15 @@ def chaos() -> None:
 
 @chaos.command(name="list")
 def list_() -> None:
-    """List scenarios, faults and workloads, a line each."""
+    """List the scenarios, scenario groups, faults and workloads."""
     loads = [kind() for kind in workloads.WORKLOADS]
-    chaos_report.listing(
+    chaos_report.print_listing(
         Console(),
         {
             "Scenarios": [(each.name, each.description) for each in scenarios.SCENARIOS],
-            "Groups": [(name, f"{about} ({len(group)})") for name, (about, group) in scenarios.GROUPS.items()],
+            "Groups": [
+                (name, f"{description} ({len(group)})") for name, (description, group) in scenarios.GROUPS.items()
+            ],
             "Faults": [(each.name, each.description) for each in faults.FAULTS],
             "Workloads": [(each.name, each.description) for each in loads],
         },
@@ -57,22 +58,25 @@ def list_() -> None:
 @NAME
 @click.argument("names", nargs=-1, required=True, metavar="SCENARIO|GROUP...")
 @click.option(
-    "--report", type=click.Path(path_type=Path), default=None, help="The report's folder.  [default: chaos-DATE-TIME]"
+    "--report",
+    type=click.Path(path_type=Path),
+    default=None,
+    help="New or empty directory for the report.  [default: chaos-DATE-TIME]",
 )
-@click.option("--seed", type=int, default=None, help="Replay: the same seed chooses the same nodes.")
+@click.option("--seed", type=int, default=None, help="Random seed. The same seed selects the same nodes.")
 @TOPOLOGY
 @click.option(
     "--db",
     type=click.Choice(paths.DATABASES),
     default=None,
-    help=f"The database, if no topology is given.  [default: the lab's, else {paths.DATABASES[0]}]",
+    help=f"Database to use without --topology.  [default: that of the existing lab, or {paths.DATABASES[0]}]",
 )
 @SUBNET
 @click.option(
     "--release",
     type=int,
     default=None,
-    help=f"The Debian release of the nodes.  [default: the lab's, else {apt.DEFAULT_RELEASE}]",
+    help=f"Debian release of the nodes.  [default: that of the existing lab, or {apt.DEFAULT_RELEASE}]",
 )
 def run_(
     name: str,
@@ -84,32 +88,35 @@ def run_(
     subnet: str | None,
     release: int | None,
 ) -> int:
-    """Run scenarios against the lab, which is brought up when it is not.
+    """Run scenarios against the lab and print the path of the HTML report.
 
-    Ends with 1 when a scenario's verdict is not the one that it expects, with 130 when interrupted; the report is
-    written in any case.
+    Starts the lab if necessary, and rebuilds it if it does not recover from a scenario. Exits with 1 if a scenario
+    has an unexpected verdict and with 130 if interrupted. The report is written in both cases.
 
     \b
     Examples:
+      quorate chaos run smoke
       quorate chaos run kill-rabbitmq power-off --report out/
       quorate chaos run all --report out/ --seed 7
       quorate chaos run ndb-data-subsets --db ndb --report out/
-      quorate chaos run all --name rival --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
+      quorate chaos run all --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
     """
-    wanted = scenarios.select(names)
+    selected = scenarios.select(names)
     folder = report or Path(time.strftime("chaos-%Y%m%d-%H%M%S"))
     suite.check_folder(folder)
     console = Console()
     progress = ConsoleProgress(console)
     if release is None:
-        release = kept.release if (kept := state.read(name)) else apt.DEFAULT_RELEASE
-    source = topology or (None if db else _kept(name)) or paths.default_topology(release, db or paths.DATABASES[0])
-    lab = _lab(name, source, subnet, release, progress)
-    left_out = suite.skipped(wanted, lab) if len(wanted) > 1 else {}
-    for scenario, why in left_out.items():
-        console.print(f"left out: {scenario}: {why}", highlight=False)
-    runs = [scenario for scenario in wanted if scenario.name not in left_out]
-    console.print(f"{len(runs)} scenarios, about {suite.estimate(runs) / 60:.0f} minutes; report in {folder}/")
+        release = saved.release if (saved := state.read(name)) else apt.DEFAULT_RELEASE
+    source = (
+        topology or (None if db else _saved_topology(name)) or paths.default_topology(release, db or paths.DATABASES[0])
+    )
+    lab = _bring_up(name, source, subnet, release, progress)
+    skipped = suite.skipped(selected, lab) if len(selected) > 1 else {}
+    for scenario, reason in skipped.items():
+        console.print(f"Skipping {scenario}: {reason}", highlight=False)
+    runs = [scenario for scenario in selected if scenario.name not in skipped]
+    console.print(f"Running {len(runs)} scenario(s), about {suite.estimate(runs) / 60:.0f} min; output in {folder}/")
     return _run(lab, runs, folder, seed, release, console, progress)
 
 
@@ -122,32 +129,34 @@ def _run(
     console: Console,
     progress: ConsoleProgress,
 ) -> int:
-    def anew() -> None:
+    def rebuild_lab() -> None:
         text = state.topology_file(lab.name).read_text(encoding="utf-8")
         bringup.down(lab.name, lab.client)
         bringup.up(lab, release, text)
 
     interrupted = False
-    with terminable(), reports.Book(folder, lab) as book:
-        for number, outcome in enumerate(suite.run_all(runs, lab, folder, seed=seed, progress=progress, mend=anew), 1):
-            chaos_report.one(console, outcome, number, len(runs))
-            book.add(outcome)
+    with terminable(), write.ReportWriter(folder, lab) as writer:
+        outcomes = suite.run_all(runs, lab, folder, seed=seed, progress=progress, mend=rebuild_lab)
+        for number, outcome in enumerate(outcomes, 1):
+            chaos_report.print_outcome(console, outcome, number, len(runs))
+            writer.add(outcome)
             interrupted = outcome.interrupted
-    chaos_report.summary(console, book.entries)
-    console.print(f"report: {folder / reports.PAGE}", highlight=False)
+    chaos_report.print_summary(console, writer.entries)
+    if writer.entries:
+        click.echo(f"Report: {(folder / write.PAGE).absolute()}")
     if interrupted:
         return 130
-    return 0 if all(entry.expected for entry in book.entries) else 1
+    return 0 if all(entry.expected for entry in writer.entries) else 1
 
 
-def _kept(name: str) -> Path | None:
-    """What the lab remembers of its topology."""
-    kept = state.topology_file(name)
-    return kept if kept.exists() else None
+def _saved_topology(name: str) -> Path | None:
+    """Return the topology file that the lab *name* was created from, if any."""
+    saved = state.topology_file(name)
+    return saved if saved.exists() else None
 
 
-def _lab(name: str, source: Path, subnet: str | None, release: int, progress: ConsoleProgress) -> Lab:
-    """The lab, up and provisioned."""
+def _bring_up(name: str, source: Path, subnet: str | None, release: int, progress: ConsoleProgress) -> Lab:
+    """Start and provision the lab. A running lab with the same topology and release is reused."""
     apt.suite_of(release)
     text = layout.topology_text(source, subnet)
     lab = open_lab(name, engine.connect(), source, subnet)
@@ -165,10 +174,10 @@ def _lab(name: str, source: Path, subnet: str | None, release: int, progress: Co
     flag_value="",
     default=None,
     metavar="[FILE]",
-    help="Instead of the page, the table of all scenarios in Markdown.  [default: report.md in FOLDER; - is stdout]",
+    help="Write a Markdown summary to FILE instead of HTML; - is stdout.  [default: FOLDER/report.md]",
 )
 def report(folder: Path, file: str | None) -> None:
-    """Make the page of FOLDER anew from its report.json and histories: also that of a run that was cut short.
+    """Regenerate the HTML report in FOLDER from report.json and the histories, for example after an aborted run.
 
     \b
     Examples:
@@ -177,29 +186,30 @@ def report(folder: Path, file: str | None) -> None:
       quorate chaos report out/ --markdown docs/measured.md
     """
     if file is None:
-        reports.rebuild(folder)
-        click.echo(f"{folder / reports.PAGE}")
+        write.rebuild(folder)
+        click.echo(f"{folder / write.PAGE}")
         return
     text = markdown(read_report(folder))
     if file == "-":
         click.echo(text, nl=False)
         return
-    click.echo(f"{put(Path(file) if file else folder / MARKDOWN, text)}")
+    click.echo(f"{write_atomically(Path(file) if file else folder / MARKDOWN, text)}")
 
 
 @chaos.command()
 @click.argument("first", type=click.Path(path_type=Path))
 @click.argument("second", type=click.Path(path_type=Path))
-@click.option("--html", type=click.Path(path_type=Path), default=None, help="Also as a page of its own.")
-def compare(first: Path, second: Path, html: Path | None) -> None:
-    """Put two reports side by side: the same scenarios on two sets of agents, or before and after a change.
+@click.option(
+    "--html", "html_file", type=click.Path(path_type=Path), help="Also write the comparison to this HTML file."
+)
+def compare(first: Path, second: Path, html_file: Path | None) -> None:
+    """Compare the reports in two directories, for example of two sets of agents or before and after a change.
 
     \b
     Example:
-      quorate chaos compare out/ours out/theirs --html side-by-side.html
+      quorate chaos compare out/quorate out/heartbeat --html comparison.html
     """
-    both = comparison.compare(first, second)
-    chaos_report.comparison(Console(), both)
-    if html is not None:
-        comparison.write_page(html, both)
-        click.echo(f"{html}")
+    result = comparison.compare(first, second)
+    chaos_report.print_comparison(Console(), result)
+    if html_file is not None:
+        click.echo(write_atomically(html_file, html.render_comparison(result)))

@@ -1,4 +1,4 @@
-"""What ``quorate chaos`` prints: the list, a line per scenario, the summary of a run, two runs side by side."""
+"""Terminal output of ``quorate chaos``."""
 
 from __future__ import annotations
 
@@ -12,73 +12,73 @@ from rich.text import Text
 
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
-from quorate.lab.report import summary as story
-from quorate.lab.report.compare_page import compared, write
-from quorate.lab.report.comparison import Comparison, Figure, all_failed, worst_gap
+from quorate.lab.report import summary
+from quorate.lab.report.comparison import Comparison, Metric
 from quorate.lab.report.formatting import NONE, seconds
-from quorate.lab.report.model import Entry, Load
-from quorate.lab.report.write import entry as as_entry
+from quorate.lab.report.model import Entry, WorkloadStats
+from quorate.lab.report.write import build_entry
 
 _STYLES = {VALID: "green", INVALID: "bold red", UNKNOWN: "bold yellow"}
 _SYMBOLS = {VALID: "\u2713", INVALID: "\u2717", UNKNOWN: "?"}
-_TENDENCY = {-1: "green", 0: "", 1: "red"}
-_PLAIN = 150
-"""Columns when the output is no terminal."""
+_TREND_STYLES = {-1: "green", 0: "", 1: "red"}
+_NON_TERMINAL_WIDTH = 150
 
 
-def listing(console: Console, groups: Mapping[str, Sequence[tuple[str, str]]]) -> None:
-    """Names with a line each, under their headings."""
-    wide = max((len(name) for lines in groups.values() for name, _ in lines), default=0)
+def print_listing(console: Console, groups: Mapping[str, Sequence[tuple[str, str]]]) -> None:
+    """Print ``(name, description)`` pairs under their group headings."""
+    width = max((len(name) for lines in groups.values() for name, _ in lines), default=0)
     for number, (heading, lines) in enumerate(groups.items()):
         console.print(Text(f"{'' if number == 0 else chr(10)}{heading}", style="bold"))
         grid = Table.grid(padding=(0, 2))
-        grid.add_column(no_wrap=True, min_width=wide)
+        grid.add_column(no_wrap=True, min_width=width)
         grid.add_column()
-        for name, about in lines:
-            grid.add_row(Text(f"  {name}"), Text(about))
+        for name, description in lines:
+            grid.add_row(Text(f"  {name}"), Text(description))
         console.print(grid)
 
 
-def one(console: Console, outcome: Outcome, number: int, total: int) -> None:
-    """One scenario is over: its verdict, and what is not as expected."""
-    seen = as_entry(outcome, outcome.folder)
-    line = Text(f"{number}/{total} ") + Text(seen.name, style="bold") + Text(": ") + _verdict(seen)
-    console.print(line + Text(f"  {story.took(seen)}", style="dim"), soft_wrap=True)
-    for said in wrong(seen):
-        console.print(Text(f"  {said}", style="red"), soft_wrap=True)
+def print_outcome(console: Console, outcome: Outcome, number: int, total: int) -> None:
+    """Print the verdict of a finished scenario, with the reasons if it is unexpected."""
+    entry = build_entry(outcome, outcome.folder)
+    line = Text(f"{number}/{total} ") + Text(entry.name, style="bold") + Text(": ") + _verdict(entry)
+    console.print(line + Text(f"  {summary.describe_recovery(entry)}", style="dim"), soft_wrap=True)
+    for message in _problems(entry):
+        console.print(Text(f"  {message}", style="red"), soft_wrap=True)
 
 
-def summary(console: Console, entries: Sequence[Entry]) -> None:
-    """All scenarios as a table, what is not as expected in words, and everything in one line."""
+def print_summary(console: Console, entries: Sequence[Entry]) -> None:
+    """Print a table of all scenarios, the reasons for unexpected verdicts, and the totals."""
     if not entries:
         console.print("no scenario ran")
         return
-    wide = console if console.is_terminal else Console(file=console.file, width=_PLAIN)
-    wide.print(table(entries))
+    wide = console if console.is_terminal else Console(file=console.file, width=_NON_TERMINAL_WIDTH)
+    wide.print(_summary_table(entries))
     for entry in entries:
-        for said in wrong(entry):
-            console.print(Text(f"{entry.name}: ", style="bold") + Text(said), soft_wrap=True)
-    console.print(Text(story.summed(entries), style="bold"))
+        for message in _problems(entry):
+            console.print(Text(f"{entry.name}: ", style="bold") + Text(message), soft_wrap=True)
+    console.print(Text(summary.headline(entries), style="bold"))
 
 
-def table(entries: Sequence[Entry]) -> Table:
-    """A row per scenario: the verdict, the times, and what its clients saw at worst."""
+def _summary_table(entries: Sequence[Entry]) -> Table:
     grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
     grid.add_column("scenario", no_wrap=True)
     grid.add_column("verdict", no_wrap=True)
-    for heading in ("noticed", "one\nback", "all\nwhole", "requests\nnot ok", "longest\ngap"):
+    for heading in ("detected", "first\nrecovered", "all\nrecovered", "errors", "longest\ngap"):
         grid.add_column(heading, justify="right", no_wrap=True)
-    grid.add_column("of")
-    for heading in ("lost", "twice"):
+    grid.add_column("workload")
+    for heading in ("lost", "duplicated"):
         grid.add_column(heading, justify="right", no_wrap=True)
     for entry in entries:
-        worst = max(entry.loads, key=lambda load: load.gap, default=None)
-        bad, requests = sum(load.bad for load in entry.loads), sum(load.requests for load in entry.loads)
+        worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
+        errors, requests = (
+            sum(stats.errors for stats in entry.workloads),
+            sum(stats.requests for stats in entry.workloads),
+        )
         grid.add_row(
             Text(entry.name),
             _verdict(entry),
-            *(Text(seconds(value)) for value in (entry.detect, entry.one, entry.whole)),
-            Text(f"{bad:,} of {requests:,}" if requests else NONE, style="" if bad else "dim"),
+            *(Text(seconds(value)) for value in (entry.detected_s, entry.first_recovered_s, entry.all_recovered_s)),
+            Text(f"{errors:,} of {requests:,}" if requests else NONE, style="" if errors else "dim"),
             Text(seconds(worst.gap if worst else None), style=_gap_style(worst)),
             Text(worst.workload if worst else ""),
             *(_number(value) for value in (entry.lost, entry.duplicated)),
@@ -86,69 +86,75 @@ def table(entries: Sequence[Entry]) -> Table:
     return grid
 
 
-def wrong(entry: Entry) -> list[str]:
-    """What keeps *entry* from what was expected, in words."""
+def _problems(entry: Entry) -> list[str]:
+    """Return the reasons for an unexpected verdict, or an empty list."""
     if entry.expected:
         return []
-    said = [
+    problems = [
         f"{verdict.checker} is {verdict.value}: {verdict.message}"
         for verdict in entry.verdicts
         if verdict.value != VALID
     ]
-    if entry.trouble and not any(entry.trouble in line for line in said):
-        said.insert(0, entry.trouble)
-    return said or [f"it is {entry.value}, and {entry.expect} was expected"]
+    if entry.error and not any(entry.error in line for line in problems):
+        problems.insert(0, entry.error)
+    return problems or [f"the verdict is {entry.value}, but {entry.expect} was expected"]
 
 
-def comparison(console: Console, both: Comparison) -> None:
-    """Two reports side by side: per scenario the verdicts, the main figures and their ratios."""
-    console.print(Text(f"A: {both.a.folder}  ({_who(both.a.header.agents)}; {both.a.header.date})"), soft_wrap=True)
-    console.print(Text(f"B: {both.b.folder}  ({_who(both.b.header.agents)}; {both.b.header.date})"), soft_wrap=True)
+def print_comparison(console: Console, comparison: Comparison) -> None:
+    """Print the verdicts, main metrics and ratios of each scenario that is in both reports."""
+    console.print(
+        Text(f"A: {comparison.a.folder}  ({_providers(comparison.a.header.agents)}; {comparison.a.header.date})"),
+        soft_wrap=True,
+    )
+    console.print(
+        Text(f"B: {comparison.b.folder}  ({_providers(comparison.b.header.agents)}; {comparison.b.header.date})"),
+        soft_wrap=True,
+    )
     grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
     for heading in ("scenario", "A", "B"):
         grid.add_column(heading, no_wrap=True)
     for heading in (
-        "all whole\nA",
+        "all recovered\nA",
         "\nB",
         "\nB/A",
         "longest gap\nA",
         "\nB",
         "\nB/A",
-        "not ok\nA",
+        "errors\nA",
         "\nB",
         "lost\nA",
         "\nB",
     ):
         grid.add_column(heading, justify="right", no_wrap=True)
-    for pair in both.pairs:
+    for pair in comparison.pairs:
         grid.add_row(
             Text(pair.name),
             _value(pair.a),
             _value(pair.b),
-            *_three(pair.figure("all whole")),
-            *_three(worst_gap(pair)),
-            *_three(all_failed(pair))[:2],
-            *_three(pair.figure("lost"))[:2],
+            *_metric_cells(pair.recovery_time),
+            *_metric_cells(pair.longest_gap),
+            *_metric_cells(pair.total_errors)[:2],
+            *_metric_cells(pair.metric("lost"))[:2],
         )
-    if both.pairs:
-        (console if console.is_terminal else Console(file=console.file, width=_PLAIN)).print(grid)
+    if comparison.pairs:
+        (console if console.is_terminal else Console(file=console.file, width=_NON_TERMINAL_WIDTH)).print(grid)
     else:
-        console.print("they have no scenario in common")
-    for letter, side in (("A", both.a), ("B", both.b)):
+        console.print("the reports have no scenario in common")
+    for letter, side in (("A", comparison.a), ("B", comparison.b)):
         if side.only:
             console.print(Text(f"only in {letter}: {', '.join(side.only)}"), soft_wrap=True)
 
 
-def _who(agents: Mapping[str, str]) -> str:
-    """The providers of the agents: what the reader wants to know first."""
+def _providers(agents: Mapping[str, str]) -> str:
+    """Return the distinct ``class:provider`` prefixes of the agents."""
     return escape(", ".join(sorted({agent.rpartition(":")[0] for agent in agents.values()})) or "agents unknown")
 
 
-def _three(figure: Figure) -> list[Text]:
+def _metric_cells(metric: Metric) -> list[Text]:
     return [
-        Text(write(figure, figure.a)),
-        Text(write(figure, figure.b)),
-        Text(compared(figure), style=_TENDENCY[figure.tendency]),
+        Text(metric.format(metric.a)),
+        Text(metric.format(metric.b)),
+        Text(metric.format_ratio(), style=_TREND_STYLES[metric.trend]),
     ]
 
 
@@ -160,7 +166,7 @@ def _value(value: str) -> Text:
     return Text(f"{_SYMBOLS[value]} {value}", style=_STYLES[value])
 
 
-def _gap_style(worst: Load | None) -> str:
+def _gap_style(worst: WorkloadStats | None) -> str:
     return "dim" if worst is None or worst.gap < 1 else "yellow" if worst.gap < 5 else "red"
 
 

@@ -1,8 +1,8 @@
-"""What a run did and saw: every operation of every client, and the marks between them, as lines of JSON.
+"""The history of a run: every client operation and the marks between them, stored as JSON Lines.
 
-One line when an operation is invoked and one when it completes, so that a runner that dies leaves what was under way.
-Times are seconds since the run began on the monotonic clock (``t``) and seconds of the wall clock (``wall``); only the
-first kind is ever compared, the second finds the place in a log.
+Each operation has one line for its invocation and one for its completion, so operations in flight survive a crash of
+the runner. ``t`` is monotonic seconds since the start of the run. ``wall`` is Unix time, used only to correlate with
+logs.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from operator import attrgetter
 from pathlib import Path
 from types import TracebackType
 from typing import IO, Any
@@ -26,35 +27,36 @@ _encode = json.JSONEncoder(separators=(",", ":"), skipkeys=True, default=repr).e
 OK, FAIL, INFO = "ok", "fail", "info"
 OUTCOMES = (OK, FAIL, INFO)
 
-# The marks of a run, in their order. A run that lacks one of them was cut short there.
+# Mark names. FAULT to END are the phases of a run, in order; an aborted run lacks the later ones.
 FAULT = "fault"
 """The injection begins."""
 INJECTED = "injected"
-"""The fault was seen to have happened; the detail says what was seen."""
+"""The fault is confirmed. Detail: ``nodes``, ``message`` and ``facts``."""
 HEALING = "healing"
-"""The fault is being taken back."""
+"""Healing begins."""
 HEALED = "healed"
 RECOVERED = "recovered"
-"""The cluster is whole again: every instance active where it should be."""
+"""Every instance is active and healthy again."""
 GAVE_UP = "gave-up"
-"""The cluster was not whole in the time that the scenario gives it; ``seen`` says what was missing."""
+"""The recovery timed out. ``message`` lists what was still unhealthy."""
 FINAL = "final"
-"""The load has ended; what follows are the reads that settle what is left."""
+"""The load has stopped and the final reads begin."""
 END = "end"
 EVENT = "event"
-"""Something the cluster did, taken from its logs."""
+"""An event from the cluster's logs. Detail: ``kind``, ``node`` and ``text``."""
 AUDIT = "audit"
-"""What an audit of the cluster after the run found: ``name``, ``value`` (a verdict) and ``seen``."""
-HARNESS_ERROR = "trouble"
-"""Something that cut the run short, or makes its result worth less."""
+"""The result of an audit. Detail: ``name``, ``value`` (a verdict) and ``message``."""
+HARNESS_ERROR = "harness-error"
+"""An error that aborted the run or made it less reliable. Detail: ``message``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Op:
-    """One operation: *f* of *workload* with the argument *value*.
+    """One client operation: the function *f* of *workload*, called with *value*.
 
-    *outcome* is ``ok``, ``fail`` (certainly not done), or ``info`` (no answer: it may have been done, or may still
-    be). *node* is the node that took it, *result* what it returned, *error* what went wrong.
+    As in Jepsen, *outcome* is ``ok``, ``fail`` (definitely had no effect) or ``info`` (indeterminate: it may have taken
+    effect, or still may). *node* handled the request. *began* and *ended* are seconds since the start of the run.
+    *final* is true for the reads made after the load has stopped.
     """
 
     index: int
@@ -78,7 +80,7 @@ class Op:
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A moment of the run."""
+    """A named point in time, such as the start of a phase."""
 
     name: str
     t: float
@@ -88,7 +90,7 @@ class Mark:
 
 @dataclass(frozen=True)
 class History:
-    """A run as it is read back: the *header* it began with, *ops* by index, *marks* by time."""
+    """A recorded run, with *ops* sorted by index and *marks* by time."""
 
     header: Mapping[str, Any]
     ops: tuple[Op, ...]
@@ -96,10 +98,10 @@ class History:
 
     def of(self, workload: str) -> tuple[Op, ...]:
         """The operations of one workload."""
-        return self._of.get(workload, ())
+        return self._by_workload.get(workload, ())
 
     @cached_property
-    def _of(self) -> Mapping[str, tuple[Op, ...]]:
+    def _by_workload(self) -> Mapping[str, tuple[Op, ...]]:
         found: dict[str, list[Op]] = {}
         for op in self.ops:
             found.setdefault(op.workload, []).append(op)
@@ -107,7 +109,7 @@ class History:
 
     @property
     def workloads(self) -> tuple[str, ...]:
-        """The workloads that ran, in the header's order; those that it does not name come last."""
+        """The workload names in header order, followed by any that occur only in operations."""
         named = list(self.header.get("workloads", ()))
         return tuple(dict.fromkeys([*named, *(op.workload for op in self.ops)]))
 
@@ -121,46 +123,45 @@ class History:
 
     @property
     def end(self) -> float:
-        """The time of the last thing recorded."""
+        """The time of the last record."""
         return max([0.0, *(op.ended for op in self.ops), *(mark.t for mark in self.marks)])
 
 
 class HistoryLog:
-    """Writes a history. Any thread may call it; what is written is whole lines, on disk within half a second.
+    """Thread-safe history writer.
 
-    Clients that record wait neither for each other nor for the disk: what they say is put on a pile as it is (one step
-    of the interpreter, which needs no lock), and whoever comes half a second after the last time makes lines of it and
-    writes them out. A value or a result must therefore not change once it was handed over. What JSON cannot say is
-    written as Python shows it.
+    Records are queued without locking. The first writer to arrive after the flush interval serializes and writes the
+    queue, so values and results must not be modified after they are passed in. Values that JSON cannot represent are
+    written as their ``repr``.
     """
 
-    FLUSH = 0.5
+    FLUSH_INTERVAL = 0.5
 
     def __init__(self, path: Path, header: Mapping[str, Any]) -> None:
         self._file: IO[str] = path.open("w", encoding="utf-8")
         self._lock = threading.Lock()
-        self._pile: deque[tuple[Callable[..., str], tuple[Any, ...]]] = deque()
-        self._zero = time.monotonic()
-        self._due = self._zero + self.FLUSH
+        self._pending: deque[tuple[Callable[..., str], tuple[Any, ...]]] = deque()
+        self._started = time.monotonic()
+        self._due = self._started + self.FLUSH_INTERVAL
         self._indices = itertools.count(1)
         self._write(_line, {"type": "run", "wall": round(time.time(), 6), **header})
 
     def now(self) -> float:
         """Seconds since the run began."""
-        return time.monotonic() - self._zero
+        return time.monotonic() - self._started
 
     def invoke(self, workload: str, worker: int, f: str, value: Any, *, final: bool = False) -> int:
-        """An operation is about to begin; its index."""
+        """Record the invocation of an operation and return its index."""
         index = next(self._indices)
         self._write(_invoked, index, workload, worker, f, value, final, self.now(), time.time())
         return index
 
     def complete(self, index: int, outcome: str, node: str = "", result: Any = None, error: str = "") -> None:
-        """The operation *index* is over."""
+        """Record the completion of operation *index*."""
         self._write(_completed, index, outcome, node, result, error, self.now())
 
     def mark(self, name: str, /, *, at: float | None = None, **detail: Any) -> float:
-        """Set a mark now, or *at* a time of the run; the time."""
+        """Record a mark at run time *at* (default: now), flush, and return its time."""
         t = self.now() if at is None else at
         wall = time.time() - self.now() + t
         self._write(_line, {"type": "mark", "name": name, "t": round(t, 6), "wall": round(wall, 6), "detail": detail})
@@ -168,26 +169,26 @@ class HistoryLog:
         return t
 
     def at_wall(self, wall: float) -> float:
-        """The time of the run at which the wall clock said *wall*; both clocks run on this machine."""
+        """Convert a Unix time of this host to seconds since the start of the run."""
         return self.now() - (time.time() - wall)
 
     def flush(self) -> None:
         with self._lock:
-            self._due = time.monotonic() + self.FLUSH
-            said = [self._pile.popleft() for _ in range(len(self._pile))]
-            lines = [make(*what) for make, what in said]
+            self._due = time.monotonic() + self.FLUSH_INTERVAL
+            records = [self._pending.popleft() for _ in range(len(self._pending))]
+            lines = [serialize(*fields) for serialize, fields in records]
             if not self._file.closed:
                 self._file.write("".join(lines))
                 self._file.flush()
 
     def close(self) -> None:
-        """No more is written; a client that comes back later is not heard."""
+        """Flush and close the file. Later records are discarded."""
         self.flush()
         with self._lock:
             self._file.close()
 
-    def _write(self, make: Callable[..., str], *what: Any) -> None:
-        self._pile.append((make, what))
+    def _write(self, serialize: Callable[..., str], *fields: Any) -> None:
+        self._pending.append((serialize, fields))
         if time.monotonic() > self._due:
             self.flush()
 
@@ -200,12 +201,12 @@ class HistoryLog:
         self.close()
 
 
-def _line(what: Mapping[str, Any]) -> str:
-    return f"{_encode(what)}\n"
+def _line(fields: Mapping[str, Any]) -> str:
+    return f"{_encode(fields)}\n"
 
 
 def _invoked(index: int, workload: str, worker: int, f: str, value: Any, final: bool, t: float, wall: float) -> str:
-    # Put together by hand: there are two of these lines for every operation, and clients wait while they are made.
+    # Formatted by hand for speed: this runs for every operation, in a client thread.
     last = ',"final":true' if final else ""
     return (
         f'{{"type":"invoke","i":{index},"w":{_encode(workload)},"p":{worker},"f":{_encode(f)},"v":{_value(value)},'
@@ -214,12 +215,12 @@ def _invoked(index: int, workload: str, worker: int, f: str, value: Any, final: 
 
 
 def _completed(index: int, outcome: str, node: str, result: Any, error: str, t: float) -> str:
-    more = f',"n":{_encode(node)}' if node else ""
+    optional = f',"n":{_encode(node)}' if node else ""
     if result is not None:
-        more += f',"r":{_value(result)}'
+        optional += f',"r":{_value(result)}'
     if error:
-        more += f',"e":{_encode(error)}'
-    return f'{{"type":"{outcome}","i":{index},"t":{t:.6f}{more}}}\n'
+        optional += f',"e":{_encode(error)}'
+    return f'{{"type":"{outcome}","i":{index},"t":{t:.6f}{optional}}}\n'
 
 
 def _value(value: Any) -> str:
@@ -229,9 +230,9 @@ def _value(value: Any) -> str:
 
 
 def read_history(path: Path) -> History:
-    """The history in the file *path*. Raises :class:`Problem` with the line that cannot be understood.
+    """Read a history file. Raises :class:`Problem`, naming the line, if it is malformed.
 
-    A last line that was cut off is left out: the runner died while it wrote.
+    A truncated last line is ignored. Operations without a completion get the outcome ``info``.
     """
     header: Mapping[str, Any] = {}
     open_ops: dict[int, dict[str, Any]] = {}
@@ -255,10 +256,10 @@ def read_history(path: Path) -> History:
             else:
                 raise ValueError(kind)
         except (KeyError, TypeError, ValueError) as error:
-            raise Problem(f"{path}:{number}: not a line of a history ({type(error).__name__}: {error})") from None
-    never = {"type": INFO, "t": last, "e": "did not complete before the run ended"}
-    ops += [_op(line, never) for line in open_ops.values()]
-    return History(header, tuple(sorted(ops, key=_index)), tuple(sorted(marks, key=_time)))
+            raise Problem(f"{path}:{number}: not a valid history record ({type(error).__name__}: {error})") from None
+    unfinished = {"type": INFO, "t": last, "e": "did not complete before the run ended"}
+    ops += [_op(line, unfinished) for line in open_ops.values()]
+    return History(header, tuple(sorted(ops, key=attrgetter("index"))), tuple(sorted(marks, key=attrgetter("t"))))
 
 
 def _lines(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
@@ -295,11 +296,3 @@ def _op(invoked: Mapping[str, Any], completed: Mapping[str, Any]) -> Op:
         wall=invoked["wall"],
         final=invoked.get("final", False),
     )
-
-
-def _index(op: Op) -> int:
-    return op.index
-
-
-def _time(mark: Mark) -> float:
-    return mark.t

@@ -1,4 +1,4 @@
-"""A table in Markdown."""
+"""Render Markdown tables."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 
 def table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """*rows* under *headings*, the first column to the left, the others to the right; ends with a newline."""
+    """Return a newline-terminated table with the first column left-aligned and the others right-aligned."""
     rules = ["---", *("---:" for _ in headings[1:])]
     lines = [headings, rules, *rows]
     return "".join(f"| {' | '.join(_cell(cell) for cell in line)} |\n" for line in lines)

@@ -1,63 +1,44 @@
-"""How fast clients may be on this machine: as fast as its processors bear beside the lab, and no faster.
+"""Measure the CPU utilization of the lab host.
 
-Clients that keep every processor busy measure the queue for the processors, and no service: a broker's boot then takes
-five times as long, and requests run into their deadlines without any fault. So the drill's clients are tried at rising
-paces first, until the machine has no room left.
+If the clients saturate the CPUs, a run measures CPU contention instead of the services: a broker takes five times as
+long to boot, and requests time out without any fault.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 _STAT = Path("/proc/stat")
-ROOM = 0.5
-"""The share of the processors that the lab at rest, its clients and everything else on the machine may take together:
-a recovery needs the rest."""
 
 
 @dataclass(frozen=True)
 class Ticks:
-    """What all processors did since the boot, in clock ticks."""
+    """CPU time since boot, summed over all CPUs, in clock ticks."""
 
     busy: int
     total: int
 
 
 def ticks() -> Ticks:
-    """The first line of ``/proc/stat``. Raises :class:`OSError`."""
+    """Read the CPU counters from ``/proc/stat``. Raises :class:`OSError`."""
     return parse_ticks(_STAT.read_text(encoding="ascii"))
 
 
 def parse_ticks(stat: str) -> Ticks:
-    """Of the line ``cpu user nice system idle iowait irq softirq steal ...``: the guests' time is in user's already.
+    """Parse the line ``cpu user nice system idle iowait irq softirq steal ...``.
 
-    What runs at a low priority (nice) gives way to everybody else: its time counts as free.
+    Guest time is already included in user time. Nice time counts as free, because other processes preempt it.
     """
-    numbers = [int(word) for word in stat.splitlines()[0].split()[1:9]]
+    numbers = [int(column) for column in stat.splitlines()[0].split()[1:9]]
     free = numbers[1] + numbers[3] + numbers[4]
     return Ticks(sum(numbers) - free, sum(numbers))
 
 
 def cpu_utilization(seconds: float) -> float:
-    """The share (0 to 1) of all processors that was busy in the next *seconds*."""
+    """Sleep for *seconds* and return the utilization of all CPUs (0 to 1) during that time."""
     before = ticks()
     time.sleep(seconds)
     after = ticks()
     return (after.busy - before.busy) / max(after.total - before.total, 1)
-
-
-def sustainable_rate(paces: Sequence[float], busy_at: Callable[[float], float]) -> float:
-    """The highest of *paces* (operations/s, rising) at which the processors keep the room that a recovery needs.
-
-    *busy_at* tries one and tells their share. The first pace is taken in any case, and none is tried beyond the first
-    that is too high.
-    """
-    good = paces[0]
-    for pace in paces:
-        if busy_at(pace) > ROOM:
-            break
-        good = pace
-    return good

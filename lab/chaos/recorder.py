@@ -1,11 +1,10 @@
-"""Drives one workload's clients at a steady pace against all nodes, and records every operation.
+"""Run a workload's clients at a steady rate against all nodes and record every operation.
 
-The recording, the deadline and the choice of the node are here, not in the clients: a client can neither forget to
-record nor hang, and every client goes to the next node when one refuses it, as behind an alias with several addresses.
+Recording, deadlines and node selection are implemented here, so that a workload cannot omit a record or hang the run.
+If a node refuses a request, the next node is tried, as with a DNS name that has several addresses.
 
-An operation that overruns its deadline has its session's connections broken under it, so that its thread comes back.
-One that does not come back even so is given up: the books are closed on it and another client takes the place of its
-own, which closes its connections if it ever returns, and is not heard any more.
+A watchdog shuts down the connections of an operation that exceeds its deadline, which unblocks its thread. If the
+thread stays blocked, the operation is recorded as ``info`` and a new worker replaces it. A late result is discarded.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
@@ -33,18 +32,17 @@ from quorate.lab.workloads.base import (
     Workload,
 )
 
-_INTERRUPT = 0.1
-"""Seconds beyond its deadline after which an operation's connections are broken."""
-_GIVE_UP = 0.6
-"""Seconds beyond its deadline after which an operation is given up."""
-_LOOK = 0.1
-"""Seconds between two looks of the watch."""
-_ARREARS = 1.0
-"""Seconds of operations that are made up for when the clients were held up; the rest is dropped, as users drop it."""
-_FINAL_PAUSE = 0.5
+_INTERRUPT_DELAY = 0.1
+"""Seconds after the deadline at which an operation's connections are shut down."""
+_ABANDON_DELAY = 0.6
+"""Seconds after the deadline at which an operation is abandoned."""
+_WATCHDOG_INTERVAL = 0.1
+_MAX_BACKLOG = 1.0
+"""Seconds of missed operations that delayed clients catch up on. A longer backlog is dropped."""
+_FINAL_RETRY_DELAY = 0.5
 
 
-class _Answer(NamedTuple):
+class _Result(NamedTuple):
     outcome: str
     node: str = ""
     result: Any = None
@@ -53,10 +51,10 @@ class _Answer(NamedTuple):
 
 @dataclass(eq=False)
 class _Running:
-    """An operation under way. *since* is monotonic, *began* the time of the run.
+    """An operation in flight. *since* is monotonic time, *began* is seconds since the start of the run.
 
-    *lock* decides between its client and the watch: who closes the books, and that nobody's connections are broken
-    for an operation that is over. Each has its own, so that clients do not wait for each other.
+    *lock* ensures that either the worker or the watchdog completes the operation, and that the watchdog never
+    interrupts a completed one. It is per operation, so that workers do not contend.
     """
 
     worker: int
@@ -70,23 +68,22 @@ class _Running:
     lock: threading.Lock = field(default_factory=threading.Lock)
     node: str = ""
     interrupted: bool = False
-    closed: bool = False
-    given_up: bool = False
+    completed: bool = False
+    abandoned: bool = False
     op: Op | None = None
     done: threading.Event | None = None
 
 
 class Recorder:
-    """The clients of *workload*, from :meth:`start` to :meth:`stop`; then its final reads with
-    :meth:`run_final_reads`."""
+    """Runs and records one workload. Call :meth:`start`, :meth:`stop` and then :meth:`run_final_reads`."""
 
     def __init__(
-        self, log: HistoryLog, workload: Workload, places: Sequence[Endpoint], pace: LoadProfile | None = None
+        self, log: HistoryLog, workload: Workload, endpoints: Sequence[Endpoint], pace: LoadProfile | None = None
     ) -> None:
         self.workload = workload
         self.pace = pace or workload.pace
         self._log = log
-        self._places = tuple(places)
+        self._endpoints = tuple(endpoints)
         self._calls: Iterator[Call] = workload.ops()
         self._lock = threading.Lock()
         self._ticks = itertools.count()
@@ -99,75 +96,75 @@ class Recorder:
         self._follower = workload if isinstance(workload, Follower) else None
         self._last_error = ""
         self.ops: list[Op] = []
-        """What has completed so far, for a look while it runs: append-only."""
+        """The operations completed so far. Append-only, so other threads may read it during the run."""
 
     def start(self) -> None:
         self._began = time.monotonic()
         for _ in range(self.pace.workers):
-            self._hire()
-        self._thread(self._watch, self._stopped, name="watch")
+            self._start_worker()
+        self._thread(self._watchdog, self._stopped, name="watch")
 
     def slow_down(self, factor: float) -> None:
-        """Go on at *factor* times the pace; a load without one goes on as it is."""
+        """Multiply the request rate by *factor*. An unlimited rate stays unlimited."""
         with self._lock:
             self.pace = replace(self.pace, rate=self.pace.rate * factor)
             self._began, self._ticks = time.monotonic(), itertools.count(1)
 
     def halt(self) -> None:
-        """Invoke nothing more; waits for nothing."""
+        """Stop starting operations, without waiting for those in flight."""
         with self._lock:
             self._stopping.set()
 
     def stop(self) -> None:
-        """Invoke nothing more; what is under way gets until its deadline to end."""
+        """Stop starting operations and wait for those in flight, at most until their deadline."""
         self.halt()
-        until = time.monotonic() + self.pace.deadline + _GIVE_UP + 1.0
-        while self._running and time.monotonic() < until:
+        deadline = time.monotonic() + self.pace.deadline + _ABANDON_DELAY + 1.0
+        while self._running and time.monotonic() < deadline:
             time.sleep(0.02)
         self._stopped.set()
-        self._check(time.monotonic() + self.pace.deadline + _GIVE_UP)
+        self._enforce_deadlines(time.monotonic() + self.pace.deadline + _ABANDON_DELAY)
 
     @property
     def ok_count(self) -> int:
-        """How many operations of the load were ok so far."""
+        """The number of successful operations so far, excluding final reads."""
         return sum(op.outcome == OK and not op.final for op in tuple(self.ops))
 
     @property
     def last_error(self) -> str:
-        """Why the last one that was not ok was not."""
+        """The error text of the most recent unsuccessful operation."""
         return self._last_error
 
-    def run_final_reads(self, patience: float = 60.0) -> bool:
-        """Carry out the final reads, each tried until it is ok or *patience* seconds have passed; whether all were."""
-        with self._watching():
+    def run_final_reads(self, timeout: float = 60.0) -> bool:
+        """Run the final reads, retrying each for up to *timeout* seconds. Return whether all succeeded."""
+        with self._watchdog_running():
             final = self.workload.final()
             session = self.workload.open()
             try:
                 call = next(final)
-                until = time.monotonic() + patience
+                deadline = time.monotonic() + timeout
                 while True:
                     with self._lock:
                         running = self._begin(0, session, call, final=True)
                     running.done = threading.Event()
                     self._thread(self._read, running, name="final")
-                    # The watch sees to it that this ends.
+                    # The watchdog bounds this wait.
                     running.done.wait()
-                    assert running.op is not None, "done is set when the books are closed"
+                    assert running.op is not None, "done is only set after the operation has been recorded"
                     if running.op.outcome == OK:
-                        call, until = final.send(running.op), time.monotonic() + patience
+                        call, deadline = final.send(running.op), time.monotonic() + timeout
                         continue
-                    if not running.given_up:
+                    if not running.abandoned:
                         self._thread(self._close, session, name="close")
                     session = self.workload.open()
-                    if time.monotonic() > until:
+                    if time.monotonic() > deadline:
                         return False
-                    time.sleep(_FINAL_PAUSE)
+                    time.sleep(_FINAL_RETRY_DELAY)
             except StopIteration:
                 return True
             except Exception as error:
-                # A mistake of the workload itself: the run is not settled, but what it recorded is kept.
-                said = f"{self.workload.name}: final reads: {type(error).__name__}: {error}"
-                self._log.mark(HARNESS_ERROR, seen=said[:300])
+                # A bug in the workload. Keep what has been recorded.
+                message = f"{self.workload.name}: final reads: {type(error).__name__}: {error}"
+                self._log.mark(HARNESS_ERROR, message=message[:300])
                 return False
             finally:
                 self._thread(self._close, session, name="close")
@@ -175,27 +172,27 @@ class Recorder:
     # -- one operation -----------------------------------------------------------------------------------
 
     def _begin(self, worker: int, session: Session, call: Call, *, final: bool = False) -> _Running:
-        """From here on *call* counts as under way. With the lock held."""
+        """Register *call* as in flight. The caller must hold the lock."""
         turn = self._turns[call.f]
         self._turns[call.f] += 1
         running = _Running(worker, turn, call, session, final)
         self._running.add(running)
         return running
 
-    def _record(self, running: _Running) -> _Answer:
-        """Open the books on *running*, then carry it out."""
+    def _record(self, running: _Running) -> _Result:
+        """Record the invocation and execute it."""
         call = running.call
         running.index = self._log.invoke(self.workload.name, running.worker, call.f, call.value, final=running.final)
         running.began = self._log.now()
-        return self._ask(running)
+        return self._invoke(running)
 
-    def _finish(self, running: _Running, answer: _Answer) -> bool:
-        """Close the books on *running*, once; False when they were closed already."""
+    def _finish(self, running: _Running, completion: _Result) -> bool:
+        """Record the completion. Return False if another thread has already done so."""
         with running.lock:
-            if running.closed:
+            if running.completed:
                 return False
-            running.closed = True
-        outcome, node, result, error = answer
+            running.completed = True
+        outcome, node, result, error = completion
         self._log.complete(running.index, outcome, node, result, error)
         running.op = op = Op(
             running.index,
@@ -217,58 +214,58 @@ class Recorder:
         if self._follower is not None:
             with self._lock:
                 self._follower.ended(op)
-        # Last: whoever stops the clients waits for this, and then closes the history.
+        # Must come after the write: stop() waits for this, and its caller then closes the history.
         self._running.discard(running)
         if running.done is not None:
             running.done.set()
         return True
 
-    def _ask(self, running: _Running) -> _Answer:
-        """Try the nodes in turn until one takes the call."""
-        call, until = running.call, running.since + self.pace.deadline
+    def _invoke(self, running: _Running) -> _Result:
+        """Try the nodes in turn until one accepts the call."""
+        call, deadline = running.call, running.since + self.pace.deadline
         refusals = []
-        for place in self._order(running.turn, call):
-            left = until - time.monotonic()
-            if left <= 0:
+        for endpoint in self._order(running.turn, call):
+            remaining = deadline - time.monotonic()
+            if remaining <= 0:
                 break
-            running.node = place.node
+            running.node = endpoint.node
             try:
-                return _Answer(OK, place.node, running.session.invoke(call, place, left))
+                return _Result(OK, endpoint.node, running.session.invoke(call, endpoint, remaining))
             except Refused as refusal:
-                refusals.append(f"{place.node}: {refusal}")
+                refusals.append(f"{endpoint.node}: {refusal}")
             except Rejected as rejection:
-                return _Answer(FAIL, place.node, None, self._words(running, str(rejection)))
-            except Uncertain as doubt:
-                return _Answer(INFO, place.node, doubt.result, self._words(running, str(doubt)))
+                return _Result(FAIL, endpoint.node, None, self._error_text(running, str(rejection)))
+            except Uncertain as uncertain:
+                return _Result(INFO, endpoint.node, uncertain.result, self._error_text(running, str(uncertain)))
             except Exception as error:
-                said = self._words(running, f"{type(error).__name__}: {error}")
-                return _Answer(self._unknown(call), place.node, None, said)
-        return _Answer(FAIL, "", None, f"no node takes requests: {'; '.join(refusals)}"[:300])
+                message = self._error_text(running, f"{type(error).__name__}: {error}")
+                return _Result(self._outcome_after_error(call), endpoint.node, None, message)
+        return _Result(FAIL, "", None, f"no node accepted the request: {'; '.join(refusals)}"[:300])
 
-    def _words(self, running: _Running, said: str) -> str:
-        return f"{self._late()}: {said}"[:200] if running.interrupted else said[:200]
+    def _error_text(self, running: _Running, message: str) -> str:
+        return f"{self._timeout_text()}: {message}"[:200] if running.interrupted else message[:200]
 
-    def _late(self) -> str:
+    def _timeout_text(self) -> str:
         return f"no answer within {self.pace.deadline:g} s"
 
-    def _unknown(self, call: Call) -> str:
-        """What has no effect was certainly not done when its answer is missing."""
+    def _outcome_after_error(self, call: Call) -> str:
+        """Return ``fail`` for a call without side effects, and ``info`` for one that may have taken effect."""
         return FAIL if call.f in self.workload.pure else INFO
 
     def _order(self, turn: int, call: Call) -> Sequence[Endpoint]:
-        first = next((i for i, place in enumerate(self._places) if place.node == call.node), None)
+        first = next((i for i, endpoint in enumerate(self._endpoints) if endpoint.node == call.node), None)
         if first is not None and call.pinned:
-            return (self._places[first],)
-        start = turn % len(self._places) if first is None else first
-        return self._places[start:] + self._places[:start]
+            return (self._endpoints[first],)
+        start = turn % len(self._endpoints) if first is None else first
+        return self._endpoints[start:] + self._endpoints[:start]
 
     # -- the threads -------------------------------------------------------------------------------------
 
     def _thread(self, work: Any, *args: Any, name: str) -> None:
-        # A daemon: one that is stuck in a library for ever does not keep the program from ending.
+        # A daemon thread, so that a client blocked in a library cannot prevent the program from exiting.
         threading.Thread(target=work, args=args, daemon=True, name=f"{self.workload.name}-{name}").start()
 
-    def _hire(self) -> None:
+    def _start_worker(self) -> None:
         number = next(self._workers)
         self._thread(self._work, number, name=str(number))
 
@@ -282,24 +279,24 @@ class Recorder:
                     if call is None:
                         return
                     running = self._begin(worker, session, call)
-                # If the watch has given it up, it has recorded it, and hired somebody else.
+                # If the watchdog abandoned the operation, it has already replaced this worker.
                 if not self._finish(running, self._record(running)):
                     return
         except Exception as error:
-            # A mistake of the workload itself: whatever was not loaded because of it must not look like health.
+            # A bug in the workload. Record it, or the missing load would look like a run without errors.
             self._last_error = f"client {worker} died: {type(error).__name__}: {error}"[:300]
-            self._log.mark(HARNESS_ERROR, seen=f"{self.workload.name}: {self._last_error}")
+            self._log.mark(HARNESS_ERROR, message=f"{self.workload.name}: {self._last_error}")
         finally:
             if session is not None:
                 self._close(session)
 
     def _wait_turn(self) -> bool:
-        """Wait until the next operation is due; False when there is to be none."""
+        """Wait until the next operation is due. Return False if the recorder is stopping."""
         if self.pace.rate:
             with self._lock:
                 due = self._began + next(self._ticks) / self.pace.rate
                 behind = time.monotonic() - due
-                if behind > _ARREARS:
+                if behind > _MAX_BACKLOG:
                     self._began += behind
             if behind < 0:
                 self._stopping.wait(-behind)
@@ -311,49 +308,44 @@ class Recorder:
 
     @staticmethod
     def _close(session: Session) -> None:
-        try:
+        with suppress(Exception):
             session.close()
-        except Exception:
-            # Nothing is known of a client's last breath but that it was one.
-            pass
 
     @staticmethod
     def _interrupt(session: Session) -> None:
         if isinstance(session, Interruptible):
-            try:
+            # If this fails, the operation is abandoned shortly afterwards.
+            with suppress(Exception):
                 session.interrupt()
-            except Exception:
-                # It is given up a moment later.
-                pass
 
-    # -- the watch ---------------------------------------------------------------------------------------
+    # -- watchdog ---------------------------------------------------------------------------------------
 
     @contextmanager
-    def _watching(self) -> Iterator[None]:
+    def _watchdog_running(self) -> Iterator[None]:
         ended = threading.Event()
-        self._thread(self._watch, ended, name="watch")
+        self._thread(self._watchdog, ended, name="watch")
         try:
             yield
         finally:
             ended.set()
 
-    def _watch(self, ended: threading.Event) -> None:
-        while not ended.wait(_LOOK):
-            self._check(time.monotonic())
+    def _watchdog(self, ended: threading.Event) -> None:
+        while not ended.wait(_WATCHDOG_INTERVAL):
+            self._enforce_deadlines(time.monotonic())
 
-    def _check(self, now: float) -> None:
-        """Break the connections of what is overdue at *now*; give up, and replace, what did not come back from that."""
-        for one in list(self._running):
-            overdue = now - one.since - self.pace.deadline
-            if overdue > _INTERRUPT and not one.interrupted:
-                with one.lock:
-                    one.interrupted = True
-                    # With the lock held: it cannot end meanwhile, and its session break under the next operation.
-                    if not one.closed:
-                        self._interrupt(one.session)
-            if overdue > _GIVE_UP:
-                one.given_up = True
-                # Whatever it was about to do, it may still do: also what has no effect as long as it fails.
-                late = _Answer(INFO, one.node, None, self._late())
-                if self._finish(one, late) and not one.final and not self._stopping.is_set():
-                    self._hire()
+    def _enforce_deadlines(self, now: float) -> None:
+        """Interrupt the operations that are overdue at *now*, and abandon those that stay blocked."""
+        for running in list(self._running):
+            overdue = now - running.since - self.pace.deadline
+            if overdue > _INTERRUPT_DELAY and not running.interrupted:
+                with running.lock:
+                    running.interrupted = True
+                    # The lock keeps the worker from starting its next operation on this session meanwhile.
+                    if not running.completed:
+                        self._interrupt(running.session)
+            if overdue > _ABANDON_DELAY:
+                running.abandoned = True
+                # Always `info`, even for a pure call: a blocked consumer may still acknowledge a message.
+                late = _Result(INFO, running.node, None, self._timeout_text())
+                if self._finish(running, late) and not running.final and not self._stopping.is_set():
+                    self._start_worker()

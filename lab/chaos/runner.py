@@ -1,7 +1,7 @@
-"""Runs one scenario against a lab: load, fault, healing, recovery, final reads, audits, verdicts.
+"""Run one scenario: load, fault injection, healing, recovery, final reads, audits and checkers.
 
-Whatever happens on the way, the fault is healed and what was recorded is kept and judged: Ctrl-C, a node that never
-comes back and an engine that restarts all end in a report.
+The fault is always healed and the history is always checked. A run still produces a report after Ctrl-C, a node that
+never returns, or a restart of Docker.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ from quorate.lab.chaos import cpu_load
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import MIRRORED, Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
-from quorate.lab.checkers.availability import ENOUGH, Availability
+from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, run_checker, worst
-from quorate.lab.checkers.recovery import Recovery
+from quorate.lab.checkers.finding import MIN_SUCCESSES
+from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.cluster import health, provision, state
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.base import NotInjected
@@ -36,32 +37,33 @@ from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lib.errors import Failed, Problem
 
 CIB_BEFORE = "cib-before.xml"
-"""The file in a scenario's folder that holds the CIB as it was before anything was broken."""
+"""The file in a scenario's directory that holds the CIB from before the fault."""
 WARM_UP = 180.0
-"""Seconds in which every client must have had enough success, before anything is broken. A dashboard that nobody has
-used yet takes most of them where seven loads share two slow processors."""
-FEWEST = 5
-BEFORE = 5.0
-"""Seconds of undisturbed load ahead of the fault: what "before" means in every figure."""
-ROOM = 0.7
-"""The share of the processors' time that the lab and its load may take before the fault."""
-HALVINGS = 2
-"""How many times a load's pace is halved at most for it: it has to show something still."""
+"""Timeout in seconds for every workload to reach its required successes before the fault.
+
+A cold dashboard needs most of this when seven workloads share two slow CPUs.
+"""
+_MIN_SUCCESSES_FLOOR = 5
+_WARM_UP_TARGET = 5.0
+"""Seconds that a slow workload should need to reach its required successes."""
+MAX_CPU = 0.7
+"""Highest CPU utilization before the fault. Above it, request rates are halved."""
+MAX_HALVINGS = 2
+"""How often the request rates may be halved. With less traffic the results would be meaningless."""
 SLOW_START = 30.0
-"""Seconds after which a load that has not had enough success yet is one that the machine has no room for."""
+"""Seconds of incomplete warm-up after which the host counts as overloaded."""
 BETWEEN_ACTIONS = 15.0
-"""Seconds that may pass between two actions of a recovery that goes on."""
-AFTER = 5.0
-"""Seconds of load after the recovery."""
-SETTLE, SETTLE_BROKEN = 60.0, 15.0
-"""Seconds that each final read is tried for: in a cluster that is whole, and in one that is not."""
+"""Longest pause in seconds between two Pacemaker actions of a recovery that is still progressing."""
+FINAL_READ_TIMEOUT, UNHEALTHY_FINAL_READ_TIMEOUT = 60.0, 15.0
+"""Seconds to retry each final read, in a healthy and in an unhealthy cluster."""
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """A scenario that ran: its *verdicts*, and the one that counts. *trouble* is what cut it short, if anything.
+    """The result of one scenario.
 
-    *remade* is why the lab was made anew before it; empty when it was not.
+    *error* is why the run was aborted, and *lab_rebuilt_reason* is why the lab was rebuilt before it. Both are normally
+    empty.
     """
 
     scenario: Scenario
@@ -75,7 +77,7 @@ class Outcome:
 
     @property
     def value(self) -> str:
-        """invalid as soon as a checker found a broken promise; unknown when the run was cut short."""
+        """The worst verdict of all checkers. An aborted run is at best unknown."""
         return worst([*(verdict.value for verdict in self.verdicts), *([UNKNOWN] if self.error else [])])
 
     @property
@@ -94,112 +96,110 @@ class _Run:
     cib_before: str = ""
     recorders: list[Recorder] = field(default_factory=list)
     halvings: int = 0
-    """How many times the loads' pace was halved, for a machine that has no room for it."""
-    broken: bool = False
-    """The injection has begun: what the clients have done since is worth the final reads."""
-    hurt: bool = False
-    """The fault was seen to have happened."""
+    """How often the request rates have been halved because the host is overloaded."""
+    injection_started: bool = False
+    injection_confirmed: bool = False
 
     def go(self, loads: Sequence[Workload]) -> None:
-        """The whole run. Raises :class:`Failed` with what cut it short; the fault is healed in any case."""
-        places = [Endpoint(node, self.lab.address(node)) for node in self.lab.nodes]
+        """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
+        endpoints = [Endpoint(node, self.lab.address(node)) for node in self.lab.nodes]
         with self.progress.step("preparing tables, queues and users"):
-            for load in loads:
-                load.prepare(self.lab)
-        self.recorders = [Recorder(self.log, load, places, self.scenario.paces.get(load.name)) for load in loads]
+            for workload in loads:
+                workload.prepare(self.lab)
+        self.recorders = [
+            Recorder(self.log, workload, endpoints, self.scenario.paces.get(workload.name)) for workload in loads
+        ]
         failure: Failed | None = None
         try:
             with self.progress.step("load before the fault"):
                 for recorder in self.recorders:
                     recorder.start()
                 self._warm_up()
-                self._make_room()
-            self._break()
+                self._measure_baseline()
+            self._inject_and_recover()
             with self.progress.step("load after the recovery"):
-                time.sleep(AFTER)
+                time.sleep(self.scenario.steady_load)
         except NotInjected:
             raise
         except Failed as caught:
-            # What is lost can be told even of a cluster that did not become whole, if it still answers.
+            # Data loss can still be checked in a cluster that did not fully recover.
             failure = caught
         finally:
             with ThreadPoolExecutor(max(1, len(self.recorders))) as pool:
                 list(pool.map(lambda recorder: recorder.stop(), self.recorders))
-        if self.broken:
-            self._settle(SETTLE if failure is None else SETTLE_BROKEN)
+        if self.injection_started:
+            self._verify(FINAL_READ_TIMEOUT if failure is None else UNHEALTHY_FINAL_READ_TIMEOUT)
         if failure is not None:
             raise failure
 
-    def _settle(self, patience: float) -> None:
+    def _verify(self, timeout: float) -> None:
+        """Run the final reads and, if the scenario asks for them, the audits."""
         self.log.mark(history.FINAL)
-        if any(recorder.workload.service == "rabbitmq" for recorder in self.recorders):
-            self._readmit()
+        if self.scenario.audit and any(recorder.workload.service == "rabbitmq" for recorder in self.recorders):
+            self._restore_amqp_user()
         with self.progress.step("final reads"):
             for recorder in self.recorders:
-                if not recorder.run_final_reads(patience):
-                    self.log.mark(
-                        history.HARNESS_ERROR, seen=f"{recorder.workload.name}: a final read was never answered"
-                    )
-        with self.progress.step("audits of the cluster"):
+                if not recorder.run_final_reads(timeout):
+                    self.log.mark(history.HARNESS_ERROR, message=f"{recorder.workload.name}: a final read timed out")
+        if not self.scenario.audit:
+            return
+        with self.progress.step("auditing the cluster"):
             for finding in runner.audit(self.lab, self.cib_before):
-                self.log.mark(history.AUDIT, name=finding.name, value=finding.value, seen=finding.detail)
+                self.log.mark(history.AUDIT, name=finding.name, value=finding.value, message=finding.detail)
 
-    def _readmit(self) -> None:
-        """Brokers that have lost their users let nobody see what else they have lost."""
+    def _restore_amqp_user(self) -> None:
+        """Record the loss of the AMQP user and recreate it, so that the final reads can check for lost messages."""
         try:
             if provision.amqp_user(self.lab, self.lab.nodes[0]):
-                seen = "the services' user was gone after the recovery: nobody could log in"
-                self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, seen=seen)
+                message = "the AMQP user of the services was missing after the recovery, so clients could not log in"
+                self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, message=message)
         except Failed as failure:
             self.log.mark(
-                history.HARNESS_ERROR, seen=f"the brokers do not tell their users: {str(failure).splitlines()[0]}"
+                history.HARNESS_ERROR, message=f"cannot list the RabbitMQ users: {str(failure).splitlines()[0]}"
             )
 
     def _warm_up(self) -> None:
-        needed = [(recorder, enough(recorder.pace)) for recorder in self.recorders]
-        begun = time.monotonic()
+        needed = [(recorder, required_successes(recorder.pace)) for recorder in self.recorders]
+        started = time.monotonic()
         while cold := [recorder for recorder, count in needed if recorder.ok_count < count]:
-            waited = time.monotonic() - begun
+            waited = time.monotonic() - started
             if waited > WARM_UP:
-                why = cold[0].last_error or "no operation ended"
-                raise Failed(f"the load {cold[0].workload.name} has too little success to begin: {why}")
+                reason = cold[0].last_error or "no operation completed"
+                raise Failed(f"workload {cold[0].workload.name} had too few successes during warm-up: {reason}")
             if waited > (self.halvings + 1) * SLOW_START:
-                self._ease(f"{cold[0].workload.name} is not warm after {waited:.0f} s")
+                self._halve_rates(f"{cold[0].workload.name} is still warming up after {waited:.0f} s")
             time.sleep(0.2)
 
-    def _make_room(self) -> None:
-        """Let the load be for :data:`BEFORE` seconds, at a pace that leaves the processors time for a recovery.
-
-        Else it is the queue for the processors that is measured: a broker's boot takes minutes, and nothing is in time.
-        """
-        while (share := cpu_load.cpu_utilization(BEFORE)) > ROOM:
-            if not self._ease(f"the processors were busy for {share:.0%} of the time"):
+    def _measure_baseline(self) -> None:
+        """Run the load without a fault, lowering the rates until enough CPU is free for a recovery."""
+        while (utilization := cpu_load.cpu_utilization(self.scenario.steady_load)) > MAX_CPU:
+            if not self._halve_rates(f"CPU utilization is {utilization:.0%}"):
                 return
 
-    def _ease(self, why: str) -> bool:
-        """Halve the pace of every load that is not slow anyhow; False when that has been done often enough."""
-        if self.halvings == HALVINGS:
+    def _halve_rates(self, reason: str) -> bool:
+        """Halve every rate above 1 request/s. Return False if :data:`MAX_HALVINGS` was already reached."""
+        if self.halvings == MAX_HALVINGS:
             return False
         self.halvings += 1
         for recorder in self.recorders:
             if recorder.pace.rate > 1:
                 recorder.slow_down(0.5)
-        self.progress.detail(f"half the pace: {why}")
+        self.progress.detail(f"halving the request rates: {reason}")
         return True
 
-    def _break(self) -> None:
+    def _inject_and_recover(self) -> None:
         scenario = self.scenario
         rng = random.Random(self.seed)
         with self.progress.step(f"fault: {scenario.fault.description}"), ExitStack() as fault:
             self.log.mark(history.FAULT, fault=scenario.fault.name, halvings=self.halvings)
-            self.broken = True
+            self.injection_started = True
             try:
-                # A half-made fault could not be healed, and half a healing is none.
+                # Defer Ctrl-C during injection and healing: a partly injected fault cannot be healed.
                 with self.interrupts.deferred():
                     injected = fault.enter_context(scenario.fault.inject(self.lab, rng))
                     facts = dict(injected.facts)
-                    self.log.mark(history.INJECTED, nodes=list(injected.nodes), words=injected.message, facts=facts)
-                    self.hurt = True
+                    self.log.mark(history.INJECTED, nodes=list(injected.nodes), message=injected.message, facts=facts)
+                    self.injection_confirmed = True
                 self.progress.detail(injected.message)
                 self.interrupts.check()
                 time.sleep(scenario.hold)
@@ -208,61 +208,67 @@ class _Run:
             finally:
                 with self.interrupts.deferred():
                     fault.close()
-                    if self.hurt:
+                    if self.injection_confirmed:
                         self.log.mark(history.HEALED)
         self.interrupts.check()
-        with self.progress.step("waiting until the cluster is whole"):
-            self._recover(scenario.recovery, self.progress.detail)
+        with self.progress.step("waiting for the cluster to recover"):
+            self._wait_for_recovery(scenario.recovery, self.progress.detail)
 
-    def _recover(self, patience: float, tell: Callable[[str], None]) -> None:
-        """Wait for *patience* seconds, and up to twice that while Pacemaker still does one thing after another:
-        a slow machine makes a recovery long, not wrong."""
-        begun = time.monotonic()
-        until = begun + patience
-        while missing := health.health_problems(self.lab):
-            tell(missing[0])
+    def _wait_for_recovery(self, timeout: float, show_progress: Callable[[str], None]) -> None:
+        """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
+
+        To allow for slow hosts, the wait extends to twice *timeout* while Pacemaker is still running actions.
+        """
+        started = time.monotonic()
+        deadline = started + timeout
+        while problems := health.health_problems(self.lab):
+            show_progress(problems[0])
             now = time.monotonic()
-            if now > until - BETWEEN_ACTIONS and self._acting():
-                until = min(now + BETWEEN_ACTIONS, begun + 2 * patience)
-            if now > until:
-                # An engine that is gone hides the cluster: then nobody knows, and this raises.
+            if now > deadline - BETWEEN_ACTIONS and self._has_pending_actions():
+                deadline = min(now + BETWEEN_ACTIONS, started + 2 * timeout)
+            if now > deadline:
+                # Raises if Docker is unreachable, which makes the verdict unknown instead of invalid.
                 self.lab.client.ping()
-                seen = f"the cluster is not whole {now - begun:.0f} s after the fault: {'; '.join(missing)}"
-                self.log.mark(history.GAVE_UP, seen=seen)
-                raise Failed(seen)
+                message = f"the cluster did not recover within {now - started:.0f} s: {'; '.join(problems)}"
+                self.log.mark(history.GAVE_UP, message=message)
+                raise Failed(message)
             time.sleep(health.POLL_INTERVAL)
         self.log.mark(history.RECOVERED)
 
-    def _acting(self) -> bool:
+    def _has_pending_actions(self) -> bool:
         try:
             return self.lab.health().has_pending_actions
         except Failed:
             return False
 
 
-def enough(pace: LoadProfile) -> int:
-    """Successful operations that a load of this *pace* must have before the fault: what it does in a few seconds.
+def required_successes(pace: LoadProfile) -> int:
+    """Return how many operations of a workload must succeed before the fault.
 
-    A login every 1.5 s that had to succeed twenty times would make every run half a minute longer.
+    Slow workloads need fewer: twenty logins at one per 1.5 s would add half a minute to every run.
     """
-    return max(FEWEST, min(ENOUGH, round(pace.rate * BEFORE))) if pace.rate else ENOUGH
+    return (
+        max(_MIN_SUCCESSES_FLOOR, min(MIN_SUCCESSES, round(pace.rate * _WARM_UP_TARGET)))
+        if pace.rate
+        else MIN_SUCCESSES
+    )
 
 
 def run(
     scenario: Scenario, lab: Lab, folder: Path, *, seed: int | None = None, progress: Progress | None = None
 ) -> Outcome:
-    """Run *scenario* against *lab*, which must be whole; everything it leaves goes into *folder*.
+    """Run *scenario* against a healthy *lab*, and write the history, CIBs and logs to *folder*.
 
-    Raises :class:`Problem` and changes nothing when the lab cannot have this scenario.
+    Raises :class:`Problem`, without changing anything, if the lab does not support the scenario.
     """
     progress = progress or Progress()
     seed = random.SystemRandom().randrange(2**31) if seed is None else seed
-    why = scenario.fault.unavailable_reason(lab)
-    if why:
-        raise Problem(f"scenario {scenario.name}: {why}")
-    asked, scenario = scenario, adapt_to_topology(scenario, lab.topology)
-    if scenario is not asked:
-        progress.note(f"left out: the workload {MIRRORED}: this lab's topology mirrors no queues (mirror=none)")
+    reason = scenario.fault.unavailable_reason(lab)
+    if reason:
+        raise Problem(f"scenario {scenario.name}: {reason}")
+    requested, scenario = scenario, adapt_to_topology(scenario, lab.topology)
+    if MIRRORED in requested.workloads and MIRRORED not in scenario.workloads:
+        progress.note(f"Skipping workload {MIRRORED}: the topology has no mirrored queues (mirror=none)")
     loads = [workloads.make(name) for name in scenario.workloads]
     with state.exclusive_lock(lab.name):
         return _run(scenario, lab, folder, seed, loads, progress)
@@ -272,67 +278,70 @@ def _run(
     scenario: Scenario, lab: Lab, folder: Path, seed: int, loads: Sequence[Workload], progress: Progress
 ) -> Outcome:
     folder.mkdir(parents=True, exist_ok=True)
-    with progress.step("waiting until the lab is whole"):
+    with progress.step("waiting for the lab to be healthy"):
         health.wait_serving(lab)
     cib = lab.cib()
     (folder / CIB_BEFORE).write_text(cib, encoding="utf-8")
-    noted = collect.log_offsets(lab)
+    log_offsets = collect.log_offsets(lab)
     header = {
         "scenario": scenario.name,
         "seed": seed,
         "fault": scenario.fault.name,
         "workloads": list(scenario.workloads),
-        "enough": {load.name: enough(scenario.paces.get(load.name) or load.pace) for load in loads},
+        "min_successes": {
+            workload.name: required_successes(scenario.paces.get(workload.name) or workload.pace) for workload in loads
+        },
         "nodes": list(lab.nodes),
         "lab": lab.name,
     }
-    trouble, began = "", time.time()
+    error, began = "", time.time()
     path = folder / "history.jsonl"
     with interrupts() as caught, HistoryLog(path, header) as log:
         try:
             _Run(lab, scenario, seed, log, progress, caught, cib).go(loads)
         except Interrupted as signal:
-            trouble = f"interrupted by {signal}"
+            error = f"interrupted by {signal}"
         except (Failed, OSError, docker.errors.DockerException) as failure:
-            trouble = str(failure)
-        except Exception as error:  # a fault of the harness, which must not cost what was recorded
-            trouble = f"the run itself failed: {type(error).__name__}: {error}"
-        if trouble:
-            log.mark(history.HARNESS_ERROR, seen=trouble)
+            error = str(failure)
+        except Exception as bug:  # keep the history even if the harness crashes
+            error = f"internal error in the chaos runner: {type(bug).__name__}: {bug}"
+        if error:
+            log.mark(history.HARNESS_ERROR, message=error)
         with caught.deferred():
-            _collect_evidence(lab, log, folder, noted, began, progress)
+            _collect_evidence(lab, log, folder, log_offsets, began, progress)
         log.mark(history.END)
-    seen = read_history(path)
-    verdicts = tuple(run_checker(checker, seen) for checker in checkers(scenario, loads))
-    # One that came after the cluster was whole again has stopped nothing, but no further run is wanted.
-    return Outcome(scenario, seed, folder, seen, verdicts, trouble, bool(caught.received))
+    recorded = read_history(path)
+    verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads))
+    # A signal during log collection did not abort this scenario, but it must still end the suite.
+    return Outcome(scenario, seed, folder, recorded, verdicts, error, bool(caught.received))
 
 
 def _collect_evidence(
     lab: Lab,
     log: HistoryLog,
     folder: Path,
-    noted: Mapping[str, Mapping[str, int]],
+    log_offsets: Mapping[str, Mapping[str, int]],
     began: float,
     progress: Progress,
 ) -> None:
-    """What the cluster's own logs say of the run, and what it left: kept also when the run was cut short."""
+    """Add the cluster's events to the history, and save the final CIB and the logs."""
     with progress.step("collecting logs"):
         try:
             for event in events.cluster_events(lab, began):
                 log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
             (folder / "cib-after.xml").write_text(lab.cib(), encoding="utf-8")
         except (Failed, OSError, docker.errors.DockerException) as failure:
-            log.mark(history.HARNESS_ERROR, seen=f"the cluster could not be asked afterwards: {failure}")
-        for trouble in collect.collect_run(lab, folder, noted, began):
-            log.mark(history.HARNESS_ERROR, seen=trouble)
+            log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")
+        for error in collect.collect_run(lab, folder, log_offsets, began):
+            log.mark(history.HARNESS_ERROR, message=error)
 
 
 def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ...]:
-    """Everything that judges a run: recovery and audits, then what each load promises, then its availability."""
+    """Return the checkers for a run: cluster-wide ones, then consistency and availability per workload."""
     return (
         Recovery(),
-        Audits(),
-        *(checker for load in loads for checker in load.checkers()),
-        *(Availability(load.name) for load in loads),
+        *([Fencing()] if scenario.requires_fencing else []),
+        *([Audits()] if scenario.audit else []),
+        *(checker for workload in loads for checker in workload.checkers()),
+        *(Availability(workload.name, uninterrupted=workload.name in scenario.uninterrupted) for workload in loads),
     )

@@ -1,4 +1,4 @@
-"""A scenario is a record: what is loaded, what breaks, for how long, and what is expected of it."""
+"""The definition of a scenario: workloads, fault, timing and expected verdict."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID
 from quorate.lab.faults.base import Fault
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.probes import PING_SERVICES
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-bank")
 MIRRORED = "queue-mirrored"
@@ -17,12 +18,17 @@ MIRRORED = "queue-mirrored"
 
 @dataclass(frozen=True)
 class Scenario:
-    """One experiment. The same seed chooses the same nodes.
+    """One fault injected under client load.
 
-    *hold*: seconds for which the fault lasts; one that is over at once (a kill) has none.
-    *recovery*: seconds from the end of the fault in which the cluster has to be whole again.
-    *expect*: the verdict that this scenario should have; any other is reported as a failure.
-    *paces*: where a workload should go at another pace than its own.
+    Attributes:
+        hold: Seconds until the fault is healed; 0 for an instantaneous fault such as a kill.
+        recovery: Seconds after healing within which the cluster must be healthy.
+        expect: The expected verdict. Any other is reported as a failure.
+        paces: Load profiles by workload name, overriding the workloads' defaults.
+        steady_load: Seconds of load between warm-up and fault, and again after the recovery.
+        audit: Whether to audit the cluster after the recovery.
+        uninterrupted: Workloads in which no request that starts after the injection may fail.
+        requires_fencing: Whether the cluster must fence the affected nodes.
     """
 
     name: str
@@ -33,11 +39,18 @@ class Scenario:
     recovery: float = 180.0
     expect: str = VALID
     paces: Mapping[str, LoadProfile] = field(default_factory=dict)
+    steady_load: float = 5.0
+    audit: bool = True
+    uninterrupted: tuple[str, ...] = ()
+    requires_fencing: bool = False
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:
-    """*scenario* without the load on mirrored queues where *topology* says that nothing mirrors them."""
-    unmirrored = any(("mirror", "none") in service.parameters for service in topology.services)
-    if not unmirrored or MIRRORED not in scenario.workloads:
+    """Drop pings of services that *topology* lacks, and the mirrored-queue workload if it sets ``mirror=none``."""
+    present = {service.name for service in topology.services}
+    unsupported = {name for name, service in PING_SERVICES.items() if service not in present}
+    if any(("mirror", "none") in service.parameters for service in topology.services):
+        unsupported.add(MIRRORED)
+    if unsupported.isdisjoint(scenario.workloads):
         return scenario
-    return replace(scenario, workloads=tuple(name for name in scenario.workloads if name != MIRRORED))
+    return replace(scenario, workloads=tuple(name for name in scenario.workloads if name not in unsupported))

@@ -1,7 +1,7 @@
-"""Every scenario there is, as records. Its name is that of its fault; what is loaded and how long it lasts is here.
+"""The catalogue of scenarios and scenario groups. Scenarios are named after their fault.
 
-The loads are those that the fault can hurt: two cores carry three nodes, their clients and the recorder, and a load
-that proves nothing makes everything else slower. Holds are as long as what they are to show takes, and no longer.
+Each runs only the workloads that its fault can affect, because three nodes and all clients may share two CPU cores.
+Hold and recovery times are in seconds.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from itertools import combinations
 
 from quorate.lab import faults
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
+from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.operations import Ban
@@ -22,125 +23,125 @@ _APIS = ("keystone", "nova-api", "dashboard")
 _QUEUES = ("queue-mirrored", "queue-quorum")
 _SQL = ("sql-set", "sql-bank", "sql-register")
 _DATABASE = ("keystone", *_SQL)
-"""keystone shows what a user of the database sees of it."""
+"""Includes keystone, to show the effect on an application that uses the database."""
 _DATA = (*_QUEUES, "sql-set", "sql-register")
-_EVERYTHING = ALL_WORKLOADS
 
-_AT_ONCE = 0.0
-_NOTICED = 30.0
-"""A stopped process looks alive until its monitor runs (each 10 s) into its timeout, and is then started anew."""
-_FENCED = 20.0
-"""A lost node is fenced after 6 s; fencing gives it its power back, and it boots."""
-_OUTAGE = 5.0
-"""Without power everywhere nothing changes any more: long enough for every client to have noticed."""
-_SEEN = 5.0
-"""Until the cluster has noticed that a daemon of its own is gone: before that it looks whole."""
-_CUT = 20.0
-"""A minority is fenced after 6 s, boots in front of the cut, and must not do harm there."""
-_SUSPECTED = 25.0
+_NO_HOLD = 0.0
+_HANG_HOLD = 30.0
+"""A hung process is only restarted after its monitor (every 10 s) has timed out."""
+_FENCING_HOLD = 20.0
+"""A lost node is fenced after 6 s. Fencing powers it on again."""
+_OUTAGE_HOLD = 5.0
+"""Long enough for every client to notice a total outage."""
+_DETECTION_HOLD = 5.0
+"""The cluster reports itself healthy until it has detected the change."""
+_PARTITION_HOLD = 20.0
+"""The minority is fenced after 6 s and reboots while still partitioned, where it must do no harm."""
+_EVICTION_HOLD = 25.0
 """Galera suspects a silent peer after 5 s and evicts it after 15 s."""
-_FULL = 25.0
+_DISK_FULL_HOLD = 25.0
 """Two monitors run while nothing can be written."""
 
-_ONE = 120.0
-"""One instance anew: 10-30 s on an idle machine, up to twice that beside a full load."""
-_ALL = 240.0
-"""A node's boot with all its services, or everything from nothing: 50-100 s on an idle machine, the starts one after
-another; half as fast a machine needs twice that."""
+_SHORT_RECOVERY = 120.0
+"""Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
+_LONG_RECOVERY = 240.0
+"""Starting all services of a node or the cluster takes 50-100 s on an idle host, twice that on a slow one."""
 
 
 def _scenario(
-    name: str, workloads: tuple[str, ...], hold: float, recovery: float = _ONE, expect: str = VALID
+    name: str, workloads: tuple[str, ...], hold: float, recovery: float = _SHORT_RECOVERY, expect: str = VALID
 ) -> Scenario:
-    return _of(faults.find(name), workloads, hold, recovery, expect)
+    return _for_fault(faults.find(name), workloads, hold, recovery, expect)
 
 
-def _of(fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _ONE, expect: str = VALID) -> Scenario:
+def _for_fault(
+    fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _SHORT_RECOVERY, expect: str = VALID
+) -> Scenario:
     return Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
 
 
 SCENARIOS: tuple[Scenario, ...] = (
-    # One service on one node: killed, told to end, frozen.
-    _scenario("kill-keystone", _APIS, _AT_ONCE),
-    _scenario("term-keystone", _APIS, _AT_ONCE),
-    _scenario("hang-keystone", _APIS, _NOTICED),
-    _scenario("kill-nova-api", _APIS, _AT_ONCE),
-    _scenario("term-nova-api", _APIS, _AT_ONCE),
-    _scenario("hang-nova-api", _APIS, _NOTICED),
-    _scenario("kill-dashboard", _APIS, _AT_ONCE),
-    _scenario("term-dashboard", _APIS, _AT_ONCE),
-    _scenario("hang-dashboard", _APIS, _NOTICED),
-    _scenario("kill-rabbitmq", _QUEUES, _AT_ONCE),
-    _scenario("term-rabbitmq", _QUEUES, _AT_ONCE),
-    _scenario("hang-rabbitmq", _QUEUES, _NOTICED),
-    _scenario("kill-galera", _DATABASE, _AT_ONCE),
-    _scenario("term-galera", _DATABASE, _AT_ONCE),
-    _scenario("hang-galera", _DATABASE, _NOTICED),
-    _scenario("kill-ndb-mgmd", _DATABASE, _AT_ONCE),
-    _scenario("term-ndb-mgmd", _DATABASE, _AT_ONCE),
-    _scenario("hang-ndb-mgmd", _DATABASE, _NOTICED),
-    _scenario("kill-ndb-data", _DATABASE, _AT_ONCE),
-    _scenario("term-ndb-data", _DATABASE, _AT_ONCE),
-    _scenario("hang-ndb-data", _DATABASE, _NOTICED),
-    _scenario("kill-ndb-sql", _DATABASE, _AT_ONCE),
-    _scenario("term-ndb-sql", _DATABASE, _AT_ONCE),
-    _scenario("hang-ndb-sql", _DATABASE, _NOTICED),
-    # The services with a state of their own: on a majority, and everywhere.
-    _scenario("kill-rabbitmq-on-two", _QUEUES, _AT_ONCE, _ALL),
-    _scenario("kill-rabbitmq-on-all", _QUEUES, _AT_ONCE, _ALL),
-    _scenario("kill-galera-on-two", _DATABASE, _AT_ONCE, _ALL),
-    _scenario("kill-galera-on-all", _DATABASE, _AT_ONCE, _ALL),
-    _scenario("kill-ndb-data-on-two", _DATABASE, _AT_ONCE, _ALL),
-    _scenario("kill-ndb-data-on-all", _DATABASE, _AT_ONCE, _ALL),
-    # Nodes. Without a majority nobody is fenced: healing gives the power back.
-    _scenario("power-off", _EVERYTHING, _FENCED, _ALL),
-    _scenario("power-off-on-two", _EVERYTHING, _FENCED, _ALL),
-    _scenario("power-off-on-all", _EVERYTHING, _OUTAGE, _ALL),
-    _scenario("power-off-on-all-staggered", _EVERYTHING, _OUTAGE, _ALL),
-    _scenario("pause", _EVERYTHING, _FENCED, _ALL),
-    _scenario("pause-on-two", _EVERYTHING, _FENCED, _ALL),
-    _scenario("pause-on-all", _EVERYTHING, _OUTAGE, _ALL),
-    _scenario("pause-on-all-staggered", _EVERYTHING, _OUTAGE, _ALL),
-    _scenario("reset", _EVERYTHING, _AT_ONCE, _ALL),
-    _scenario("reset-on-all", _EVERYTHING, _AT_ONCE, _ALL),
-    _scenario("reboot", _EVERYTHING, _AT_ONCE, _ALL),
-    _scenario("reboot-on-two", _EVERYTHING, _AT_ONCE, _ALL),
-    _scenario("reboot-on-all", _EVERYTHING, _AT_ONCE, _ALL),
-    _scenario("reboot-on-all-staggered", _EVERYTHING, _AT_ONCE, _ALL),
+    # One service on one node: SIGKILL, SIGTERM, SIGSTOP.
+    _scenario("kill-keystone", _APIS, _NO_HOLD),
+    _scenario("term-keystone", _APIS, _NO_HOLD),
+    _scenario("hang-keystone", _APIS, _HANG_HOLD),
+    _scenario("kill-nova-api", _APIS, _NO_HOLD),
+    _scenario("term-nova-api", _APIS, _NO_HOLD),
+    _scenario("hang-nova-api", _APIS, _HANG_HOLD),
+    _scenario("kill-dashboard", _APIS, _NO_HOLD),
+    _scenario("term-dashboard", _APIS, _NO_HOLD),
+    _scenario("hang-dashboard", _APIS, _HANG_HOLD),
+    _scenario("kill-rabbitmq", _QUEUES, _NO_HOLD),
+    _scenario("term-rabbitmq", _QUEUES, _NO_HOLD),
+    _scenario("hang-rabbitmq", _QUEUES, _HANG_HOLD),
+    _scenario("kill-galera", _DATABASE, _NO_HOLD),
+    _scenario("term-galera", _DATABASE, _NO_HOLD),
+    _scenario("hang-galera", _DATABASE, _HANG_HOLD),
+    _scenario("kill-ndb-mgmd", _DATABASE, _NO_HOLD),
+    _scenario("term-ndb-mgmd", _DATABASE, _NO_HOLD),
+    _scenario("hang-ndb-mgmd", _DATABASE, _HANG_HOLD),
+    _scenario("kill-ndb-data", _DATABASE, _NO_HOLD),
+    _scenario("term-ndb-data", _DATABASE, _NO_HOLD),
+    _scenario("hang-ndb-data", _DATABASE, _HANG_HOLD),
+    _scenario("kill-ndb-sql", _DATABASE, _NO_HOLD),
+    _scenario("term-ndb-sql", _DATABASE, _NO_HOLD),
+    _scenario("hang-ndb-sql", _DATABASE, _HANG_HOLD),
+    # Stateful services, on a majority and on all nodes.
+    _scenario("kill-rabbitmq-on-two", _QUEUES, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("kill-rabbitmq-on-all", _QUEUES, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("kill-galera-on-two", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("kill-galera-on-all", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("kill-ndb-data-on-two", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("kill-ndb-data-on-all", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
+    # Nodes. Without quorum there is no fencing, so healing powers the nodes on.
+    _scenario("power-off", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
+    _scenario("power-off-on-two", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
+    _scenario("power-off-on-all", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
+    _scenario("power-off-on-all-staggered", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
+    _scenario("pause", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
+    _scenario("pause-on-two", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
+    _scenario("pause-on-all", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
+    _scenario("pause-on-all-staggered", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
+    _scenario("reset", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("reset-on-all", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("reboot", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("reboot-on-two", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("reboot-on-all", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("reboot-on-all-staggered", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
     # The network between the nodes.
-    _scenario("partition-isolate", _DATA, _CUT, _ALL),
-    _scenario("partition-halves", _DATA, _CUT, _ALL),
-    _scenario("partition-deaf", _DATA, _CUT, _ALL),
-    _scenario("partition-mute", _DATA, _CUT, _ALL),
-    _scenario("partition-bridge", _DATA, _CUT, _ALL),
-    _scenario("partition-shatter", _DATA, _CUT, _ALL),
-    _scenario("partition-isolate-tcp-25672", _QUEUES, _SUSPECTED, _ALL),
-    _scenario("partition-bridge-tcp-25672", _QUEUES, _SUSPECTED, _ALL),
-    _scenario("partition-isolate-tcp-4567", _DATABASE, _SUSPECTED, _ALL),
-    _scenario("partition-bridge-tcp-4567", _DATABASE, _SUSPECTED, _ALL),
-    _scenario("partition-isolate-udp-5405", _DATA, _CUT, _ALL),
-    _scenario("loss-10", _DATA, _CUT, _ALL),
+    _scenario("partition-isolate", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-halves", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-deaf", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-mute", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-bridge", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-shatter", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-isolate-tcp-25672", _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-bridge-tcp-25672", _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-isolate-tcp-4567", _DATABASE, _EVICTION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-bridge-tcp-4567", _DATABASE, _EVICTION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-isolate-udp-5405", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("loss-10", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     # Disks.
-    _scenario("disk-full-rabbitmq", _QUEUES, _FULL, _ALL),
-    _scenario("disk-full-galera", _DATABASE, _FULL, _ALL),
-    # The cluster stack and the power switch.
-    _scenario("kill-corosync", _EVERYTHING, _FENCED, _ALL),
-    _scenario("kill-pacemakerd", _DATA, _SEEN, _ALL),
-    _scenario("kill-pacemaker-based", _DATA, _SEEN, _ALL),
-    _scenario("kill-pacemaker-fenced", _DATA, _SEEN, _ALL),
-    _scenario("kill-pacemaker-execd", _DATA, _SEEN, _ALL),
-    _scenario("kill-pacemaker-attrd", _DATA, _SEEN, _ALL),
-    _scenario("kill-pacemaker-schedulerd", _DATA, _SEEN, _ALL),
-    _scenario("kill-pacemaker-controld", _DATA, _SEEN, _ALL),
-    _scenario("lost-fencing", _EVERYTHING, _OUTAGE, _ALL),
-    # What operators do. They end by themselves, or with the healing.
-    _scenario("rolling-restart", _EVERYTHING, _AT_ONCE, _ONE),
-    _scenario("move-galera", _DATABASE, _SEEN, _ONE),
-    _scenario("ban-rabbitmq", _QUEUES, _SEEN, _ONE),
-    _scenario("cleanup-galera", _DATABASE, _AT_ONCE, _ONE),
-    _scenario("maintenance", _EVERYTHING, _SEEN, _ONE),
-    _scenario("restart-rabbitmq", _QUEUES, _AT_ONCE, _ALL),
-    _scenario("restart-galera", _DATABASE, _AT_ONCE, _ALL),
+    _scenario("disk-full-rabbitmq", _QUEUES, _DISK_FULL_HOLD, _LONG_RECOVERY),
+    _scenario("disk-full-galera", _DATABASE, _DISK_FULL_HOLD, _LONG_RECOVERY),
+    # The cluster stack and the fence device.
+    _scenario("kill-corosync", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemakerd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemaker-based", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemaker-fenced", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemaker-execd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemaker-attrd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemaker-schedulerd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("kill-pacemaker-controld", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
+    _scenario("lost-fencing", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
+    # Operator actions.
+    _scenario("rolling-restart", ALL_WORKLOADS, _NO_HOLD, _SHORT_RECOVERY),
+    _scenario("move-galera", _DATABASE, _DETECTION_HOLD, _SHORT_RECOVERY),
+    _scenario("ban-rabbitmq", _QUEUES, _DETECTION_HOLD, _SHORT_RECOVERY),
+    _scenario("cleanup-galera", _DATABASE, _NO_HOLD, _SHORT_RECOVERY),
+    _scenario("maintenance", ALL_WORKLOADS, _DETECTION_HOLD, _SHORT_RECOVERY),
+    _scenario("restart-rabbitmq", _QUEUES, _NO_HOLD, _LONG_RECOVERY),
+    _scenario("restart-galera", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
 )
 
 SUBSET = (
@@ -151,44 +152,53 @@ SUBSET = (
     "partition-isolate",
     "kill-pacemaker-controld",
 )
-"""The names of those that stand for the others when time is short: one of each kind."""
+"""A representative selection with one scenario per kind of fault."""
 
-_PLACES = (1, 2, 3)
+_NODE_NUMBERS = (1, 2, 3)
 LOADS = {"rabbitmq": _QUEUES, "galera": _SQL, "ndb-data": _SQL}
-"""The services that keep data, and what shows whether they do."""
+"""The stateful services, and the workloads that detect data loss in them."""
 
 
 def subsets(service: str) -> tuple[Scenario, ...]:
-    """What can become of one of :data:`LOADS` on every non-empty subset of three nodes: 28 scenarios.
+    """Return 28 scenarios: four faults of *service* on each non-empty subset of three nodes.
 
-    What a replicated service promises is a promise about each: the node that led, those that followed, and all.
+    This covers the leader, the followers and every combination of them. *service* is a key of :data:`LOADS`.
     """
-    chosen = (each for size in _PLACES for each in combinations(_PLACES, size))
-    return tuple(scenario for which in chosen for scenario in _on(which, service))
+    chosen = (each for size in _NODE_NUMBERS for each in combinations(_NODE_NUMBERS, size))
+    return tuple(scenario for nodes in chosen for scenario in _scenarios_on(nodes, service))
 
 
-def _on(which: tuple[int, ...], service: str) -> Iterator[Scenario]:
+def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
     load = LOADS[service]
-    yield _of(Signal("KILL", service, which), load, _AT_ONCE, _ALL)
-    yield _of(Signal("STOP", service, which), load, _NOTICED, _ALL)
-    # It takes all services with it, and is the same whichever is asked about.
-    yield _of(Power("power-off", which), (*_QUEUES, *_SQL), _OUTAGE if which == _PLACES else _FENCED, _ALL)
-    yield _of(Ban(service, which), load, _SEEN, _ALL)
+    yield _for_fault(Signal("KILL", service, nodes), load, _NO_HOLD, _LONG_RECOVERY)
+    yield _for_fault(Signal("STOP", service, nodes), load, _HANG_HOLD, _LONG_RECOVERY)
+    # A power-off affects all services, so this scenario is identical in every group.
+    yield _for_fault(
+        Power("power-off", nodes),
+        (*_QUEUES, *_SQL),
+        _OUTAGE_HOLD if nodes == _NODE_NUMBERS else _FENCING_HOLD,
+        _LONG_RECOVERY,
+    )
+    yield _for_fault(Ban(service, nodes), load, _DETECTION_HOLD, _LONG_RECOVERY)
 
 
 GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "all": ("every scenario above", SCENARIOS),
-    "subset": ("one of each kind", tuple(each for name in SUBSET for each in SCENARIOS if each.name == name)),
+    "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
+    "subset": (
+        "one scenario per kind of fault",
+        tuple(each for name in SUBSET for each in SCENARIOS if each.name == name),
+    ),
     **{
-        f"{name}-subsets": (f"{name} killed, frozen, off and stopped on each subset of three nodes", subsets(name))
+        f"{name}-subsets": (f"kill, hang, power off and ban {name} on each subset of three nodes", subsets(name))
         for name in LOADS
     },
 }
-"""Names that stand for several scenarios: a line about each, and which."""
+"""Group name to ``(description, scenarios)``."""
 
 
 def find(name: str) -> Scenario:
-    """The scenario called *name*. Raises :class:`Problem`."""
+    """Return the scenario called *name*. Raises :class:`Problem` if there is none."""
     for _, group in GROUPS.values():
         for scenario in group:
             if scenario.name == name:
@@ -197,7 +207,7 @@ def find(name: str) -> Scenario:
 
 
 def select(names: Sequence[str]) -> list[Scenario]:
-    """The scenarios called *names*, or in the groups called so (:data:`GROUPS`), each once. Raises :class:`Problem`."""
+    """Expand scenario and group names, dropping duplicates. Raises :class:`Problem` for an unknown name."""
     return list({each.name: each for name in names for each in _named(name)}.values())
 
 

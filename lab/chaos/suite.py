@@ -1,4 +1,4 @@
-"""Several scenarios one after another on one lab, each beginning with a lab that is whole."""
+"""Run several scenarios in sequence, restoring the lab's health between them."""
 
 from __future__ import annotations
 
@@ -17,17 +17,20 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
 
-OVERHEAD = 35.0
-"""Seconds that a scenario takes beside its fault and the recovery: preparation, load, final reads, audits, logs."""
-SERVICE_BACK, NODE_BACK = 20.0, 80.0
-"""Seconds that a recovery typically takes: of a service, and of a node that boots."""
+OVERHEAD, UNAUDITED_OVERHEAD = 35.0, 5.0
+"""Seconds per scenario for preparation, steady load, final reads and log collection, with and without audits."""
+SERVICE_RECOVERY, NODE_RECOVERY = 20.0, 80.0
+"""Typical seconds to recover from the failure of a service and of a node."""
 
 
 def estimate(scenarios: Sequence[Scenario]) -> float:
-    """About how many seconds *scenarios* take."""
-    # Everything is loaded where whole nodes are hurt.
-    back = (NODE_BACK if scenario.workloads == ALL_WORKLOADS else SERVICE_BACK for scenario in scenarios)
-    return sum(OVERHEAD + scenario.hold for scenario in scenarios) + sum(back)
+    """Return the approximate duration of *scenarios* in seconds."""
+    total = 0.0
+    for scenario in scenarios:
+        # Only scenarios that affect entire nodes run all workloads.
+        recovery = NODE_RECOVERY if scenario.workloads == ALL_WORKLOADS else SERVICE_RECOVERY
+        total += (OVERHEAD if scenario.audit else UNAUDITED_OVERHEAD) + scenario.hold + recovery
+    return total
 
 
 def run_all(
@@ -39,46 +42,48 @@ def run_all(
     progress: Progress | None = None,
     mend: Callable[[], None] | None = None,
 ) -> Iterator[Outcome]:
-    """Run *scenarios*, each into its own folder below *folder*, and yield each outcome when it is there.
+    """Run *scenarios*, each in its own subdirectory of *folder*, and yield the outcomes. Stop after an interrupt.
 
-    A scenario that the lab cannot have is left out when there are several; alone it raises :class:`Problem`. Before
-    each, past failures are forgotten and the lab gets its time to be whole. When it is not, or the audits still find
-    something, it is made anew by *mend*, so that no scenario suffers for the one before, and the outcome says so. After
-    the last one it has to serve, but keeps what the audits found. Ends after an interrupted run.
+    Before each scenario, failed operations are cleaned up. If the lab stays unhealthy or fails its audits, *mend*
+    rebuilds it and the outcome records why. After the last scenario the lab only has to be healthy: audit findings are
+    left in place for inspection.
+
+    Scenarios that the lab does not support are skipped. If the only one is unsupported, raises :class:`Problem`.
     """
     progress = progress or Progress()
-    left_out = skipped(scenarios, lab)
-    if len(scenarios) == 1 and left_out:
-        raise Problem("; ".join(f"scenario {name}: {why}" for name, why in left_out.items()))
-    keeper = LabRestorer(lab, mend, progress)
-    before, clean, last = "", False, ""
+    unsupported = skipped(scenarios, lab)
+    if len(scenarios) == 1 and unsupported:
+        raise Problem("; ".join(f"scenario {name}: {reason}" for name, reason in unsupported.items()))
+    restorer = LabRestorer(lab, mend, progress)
+    cib_before, skip_audit, reason_prefix = "", False, ""
     for scenario in scenarios:
-        if scenario.name in left_out:
+        if scenario.name in unsupported:
             continue
         with state.exclusive_lock(lab.name):
-            why = keeper.restore(before, audited=clean)
+            reason = restorer.restore(cib_before, audited=skip_audit or not scenario.audit)
         outcome = runner.run(scenario, lab, folder / scenario.name, seed=seed, progress=progress)
-        yield replace(outcome, lab_rebuilt_reason=f"{last}{why}" if why else "")
+        yield replace(outcome, lab_rebuilt_reason=f"{reason_prefix}{reason}" if reason else "")
         if outcome.interrupted:
             return
-        before = (outcome.folder / runner.CIB_BEFORE).read_text(encoding="utf-8")
-        clean = any(each.checker == Audits().name and each.value == VALID for each in outcome.verdicts)
-        last = f"after {scenario.name}: "
-    if last:
+        cib_before = (outcome.folder / runner.CIB_BEFORE).read_text(encoding="utf-8")
+        audit_passed = any(each.checker == Audits().name and each.value == VALID for each in outcome.verdicts)
+        skip_audit = audit_passed or not scenario.audit
+        reason_prefix = f"after {scenario.name}: "
+    if reason_prefix:
         with state.exclusive_lock(lab.name):
-            keeper.settle()
+            restorer.settle()
 
 
 def skipped(scenarios: Sequence[Scenario], lab: Lab) -> dict[str, str]:
-    """Those of *scenarios* that *lab* cannot have, and why."""
-    return {scenario.name: why for scenario in scenarios if (why := scenario.fault.unavailable_reason(lab))}
+    """Return the reason, by scenario name, for each scenario that *lab* does not support."""
+    return {scenario.name: reason for scenario in scenarios if (reason := scenario.fault.unavailable_reason(lab))}
 
 
 def check_folder(folder: Path) -> None:
-    """Raises :class:`Problem` when a report cannot be begun in *folder*."""
+    """Create the report directory. Raises :class:`Problem` if that fails or it is not empty."""
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise Problem(f"{folder}: exists already and is not an empty folder: choose another place for the report")
+        raise Problem(f"{folder}: already exists and is not an empty directory; choose another with --report")
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise Problem(f"{folder}: the report cannot be written there: {error.strerror or error}") from error
+        raise Problem(f"{folder}: cannot create the report directory: {error.strerror or error}") from error

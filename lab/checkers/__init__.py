@@ -1,1 +1,1 @@
-"""What decides whether a run kept its promises; each reads the history and nothing else."""
+"""Checkers: each verifies one invariant using only the recorded history."""

@@ -1,4 +1,4 @@
-"""What the audits of the cluster after the run found."""
+"""Combine the results of the cluster audits into one verdict."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from quorate.lab.history import AUDIT, History
 
 @dataclass(frozen=True)
 class Audits:
-    """As bad as the worst finding; unknown when nothing was audited."""
+    """The worst result of any audit, or unknown if none ran."""
 
     name: str = "audits"
 
     def check(self, history: History) -> Verdict:
-        found = [mark.detail for mark in history.all(AUDIT)]
-        if not found:
+        audits = [mark.detail for mark in history.all(AUDIT)]
+        if not audits:
             return Verdict(self.name, UNKNOWN, "the cluster was not audited")
-        bad = tuple(f"{one['name']}: {one['seen']}" for one in found if one["value"] != VALID)
-        words = "; ".join(bad) if bad else f"{len(found)} audits found nothing"
-        figures = {"audits": len(found), "not valid": len(bad)}
-        return Verdict(self.name, worst([str(one["value"]) for one in found]), words, figures, bad)
+        violations = tuple(f"{audit['name']}: {audit['message']}" for audit in audits if audit["value"] != VALID)
+        message = "; ".join(violations) if violations else f"{len(audits)} audits passed"
+        metrics = {"audits": len(audits), "not valid": len(violations)}
+        return Verdict(self.name, worst([str(audit["value"]) for audit in audits]), message, metrics, violations)

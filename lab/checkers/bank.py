@@ -1,4 +1,4 @@
-"""Money moved between accounts: none is made, none is lost, and every node tells the same balances at the end."""
+"""Check that bank transfers conserve the total and that all nodes end with the same balances."""
 
 from __future__ import annotations
 
@@ -7,26 +7,30 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import SETTLE, Offences, conclude, nodes_to_read, too_little
+from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW, Violations, conclude, low_traffic_reason, nodes_to_read
 from quorate.lab.checkers.subset import Move, explain
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 
 
 @dataclass(frozen=True)
 class BankChecker:
-    """``transfer`` [from, to, amount] moves money between *accounts* accounts, which begin with equal shares of
-    *total*; ``read`` gives {account: balance}, final ones of every node.
+    """Checks ``transfer`` [from, to, amount] and ``read``, which returns {account: balance}.
 
-    total: a read that does not sum to *total*. accounts: a read that lacks an account or has a strange one. negative:
-    a balance below nought, unless *overdraft* says that transfers allow it. diverged: final reads that differ between
-    nodes. unexplained: final balances that no choice among the transfers of unknown outcome leads to.
+    The accounts start with equal shares of *total*. Every node needs a final read.
+
+    Violations:
+        total: A read does not sum to *total*.
+        accounts: A read has missing or unknown accounts.
+        negative: A balance is below zero and *overdraft* is false.
+        diverged: Final reads differ between nodes.
+        unexplained: No subset of the indeterminate transfers produces the final balances.
     """
 
     workload: str
     total: int
     accounts: int
     overdraft: bool = False
-    settle: float = SETTLE
+    late_effect_window: float = LATE_EFFECT_WINDOW
 
     @property
     def name(self) -> str:
@@ -38,86 +42,84 @@ class BankChecker:
         ops = history.of(self.workload)
         transfers = [op for op in ops if op.f == "transfer" and op.outcome != FAIL]
         reads = [op for op in ops if op.f == "read" and op.outcome == OK]
-        bad = Offences(
+        violations = Violations(
             {
                 "total": f"reads do not sum to {self.total}",
-                "accounts": "reads lack an account or have a strange one",
-                "negative": "reads have a balance below nought",
+                "accounts": "reads have missing or unknown accounts",
+                "negative": "reads have a negative balance",
                 "diverged": "final reads differ from another node's",
-                "unexplained": "final balances are not what the transfers lead to",
+                "unexplained": "final balances do not match the transfers",
             }
         )
-        used = {end for op in transfers for end in _move(op)[:2]}
+        used = {target for op in transfers for target in _move(op)[:2]}
         complete = (op.result.keys() for op in reads if len(op.result) == self.accounts and op.result.keys() >= used)
         names = next(complete, None)
-        sound: list[Op] = []
+        plausible: list[Op] = []
         for op in reads:
             if op.result.keys() != names:
-                bad.add("accounts", f"there are {len(op.result)} accounts, or not those of other reads", op)
+                violations.add("accounts", f"its {len(op.result)} accounts are not the expected ones", op)
             elif sum(op.result.values()) != self.total:
-                bad.add("total", f"the sum is {sum(op.result.values())}", op)
+                violations.add("total", f"the sum is {sum(op.result.values())}", op)
             elif not self.overdraft and min(op.result.values()) < 0:
-                bad.add("negative", f"{min(op.result.values())} in an account", op)
+                violations.add("negative", f"{min(op.result.values())} in an account", op)
             else:
-                sound.append(op)
-        # The last answer of each node, in the order in which they were given.
-        final = sorted({op.node: op for op in sound if op.final}.values(), key=_began)
+                plausible.append(op)
+        # The last final read of each node, in time order.
+        final = sorted({op.node: op for op in plausible if op.final}.values(), key=lambda op: op.began)
         undecided = 0
         for earlier, later in pairwise(final):
-            late = [op for op in transfers if op.ended + self.settle >= earlier.began]
+            late = [op for op in transfers if op.ended + self.late_effect_window >= earlier.began]
             if earlier.result != later.result:
                 undecided += 1
                 if explain(_difference(earlier, later), [_move(op) for op in late]) is False:
                     undecided -= 1
-                    bad.add("diverged", f"{earlier.node} and {later.node} differ", earlier, later)
+                    violations.add("diverged", f"{earlier.node} and {later.node} differ", earlier, later)
         for op in {tuple(sorted(op.result.items())): op for op in final}.values():
             explained = self._explained(op, transfers)
             undecided += explained is None
             if explained is False:
-                bad.add("unexplained", f"the balances on {op.node}", op)
-        done = sum(op.outcome == OK for op in transfers)
+                violations.add("unexplained", f"the balances on {op.node}", op)
+        succeeded = sum(op.outcome == OK for op in transfers)
         unread = [node for node in nodes_to_read(history, final) if node not in {op.node for op in final}]
-        figures = {
-            "transfers": done,
-            "transfers without outcome": len(transfers) - done,
+        metrics = {
+            "transfers": succeeded,
+            "indeterminate transfers": len(transfers) - succeeded,
             "reads": len(reads),
             "nodes read": len(final),
         }
-        doubts = (
-            too_little(history, self.workload),
-            "" if done else "no transfer was ok",
-            "" if final and not unread else f"not read at the end: {', '.join(unread) or 'any node'}",
-            f"{undecided} final balances cannot be decided: transfers without outcome may explain them"
+        inconclusive = (
+            low_traffic_reason(history, self.workload),
+            "" if succeeded else "no transfer succeeded",
+            "" if final and not unread else f"no final read from {', '.join(unread) or 'any node'}",
+            f"{undecided} final reads cannot be verified: indeterminate transfers may explain them"
             if undecided
             else "",
         )
-        good = f"{len(reads)} reads sum to {self.total}; {len(final)} nodes agree on what {done} transfers lead to"
-        return conclude(self.name, bad, doubts, good, figures)
+        success_message = (
+            f"{len(reads)} reads sum to {self.total}; {len(final)} nodes agree after {succeeded} transfers"
+        )
+        return conclude(self.name, violations, inconclusive, success_message, metrics)
 
     def _explained(self, read: Op, transfers: Sequence[Op]) -> bool | None:
-        """Whether *read* is what the transfers lead to; None when that would take too long to know."""
-        need = {account: balance - self.total // self.accounts for account, balance in read.result.items()}
-        free: list[Move] = []
+        """Return whether the transfers can produce *read*, or None if the search is too expensive."""
+        delta = {account: balance - self.total // self.accounts for account, balance in read.result.items()}
+        optional: list[Move] = []
         for op in transfers:
-            start, end, amount = _move(op)
+            source, target, amount = _move(op)
             if op.outcome == INFO or op.ended >= read.began:
                 if op.began <= read.ended:
-                    free.append((start, end, amount))
+                    optional.append((source, target, amount))
             else:
-                need[start] += amount
-                need[end] -= amount
-        return explain(need, free)
+                delta[source] += amount
+                delta[target] -= amount
+        return explain(delta, optional)
 
 
 def _move(op: Op) -> Move:
-    # As in a read's result, where JSON has made names of them.
-    start, end, amount = op.value
-    return str(start), str(end), amount
+    # Accounts are strings in read results, because they are JSON object keys.
+    source, target, amount = op.value
+    return str(source), str(target), amount
 
 
 def _difference(earlier: Op, later: Op) -> dict[str, int]:
     return {account: balance - earlier.result[account] for account, balance in later.result.items()}
-
-
-def _began(op: Op) -> float:
-    return op.began

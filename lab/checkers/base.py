@@ -1,4 +1,4 @@
-"""A checker reads a history, and nothing else, and says whether what it knows about was kept."""
+"""The checker protocol and its verdicts: valid, invalid or unknown, as in Jepsen."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ if TYPE_CHECKING:
 
 VALID, INVALID, UNKNOWN = "valid", "invalid", "unknown"
 _SEVERITY = (VALID, UNKNOWN, INVALID)
-SHOWN = 20
-"""Offending operations that a verdict quotes; their number is in the words."""
+MAX_QUOTED = 20
+"""Maximum number of offending operations quoted in a verdict."""
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """*value* (valid, invalid or unknown) in *words*, with *figures* and the *offending* operations, if any."""
+    """A checker's result. *value* is valid, invalid or unknown; *offending* quotes operations as evidence."""
 
     checker: str
     value: str
@@ -27,7 +27,7 @@ class Verdict:
 
 
 class Checker(Protocol):
-    """Decides about one promise."""
+    """Verifies one invariant from the history alone."""
 
     @property
     def name(self) -> str: ...
@@ -36,12 +36,12 @@ class Checker(Protocol):
 
 
 def worst(values: Sequence[str]) -> str:
-    """The one that counts: invalid before unknown before valid; nothing at all is unknown."""
+    """Return the most severe verdict (invalid, then unknown, then valid), or unknown if there are none."""
     return max(values, key=_SEVERITY.index, default=UNKNOWN)
 
 
 def run_checker(checker: Checker, history: History) -> Verdict:
-    """The verdict of *checker*; that of a checker which crashes is unknown."""
+    """Run *checker*. If it raises an exception, the verdict is unknown."""
     try:
         return checker.check(history)
     except Exception as error:
@@ -49,9 +49,9 @@ def run_checker(checker: Checker, history: History) -> Verdict:
 
 
 def quote(ops: Sequence[Op]) -> tuple[str, ...]:
-    """The first of *ops* as a person reads them."""
+    """Format the first :data:`MAX_QUOTED` operations, one line each."""
     return tuple(
         f"#{op.index} {op.workload} {op.f} {op.value!r} at {op.node or 'no node'}, {op.began:.3f}-{op.ended:.3f} s: "
         f"{op.outcome}{f' {op.result!r}' if op.result is not None else ''}{f' ({op.error})' if op.error else ''}"[:300]
-        for op in ops[:SHOWN]
+        for op in ops[:MAX_QUOTED]
     )

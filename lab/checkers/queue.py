@@ -1,4 +1,4 @@
-"""Messages published and consumed: what the broker confirmed arrives, and nothing that nobody published."""
+"""Check that every confirmed message is delivered and that only published messages are."""
 
 from __future__ import annotations
 
@@ -7,27 +7,29 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import SETTLE, Offences, conclude, once, too_little
+from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 
 
 @dataclass(frozen=True)
 class QueueChecker:
-    """``publish`` N, each number once; ``consume`` gives a number or nothing; final ``drain`` gives a list of them,
-    and the last one an empty list.
+    """Checks ``publish`` N (unique), ``consume`` (returns N or None) and the final ``drain`` (returns a list).
 
-    lost: confirmed, and never seen, although the queue was drained. A consume that ended without outcome and without
-    a number may have taken one message with it, a drain any number (at most its value, if that is one): that many of
-    the missing messages are uncertain, which makes the verdict unknown; only what is missing beyond is lost.
-    unexpected: seen, but never published, certainly not accepted, or seen before it was published.
+    An indeterminate consume without a result may have removed one message, and an indeterminate drain any number (at
+    most its value, if it has one). Missing messages that these can explain make the verdict unknown.
 
-    Figures, not offences, for AMQP delivers at least once: recovered (the confirm never came, the message did),
-    redelivered (seen again while nobody knows whether the acknowledgement had arrived), duplicated (seen again in an
-    operation that began after another one had acknowledged it).
+    Violations:
+        lost: Confirmed but never delivered, although the queue was drained.
+        unexpected: Delivered although its publish failed or had not started.
+
+    Only counted, because AMQP delivers at least once:
+        recovered: Delivered without a publisher confirm.
+        redelivered: Delivered again after an indeterminate acknowledgement.
+        duplicated: Delivered again after a successful acknowledgement.
     """
 
     workload: str
-    settle: float = SETTLE
+    late_effect_window: float = LATE_EFFECT_WINDOW
 
     @property
     def name(self) -> str:
@@ -35,77 +37,81 @@ class QueueChecker:
 
     def check(self, history: History) -> Verdict:
         ops = history.of(self.workload)
-        published: dict[int, Op] = once(op for op in ops if op.f == "publish")
-        taking = [op for op in ops if op.f in ("consume", "drain")]
-        seen: dict[int, list[Op]] = {}
-        for op in taking:
+        published: dict[int, Op] = index_by_value(op for op in ops if op.f == "publish")
+        receives = [op for op in ops if op.f in ("consume", "drain")]
+        delivered: dict[int, list[Op]] = {}
+        for op in receives:
             for n in _numbers(op):
-                seen.setdefault(n, []).append(op)
-        bad = Offences({"lost": "confirmed messages are lost", "unexpected": "messages arrived that nobody published"})
-        for n, sightings in sorted(seen.items()):
+                delivered.setdefault(n, []).append(op)
+        violations = Violations(
+            {"lost": "confirmed messages are lost", "unexpected": "delivered messages were never published"}
+        )
+        for n, deliveries in sorted(delivered.items()):
             if n not in published:
-                bad.add("unexpected", f"{n} was never published", sightings[0])
+                violations.add("unexpected", f"{n} was never published", deliveries[0])
             elif published[n].outcome == FAIL:
-                bad.add("unexpected", f"{n} was certainly not accepted", published[n], sightings[0])
-            elif early := [op for op in sightings if op.ended < published[n].began]:
-                bad.add("unexpected", f"{n} was seen before it was published", early[0], published[n])
+                violations.add("unexpected", f"{n} was rejected", published[n], deliveries[0])
+            elif early := [op for op in deliveries if op.ended < published[n].began]:
+                violations.add("unexpected", f"{n} was delivered before it was published", early[0], published[n])
         confirmed = [op for op in published.values() if op.outcome == OK]
-        missing = [op for op in confirmed if op.value not in seen]
+        missing = [op for op in confirmed if op.value not in delivered]
         drained = _drained(ops)
-        certain = self._certain(missing, taking) if drained else []
-        for op in certain:
-            bad.add("lost", "confirmed and never seen again", op)
-        again = [_again(sightings) for sightings in seen.values() if len(sightings) > 1]
-        figures = {
+        lost = self._definitely_lost(missing, receives) if drained else []
+        for op in lost:
+            violations.add("lost", "confirmed but never delivered", op)
+        repeats = [_count_repeats(deliveries) for deliveries in delivered.values() if len(deliveries) > 1]
+        metrics = {
             "published": len(published),
             "confirmed": len(confirmed),
-            "consumed": sum(op.f == "consume" and bool(_numbers(op)) for op in taking),
-            "drained": sum(len(_numbers(op)) for op in taking if op.f == "drain"),
-            "uncertain": len(missing) - len(certain),
-            "recovered": sum(published[n].outcome == INFO for n in seen if n in published),
-            "redelivered": sum(redelivered for redelivered, _ in again),
-            "duplicated": sum(duplicated for _, duplicated in again),
+            "consumed": sum(op.f == "consume" and bool(_numbers(op)) for op in receives),
+            "drained": sum(len(_numbers(op)) for op in receives if op.f == "drain"),
+            "uncertain": len(missing) - len(lost),
+            "recovered": sum(published[n].outcome == INFO for n in delivered if n in published),
+            "redelivered": sum(redelivered for redelivered, _ in repeats),
+            "duplicated": sum(duplicated for _, duplicated in repeats),
         }
-        left = len(missing) - len(certain)
-        doubts = (
-            too_little(history, self.workload),
+        uncertain = len(missing) - len(lost)
+        inconclusive = (
+            low_traffic_reason(history, self.workload),
             "" if confirmed else "nothing was confirmed",
-            "" if drained else "the queue was not drained to its end",
-            f"{left} confirmed messages are missing that consumers without an answer may have taken"
-            if drained and left
+            "" if drained else "the queue was not drained completely",
+            f"{uncertain} confirmed messages are missing, but indeterminate consumers may have received them"
+            if drained and uncertain
             else "",
         )
-        return conclude(self.name, bad, doubts, f"all {len(confirmed)} confirmed messages arrived", figures)
+        return conclude(
+            self.name, violations, inconclusive, f"all {len(confirmed)} confirmed messages arrived", metrics
+        )
 
-    def _certain(self, missing: Sequence[Op], taking: Sequence[Op]) -> list[Op]:
-        """Those of the *missing* messages' publishes that no operation without an answer can account for.
+    def _definitely_lost(self, missing: Sequence[Op], receives: Sequence[Op]) -> list[Op]:
+        """Return the publishes in *missing* that no indeterminate consume or drain can explain.
 
-        One that was over before a message was published did not take that one; otherwise any may have taken any.
+        A consumer can explain any message published before its late-effect window closed.
         """
-        takers = sorted(((op.ended + self.settle, _share(op)) for op in taking), reverse=True)
-        certain: list[Op] = []
-        spare, turn = 0.0, 0
-        # The last published first: it has the fewest takers, and each of them could have taken any earlier one too.
-        for op in sorted(missing, key=_began, reverse=True):
-            while turn < len(takers) and takers[turn][0] >= op.began:
-                spare += takers[turn][1]
-                turn += 1
+        consumers = sorted(((op.ended + self.late_effect_window, _max_unrecorded(op)) for op in receives), reverse=True)
+        lost: list[Op] = []
+        spare, position = 0.0, 0
+        # Match greedily, newest first: every candidate consumer of a message is also a candidate for older ones.
+        for op in sorted(missing, key=lambda op: op.began, reverse=True):
+            while position < len(consumers) and consumers[position][0] >= op.began:
+                spare += consumers[position][1]
+                position += 1
             if spare >= 1:
                 spare -= 1
             else:
-                certain.append(op)
-        return certain[::-1]
+                lost.append(op)
+        return lost[::-1]
 
 
 def _numbers(op: Op) -> Sequence[int]:
-    """The messages that *op* saw. One whose acknowledgement is uncertain has seen its message all the same."""
+    """Return the messages that *op* received, even if their acknowledgement is indeterminate."""
     if op.outcome == FAIL or op.result is None:
         return ()
     return op.result if op.f == "drain" else (op.result,)
 
 
-def _share(op: Op) -> float:
-    """How many messages *op* may have taken without anybody knowing."""
+def _max_unrecorded(op: Op) -> float:
+    """Return how many messages *op* may have removed without recording them."""
     if op.outcome != INFO or op.result is not None:
         return 0
     if op.f == "consume":
@@ -114,24 +120,17 @@ def _share(op: Op) -> float:
 
 
 def _drained(ops: Sequence[Op]) -> bool:
-    """Whether the last look into the queue found it empty, after everything else had been asked and confirmed."""
+    """Return whether the last drain came after all other operations and found the queue empty."""
     drains = [op for op in ops if op.f == "drain" and op.outcome == OK]
     if not drains:
         return False
-    last = max(drains, key=_began)
+    last = max(drains, key=lambda op: op.began)
     confirmed = max((op.ended for op in ops if op.f == "publish" and op.outcome == OK), default=0.0)
     return last.result == [] and confirmed <= last.began and all(op.began <= last.began for op in ops)
 
 
-def _again(sightings: Sequence[Op]) -> tuple[int, int]:
-    """How many *sightings* of one message after its first are explained by an uncertain acknowledgement, how many not.
-
-    One is not when it began after another one had ended well: the message was acknowledged by then.
-    """
-    acknowledged = min((op.ended for op in sightings if op.outcome == OK), default=math.inf)
-    duplicated = sum(op.began > acknowledged for op in sightings)
-    return len(sightings) - 1 - duplicated, duplicated
-
-
-def _began(op: Op) -> float:
-    return op.began
+def _count_repeats(deliveries: Sequence[Op]) -> tuple[int, int]:
+    """Return ``(redelivered, duplicated)`` for the deliveries of one message."""
+    acknowledged = min((op.ended for op in deliveries if op.outcome == OK), default=math.inf)
+    duplicated = sum(op.began > acknowledged for op in deliveries)
+    return len(deliveries) - 1 - duplicated, duplicated

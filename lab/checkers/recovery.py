@@ -1,4 +1,4 @@
-"""Whether the fault happened, and whether the cluster became whole again by itself, and when."""
+"""Check that the fault was injected and that the cluster recovered without manual intervention."""
 
 from __future__ import annotations
 
@@ -10,73 +10,90 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.history import EVENT, FAULT, GAVE_UP, HARNESS_ERROR, HEALED, INJECTED, RECOVERED, History, Mark
 
 DETECTED = frozenset({"failed", "fencing", "membership-lost", "quorum"})
-"""Kinds of events by which a cluster shows that it has noticed something."""
+"""Event kinds that show that the cluster has detected a fault."""
 RESTORED = frozenset({"started", "promoted"})
 PROMOTABLE = frozenset({"promote", "promoted", "demote"})
-"""Kinds of events that only a resource has which is of no use before it is promoted."""
+"""Event kinds that identify a promotable resource, which only counts as recovered once it is promoted."""
 _OPERATION = re.compile(r"\w+ of (\w[\w-]*)")
-"""How an event names the resource of an operation that begins or fails. One that was done names only the resource.
-Either may add the instance's number."""
+"""Extracts the resource from the text of a starting or failed operation, such as ``start of galera``.
+
+The text of a completed operation is only the resource name. Both may end in an instance number.
+"""
 
 
 @dataclass(frozen=True)
 class Recovery:
-    """Valid when every instance was active again in time; unknown when the fault was not seen to have happened.
+    """Valid if every instance was active again in time; unknown if the fault was not confirmed.
 
-    Times (s) are from the moment when the injection began: to the first event by which the cluster shows that it has
-    noticed; to the first instance that was started after that (promoted, where the resource has that role), of the
-    resource that failed and on a node that was hurt, as far as these are known; to all active again, which is also
-    given from the end of the healing.
+    The metrics are seconds from the start of the injection until detection, until the first instance recovered, and
+    until all had. The first instance is the next start (or promotion) of the failed resource on an affected node, as
+    far as resource and nodes are known.
     """
 
     name: str = "recovery"
 
     def check(self, history: History) -> Verdict:
         gave_up = history.mark(GAVE_UP)
-        # What the wait for the recovery ended with, rather than what came of it.
-        trouble = "; ".join(
-            str(mark.detail.get("seen")) for mark in ([gave_up] if gave_up else history.all(HARNESS_ERROR))
+        # Prefer the recovery timeout to the errors that it caused.
+        error = "; ".join(
+            str(mark.detail.get("message")) for mark in ([gave_up] if gave_up else history.all(HARNESS_ERROR))
         )
         fault, injected = history.mark(FAULT), history.mark(INJECTED)
         if fault is None or injected is None:
-            return Verdict(self.name, UNKNOWN, f"the fault was not injected: {trouble or 'no reason is recorded'}")
+            return Verdict(self.name, UNKNOWN, f"the fault was not injected: {error or 'no reason is recorded'}")
         healed, recovered = history.mark(HEALED), history.mark(RECOVERED)
-        figures = {"injection (s)": round(injected.t - fault.t, 3)}
-        words = []
+        metrics = {"injection (s)": round(injected.t - fault.t, 3)}
+        phrases = []
         events = [mark for mark in history.all(EVENT) if mark.t >= fault.t]
-        noticed = _first(events, DETECTED)
-        if noticed is not None:
-            figures["fault to detected (s)"] = round(noticed.t - fault.t, 3)
-            words.append(f"noticed after {noticed.t - fault.t:.1f} s")
-            after = [mark for mark in events if mark.t >= noticed.t]
-            named = _OPERATION.match(str(noticed.detail.get("text", "")))
-            resource = named[1] if named else ""
+        detected = _first(events, DETECTED)
+        if detected is not None:
+            metrics["fault to detected (s)"] = round(detected.t - fault.t, 3)
+            phrases.append(f"detected after {detected.t - fault.t:.1f} s")
+            after = [mark for mark in events if mark.t >= detected.t]
+            match = _OPERATION.match(str(detected.detail.get("text", "")))
+            resource = match[1] if match else ""
             promotable = resource and _first(events, PROMOTABLE, (), resource)
             kinds = frozenset({"promoted"}) if promotable else RESTORED
-            back = _first(after, kinds, injected.detail.get("nodes") or (), resource)
-            if back is not None:
-                figures["fault to first instance (s)"] = round(back.t - fault.t, 3)
-                words.append(f"first instance back after {back.t - fault.t:.1f} s")
+            restarted = _first(after, kinds, injected.detail.get("nodes") or (), resource)
+            if restarted is not None:
+                metrics["fault to first instance (s)"] = round(restarted.t - fault.t, 3)
+                phrases.append(f"first instance recovered after {restarted.t - fault.t:.1f} s")
         if recovered is None:
             value = INVALID if gave_up else UNKNOWN
-            return Verdict(self.name, value, trouble or "the run ended before the cluster was whole again", figures)
-        figures["fault to whole (s)"] = round(recovered.t - fault.t, 3)
+            return Verdict(self.name, value, error or "the run ended before the cluster recovered", metrics)
+        metrics["fault to recovered (s)"] = round(recovered.t - fault.t, 3)
         if healed:
-            figures["healed to whole (s)"] = round(recovered.t - healed.t, 3)
-        words.append(f"whole again {recovered.t - fault.t:.1f} s after the fault")
-        return Verdict(self.name, VALID, ", ".join(words), figures)
+            metrics["healed to recovered (s)"] = round(recovered.t - healed.t, 3)
+        phrases.append(f"fully recovered {recovered.t - fault.t:.1f} s after the fault")
+        return Verdict(self.name, VALID, ", ".join(phrases), metrics)
+
+
+@dataclass(frozen=True)
+class Fencing:
+    """Valid if the cluster fenced every affected node; unknown without a confirmed fault or without cluster events."""
+
+    name: str = "fencing"
+
+    def check(self, history: History) -> Verdict:
+        injected, events = history.mark(INJECTED), history.all(EVENT)
+        if injected is None or not events:
+            return Verdict(self.name, UNKNOWN, "no fault or no cluster events were recorded")
+        nodes = injected.detail["nodes"]
+        if unfenced := [node for node in nodes if not _first(events, {"fenced"}, {node})]:
+            return Verdict(self.name, INVALID, f"the cluster did not fence {', '.join(unfenced)}")
+        return Verdict(self.name, VALID, f"the cluster fenced {', '.join(nodes)}")
 
 
 def _first(
     events: Sequence[Mark], kinds: Collection[str], nodes: Collection[str] = (), resource: str = ""
 ) -> Mark | None:
-    """The first of *events* of one of *kinds*, on one of *nodes* and of *resource* if these are given."""
+    """Return the first event of one of *kinds*, optionally restricted to *nodes* and *resource*."""
     for event in events:
         detail = event.detail
         if detail.get("kind") not in kinds or (nodes and detail.get("node") not in nodes):
             continue
         text = str(detail.get("text", ""))
-        named = _OPERATION.match(text)
-        if not resource or (named[1] if named else text.partition(":")[0]) == resource:
+        match = _OPERATION.match(text)
+        if not resource or (match[1] if match else text.partition(":")[0]) == resource:
             return event
     return None

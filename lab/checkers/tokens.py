@@ -1,4 +1,4 @@
-"""Tokens issued, validated and revoked: a good one is accepted everywhere, a revoked one soon nowhere."""
+"""Check that issued tokens are accepted on every node and that revoked tokens are refused."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import Offences, conclude, once, too_little, unseen_since_fault
+from quorate.lab.checkers.finding import Violations, conclude, index_by_value, low_traffic_reason, no_success_reason
 from quorate.lab.history import FAIL, OK, History, Op
 
 VALIDATED, GONE = "valid", "gone"
@@ -15,12 +15,15 @@ VALIDATED, GONE = "valid", "gone"
 
 @dataclass(frozen=True)
 class TokenChecker:
-    """``issue`` ID, each one once; ``validate`` ID gives "valid" or "gone"; ``revoke`` ID.
+    """Checks ``issue`` ID (unique), ``revoke`` ID and ``validate`` ID, which returns "valid" or "gone".
 
-    lost: gone, although its issue had ended well and nobody had tried to revoke it. stale: accepted more than *lag*
-    seconds (for which a node's cache may answer) after it was revoked, or after a node had called it gone.
-    unexpected: accepted, but never issued, or not yet. A figure: recovered, whose issue had no answer in time.
-    Unknown unless every issued token was validated once.
+    The verdict is unknown unless every issued token was validated. The metric ``recovered`` counts accepted tokens
+    whose issue request timed out.
+
+    Violations:
+        lost: Refused although it was issued and no revocation was attempted.
+        stale: Accepted more than *lag* seconds (the cache lifetime) after it was revoked or first refused.
+        unexpected: Accepted although its issue request had not started.
     """
 
     workload: str
@@ -32,69 +35,80 @@ class TokenChecker:
 
     def check(self, history: History) -> Verdict:
         ops = history.of(self.workload)
-        issues: dict[str, Op] = once(op for op in ops if op.f == "issue")
+        issues: dict[str, Op] = index_by_value(op for op in ops if op.f == "issue")
         revokes: dict[str, list[Op]] = defaultdict(list)
         for op in ops:
             if op.f == "revoke" and op.outcome != FAIL:
                 revokes[op.value].append(op)
-        checks = [op for op in ops if op.f == "validate" and op.outcome == OK]
-        bad = Offences(
+        validations = [op for op in ops if op.f == "validate" and op.outcome == OK]
+        violations = Violations(
             {
-                "lost": "tokens were refused that nobody had revoked",
+                "lost": "tokens were refused without being revoked",
                 "stale": f"revoked tokens were accepted more than {self.lag:g} s later",
-                "unexpected": "tokens were accepted that nobody had issued",
+                "unexpected": "tokens were accepted without being issued",
             }
         )
-        # From when on a token is certainly gone: its revocation has ended well, or a node has said so.
-        dead: dict[str, float] = defaultdict(lambda: math.inf)
-        for token, tries in revokes.items():
-            dead[token] = min((op.ended for op in tries if op.outcome == OK), default=math.inf)
-        accepted, recovered, refused = 0, set(), 0
-        for op in checks:
-            issue = issues.get(op.value)
-            if op.result == VALIDATED:
-                accepted += 1
-                if issue is None:
-                    bad.add("unexpected", f"{op.value} was never issued", op)
-                elif op.ended < issue.began:
-                    bad.add("unexpected", f"{op.value} was not issued yet", op, issue)
-                elif issue.outcome != OK:
-                    # Whoever has a token to show got it: the answer came when nobody waited for it any more.
-                    recovered.add(op.value)
-            elif op.result == GONE:
-                refused += 1
-                if issue is None or issue.outcome != OK or issue.ended >= op.began:
-                    continue
-                if any(revoke.began <= op.ended for revoke in revokes.get(op.value, ())):
-                    dead[op.value] = min(dead[op.value], op.ended)
-                else:
-                    bad.add("lost", f"{op.value} was issued and not revoked", issue, op)
-            else:
-                raise ValueError(f"#{op.index}: a token is neither valid nor gone but {op.result!r}")
-        late, longest = 0, 0.0
-        for op in checks:
-            if op.result == VALIDATED and op.began > dead[op.value]:
-                late, longest = late + 1, max(longest, op.began - dead[op.value])
-                if op.began > dead[op.value] + self.lag:
-                    after = op.began - dead[op.value]
-                    bad.add("stale", f"{op.value} was accepted {after:.1f} s after it was gone", op)
+        if malformed := next((op for op in validations if op.result not in (VALIDATED, GONE)), None):
+            raise ValueError(f"#{malformed.index}: a token is neither valid nor gone but {malformed.result!r}")
+        accepted = [op for op in validations if op.result == VALIDATED]
+        refused = [op for op in validations if op.result == GONE]
+        recovered = _check_accepted(accepted, issues, violations)
+        revoked_at = _check_refused(refused, issues, revokes, violations)
+        delays = []
+        for op in accepted:
+            if op.began > revoked_at[op.value]:
+                delays.append(op.began - revoked_at[op.value])
+                if op.began > revoked_at[op.value] + self.lag:
+                    violations.add("stale", f"{op.value} was accepted {delays[-1]:.1f} s after its revocation", op)
         issued = sum(op.outcome == OK for op in issues.values())
-        asked = {op.value for op in checks}
-        unread = sum(op.outcome == OK and token not in asked for token, op in issues.items())
-        figures = {
+        validated = {op.value for op in validations}
+        unread = sum(op.outcome == OK and token not in validated for token, op in issues.items())
+        metrics = {
             "issued": issued,
-            "revoked": sum(any(op.outcome == OK for op in tries) for tries in revokes.values()),
-            "accepted": accepted,
-            "refused": refused,
+            "revoked": sum(any(op.outcome == OK for op in attempts) for attempts in revokes.values()),
+            "accepted": len(accepted),
+            "refused": len(refused),
             "recovered": len(recovered),
-            "accepted after revocation": late,
-            "longest acceptance (s)": round(longest, 3),
+            "accepted after revocation": len(delays),
+            "longest acceptance (s)": round(max(delays, default=0.0), 3),
         }
-        doubts = (
-            too_little(history, self.workload),
+        inconclusive = (
+            low_traffic_reason(history, self.workload),
             "" if issued else "no token was issued",
-            unseen_since_fault(history, checks, "validation"),
+            no_success_reason(history, validations, "validation"),
             f"{unread} tokens were never validated" if unread else "",
         )
-        good = f"{issued} tokens: {accepted} validations accepted, {refused} refused, each of them rightly"
-        return conclude(self.name, bad, doubts, good, figures)
+        success_message = f"{issued} tokens: {len(accepted)} validations accepted and {len(refused)} refused correctly"
+        return conclude(self.name, violations, inconclusive, success_message, metrics)
+
+
+def _check_accepted(accepted: list[Op], issues: dict[str, Op], violations: Violations) -> set[str]:
+    """Record unexpected tokens. Return the tokens that the client received after its request had timed out."""
+    recovered = set()
+    for op in accepted:
+        issue = issues.get(op.value)
+        if issue is None:
+            violations.add("unexpected", f"{op.value} was never issued", op)
+        elif op.ended < issue.began:
+            violations.add("unexpected", f"{op.value} was not issued yet", op, issue)
+        elif issue.outcome != OK:
+            recovered.add(op.value)
+    return recovered
+
+
+def _check_refused(
+    refused: list[Op], issues: dict[str, Op], revokes: dict[str, list[Op]], violations: Violations
+) -> dict[str, float]:
+    """Record lost tokens. Return when each token was first known to be revoked (infinity if never)."""
+    revoked_at: dict[str, float] = defaultdict(lambda: math.inf)
+    for token, attempts in revokes.items():
+        revoked_at[token] = min((op.ended for op in attempts if op.outcome == OK), default=math.inf)
+    for op in refused:
+        issue = issues.get(op.value)
+        if issue is None or issue.outcome != OK or issue.ended >= op.began:
+            continue
+        if any(revoke.began <= op.ended for revoke in revokes.get(op.value, ())):
+            revoked_at[op.value] = min(revoked_at[op.value], op.ended)
+        else:
+            violations.add("lost", f"{op.value} was issued and not revoked", issue, op)
+    return revoked_at

@@ -1,1 +1,1 @@
-"""What a run leaves for people and programs: ``report.json``, one HTML page, and two such folders side by side."""
+"""Reports of chaos runs: ``report.json``, a self-contained HTML page, a Markdown table, and comparisons."""

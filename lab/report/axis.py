@@ -1,4 +1,4 @@
-"""A run's time as a coordinate: seconds since the fault, and where they lie in a picture."""
+"""The time axis of a timeline chart."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from math import ceil
 from quorate.lab.history import FAULT, FINAL, History
 
 _LEAD = 20.0
-"""Seconds before the fault that are shown at most: the warm-up says nothing."""
+"""Maximum number of seconds shown before the fault, to omit a long warm-up."""
 _STEPS = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0)
 
 
 @dataclass(frozen=True)
 class Axis:
-    """From *start* to *end* (s of the run), drawn from *left* to *right* (px); *zero* is the fault."""
+    """Maps run time from *start* to *end* (s) onto *left* to *right* (px). *zero* is the time of the fault."""
 
     start: float
     end: float
@@ -24,17 +24,17 @@ class Axis:
     right: float
 
     def x(self, t: float) -> float:
-        """Where the moment *t* of the run lies; outside the picture it is at its edge."""
-        share = (min(max(t, self.start), self.end) - self.start) / (self.end - self.start)
-        return self.left + share * (self.right - self.left)
+        """Return the x coordinate of run time *t*, clamped to the chart."""
+        fraction = (min(max(t, self.start), self.end) - self.start) / (self.end - self.start)
+        return self.left + fraction * (self.right - self.left)
 
     def step(self, pixels: float) -> float:
-        """The shortest round number of seconds that is at least *pixels* wide."""
-        least = pixels * (self.end - self.start) / (self.right - self.left)
-        return next((step for step in _STEPS if step >= least), _STEPS[-1] * ceil(least / _STEPS[-1]))
+        """Return the smallest round number of seconds that is at least *pixels* wide."""
+        minimum = pixels * (self.end - self.start) / (self.right - self.left)
+        return next((step for step in _STEPS if step >= minimum), _STEPS[-1] * ceil(minimum / _STEPS[-1]))
 
     def ticks(self) -> Iterator[tuple[float, str]]:
-        """Places and labels, at least 60 px apart, counted from the fault."""
+        """Yield ``(x, label)`` at least 60 px apart. Labels are seconds since the fault."""
         step = self.step(60)
         number = ceil((self.start - self.zero) / step)
         while self.zero + number * step <= self.end:
@@ -43,8 +43,8 @@ class Axis:
             number += 1
 
 
-def axis(history: History, left: float, right: float) -> Axis | None:
-    """The axis of a run's picture; None when nothing happened in it."""
+def axis_for(history: History, left: float, right: float) -> Axis | None:
+    """Return the axis for a run, or None if it has neither operations nor a fault."""
     ops = [op for op in history.ops if not op.final]
     fault = history.mark(FAULT)
     if not ops and fault is None:

@@ -1,21 +1,22 @@
-"""Two reports side by side: per scenario and figure the two values and their ratio."""
+"""Compare two reports, scenario by scenario and metric by metric."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
-from quorate.lab.report.model import Entry, Header, Load, Report
+from quorate.lab.report import formatting
+from quorate.lab.report.model import Entry, Header, Report, WorkloadStats, read_report
 
 SECONDS, COUNT, LATENCY = "s", "count", "latency"
-_LITTLE = {SECONDS: 0.5, COUNT: 0.5, LATENCY: 0.01}
-"""A difference that says nothing, whatever the ratio: one run is never exactly as another."""
+_NOISE = {SECONDS: 0.5, COUNT: 0.5, LATENCY: 0.01}
+"""Absolute differences up to these values are normal variation between runs."""
 
 
 @dataclass(frozen=True)
-class Figure:
-    """One figure of a scenario in both reports; None where a report does not have it. *unit* says how it is written:
-    as seconds, as a count, or as a response time."""
+class Metric:
+    """The values of one metric in reports A and B; None where it is missing. *unit* selects the format."""
 
     name: str
     a: float | None
@@ -24,35 +25,68 @@ class Figure:
 
     @property
     def ratio(self) -> float | None:
-        """The second as a multiple of the first; None when either is missing or the first is nought."""
+        """B divided by A, or None if either is missing or A is zero."""
         return self.b / self.a if self.a and self.b is not None else None
 
     @property
-    def tendency(self) -> int:
-        """-1 when the second is clearly less (which is better, for every figure here), 1 when it is clearly more."""
+    def trend(self) -> int:
+        """-1 if B is significantly lower (better), 1 if it is significantly higher, otherwise 0."""
         if self.a is None or self.b is None:
             return 0
-        apart = abs(self.b - self.a) > max(_LITTLE[self.unit], 0.15 * max(self.a, self.b))
-        return 0 if not apart else -1 if self.b < self.a else 1
+        significant = abs(self.b - self.a) > max(_NOISE[self.unit], 0.15 * max(self.a, self.b))
+        return 0 if not significant else -1 if self.b < self.a else 1
+
+    def format(self, value: float | None) -> str:
+        """Format *value* in this metric's unit."""
+        if value is not None and self.unit == COUNT:
+            return f"{value:,.0f}"
+        return formatting.latency(value) if self.unit == LATENCY else formatting.seconds(value)
+
+    def format_ratio(self) -> str:
+        """Format the ratio. If A is zero, return ``=`` or ``more`` instead."""
+        if self.a == 0 and self.b is not None:
+            return "more" if self.b else "="
+        return formatting.ratio(self.ratio)
 
 
 @dataclass(frozen=True)
 class Pair:
-    """A scenario that both reports have: its verdicts, and its figures in order."""
+    """A scenario that is in both reports. *a* and *b* are its verdicts."""
 
     name: str
     a: str
     b: str
-    figures: tuple[Figure, ...]
+    metrics: tuple[Metric, ...]
 
-    def figure(self, name: str) -> Figure:
-        """The figure called *name*; one without values when there is none."""
-        return next((one for one in self.figures if one.name == name), Figure(name, None, None, SECONDS))
+    def metric(self, name: str) -> Metric:
+        """Return the metric called *name*, or one without values if there is none."""
+        return next((metric for metric in self.metrics if metric.name == name), Metric(name, None, None, SECONDS))
+
+    @property
+    def recovery_time(self) -> Metric:
+        """The time until all instances had recovered."""
+        return self.metric("all recovered")
+
+    @property
+    def longest_gap(self) -> Metric:
+        """The longest time without a success in any workload."""
+        return self._aggregate("longest gap", max, SECONDS)
+
+    @property
+    def total_errors(self) -> Metric:
+        """The failed and indeterminate requests of all workloads."""
+        return self._aggregate("errors", sum, COUNT)
+
+    def _aggregate(self, name: str, combine: Callable[[list[float]], float], unit: str) -> Metric:
+        per_workload = [metric for metric in self.metrics if metric.name.endswith(f": {name}")]
+        a = [metric.a for metric in per_workload if metric.a is not None]
+        b = [metric.b for metric in per_workload if metric.b is not None]
+        return Metric(name, combine(a) if a else None, combine(b) if b else None, unit)
 
 
 @dataclass(frozen=True)
 class Side:
-    """One of the two reports: its *folder*, its header, and the scenarios that *only* it has."""
+    """One of the two reports. *only* names the scenarios that the other one lacks."""
 
     folder: str
     header: Header
@@ -66,60 +100,43 @@ class Comparison:
     pairs: tuple[Pair, ...]
 
 
-def side_by_side(a: str, left: Report, b: str, right: Report) -> Comparison:
-    """The report *left* from the folder *a* beside the report *right* from *b*."""
-    ours, theirs = _named(left), _named(right)
+def compare(a: Path, b: Path) -> Comparison:
+    """Compare the reports in the directories *a* and *b*. Raises :class:`Problem` if one cannot be read."""
+    left, right = read_report(a), read_report(b)
+    in_a, in_b = _by_name(left), _by_name(right)
     return Comparison(
-        Side(a, left.header, tuple(name for name in ours if name not in theirs)),
-        Side(b, right.header, tuple(name for name in theirs if name not in ours)),
-        tuple(_pair(entry, theirs[name]) for name, entry in ours.items() if name in theirs),
+        Side(str(a), left.header, tuple(name for name in in_a if name not in in_b)),
+        Side(str(b), right.header, tuple(name for name in in_b if name not in in_a)),
+        tuple(_pair(entry, in_b[name]) for name, entry in in_a.items() if name in in_b),
     )
 
 
-def _named(report: Report) -> dict[str, Entry]:
+def _by_name(report: Report) -> dict[str, Entry]:
     return {entry.name: entry for entry in report.entries}
 
 
 def _pair(a: Entry, b: Entry) -> Pair:
-    return Pair(a.name, a.value, b.value, tuple(_figures(a, b)))
+    return Pair(a.name, a.value, b.value, tuple(_metrics(a, b)))
 
 
-def _figures(a: Entry, b: Entry) -> Iterator[Figure]:
-    yield Figure("noticed", a.detect, b.detect, SECONDS)
-    yield Figure("first instance back", a.one, b.one, SECONDS)
-    yield Figure("all whole", a.whole, b.whole, SECONDS)
-    yield Figure("lost", a.lost, b.lost, COUNT)
-    yield Figure("duplicated", a.duplicated, b.duplicated, COUNT)
-    ours, theirs = ({load.workload: load for load in entry.loads} for entry in (a, b))
-    for workload in dict.fromkeys([*ours, *theirs]):
-        yield from _load(workload, ours.get(workload), theirs.get(workload))
+def _metrics(a: Entry, b: Entry) -> Iterator[Metric]:
+    yield Metric("detected", a.detected_s, b.detected_s, SECONDS)
+    yield Metric("first recovered", a.first_recovered_s, b.first_recovered_s, SECONDS)
+    yield Metric("all recovered", a.all_recovered_s, b.all_recovered_s, SECONDS)
+    yield Metric("lost", a.lost, b.lost, COUNT)
+    yield Metric("duplicated", a.duplicated, b.duplicated, COUNT)
+    in_a, in_b = ({stats.workload: stats for stats in entry.workloads} for entry in (a, b))
+    for workload in dict.fromkeys([*in_a, *in_b]):
+        yield from _workload_metrics(workload, in_a.get(workload), in_b.get(workload))
 
 
-def _load(workload: str, a: Load | None, b: Load | None) -> Iterator[Figure]:
-    def both(name: str, unit: str, x: float | None, y: float | None) -> Figure:
-        return Figure(f"{workload}: {name}", x, y, unit)
+def _workload_metrics(workload: str, a: WorkloadStats | None, b: WorkloadStats | None) -> Iterator[Metric]:
+    def both(name: str, unit: str, x: float | None, y: float | None) -> Metric:
+        return Metric(f"{workload}: {name}", x, y, unit)
 
-    yield both("requests not ok", COUNT, a.bad if a else None, b.bad if b else None)
+    yield both("errors", COUNT, a.errors if a else None, b.errors if b else None)
     yield both("first to last error", SECONDS, a.downtime if a else None, b.downtime if b else None)
     yield both("longest gap", SECONDS, a.gap if a else None, b.gap if b else None)
     yield both("p95 before", LATENCY, a.before.p95 if a else None, b.before.p95 if b else None)
     yield both("p95 during", LATENCY, a.during.p95 if a else None, b.during.p95 if b else None)
     yield both("p99 during", LATENCY, a.during.p99 if a else None, b.during.p99 if b else None)
-
-
-def _gathered(pair: Pair, name: str, how: Callable[[list[float]], float], unit: str) -> Figure:
-    """The figure *name* of every workload of *pair* as one."""
-    found = [one for one in pair.figures if one.name.endswith(f": {name}")]
-    a = [one.a for one in found if one.a is not None]
-    b = [one.b for one in found if one.b is not None]
-    return Figure(name, how(a) if a else None, how(b) if b else None, unit)
-
-
-def worst_gap(pair: Pair) -> Figure:
-    """The longest time without a success that any workload had."""
-    return _gathered(pair, "longest gap", max, SECONDS)
-
-
-def all_failed(pair: Pair) -> Figure:
-    """The requests of all workloads that were not ok."""
-    return _gathered(pair, "requests not ok", sum, COUNT)

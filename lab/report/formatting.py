@@ -1,4 +1,4 @@
-"""Figures as a person reads them."""
+"""Format numbers for display."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 NONE = "\u2013"
-"""Stands where there is no figure."""
+"""Placeholder for a missing value."""
 
 
 def seconds(value: float | None) -> str:
-    """A duration: three digits that mean something, ``0.41 s`` or ``12.3 s`` or ``287 s``."""
+    """Format a duration: ``0.41 s``, ``12.3 s``, ``287 s``."""
     if value is None:
         return NONE
     if abs(value) < 0.005:
@@ -30,13 +30,13 @@ def latency(value: float | None) -> str:
 
 
 def since(value: float) -> str:
-    """A moment, in seconds since the fault."""
+    """Format a time relative to the fault, with its sign."""
     return f"{value:+.2f} s" if abs(value) < 10 else f"{value:+.1f} s"
 
 
-def count(number: int, one: str, many: str = "") -> str:
+def count(number: int, noun: str) -> str:
     """``1 request``, ``12,000 requests``."""
-    return f"{number:,} {one if number == 1 else many or one + 's'}"
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def listed(parts: Sequence[str]) -> str:
@@ -45,14 +45,13 @@ def listed(parts: Sequence[str]) -> str:
 
 
 def ratio(value: float | None) -> str:
-    """A factor: ``0.43`` after the sign of multiplication."""
+    """Format a factor with a leading multiplication sign."""
     if value is None:
         return NONE
     return f"\u00d7{value:.2f}" if value < 10 else f"\u00d7{value:.0f}"
 
 
-def figure(value: Any) -> str:
-    """A checker's figure, whatever shape it has."""
+def _metric(value: Any) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, int):
@@ -60,12 +59,12 @@ def figure(value: Any) -> str:
     if isinstance(value, float):
         return f"{value:.4g}"
     if isinstance(value, Mapping):
-        return ", ".join(f"{key} {figure(inner)}" for key, inner in value.items())
+        return ", ".join(f"{key} {_metric(inner)}" for key, inner in value.items())
     if isinstance(value, Sequence) and not isinstance(value, str):
-        return ", ".join(figure(inner) for inner in value) or NONE
+        return ", ".join(_metric(inner) for inner in value) or NONE
     return NONE if value is None else str(value)
 
 
-def figures(values: Mapping[str, Any]) -> str:
-    """All of a checker's figures in one line."""
-    return " · ".join(f"{key} {figure(value)}" for key, value in values.items())
+def metrics(values: Mapping[str, Any]) -> str:
+    """Format a checker's metrics on one line."""
+    return " · ".join(f"{key} {_metric(value)}" for key, value in values.items())

@@ -1,4 +1,4 @@
-"""What a report says about the machine, the lab and the software: asked once, and never a reason for a run to fail."""
+"""Collect the host, lab and software versions for a report. Missing information never fails a run."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ PACKAGES = {
     "dashboard": "openstack-dashboard",
     "resource-agents": "resource-agents",
 }
-"""What is told of a node's software, and the package that it is."""
+"""Display name to Debian package name."""
 UNKNOWN = "unknown"
 
 
 def header(lab: Lab, outcomes: Sequence[Outcome]) -> Header:
-    """What can be said now; what nobody answers is left out or said to be unknown."""
+    """Query the host and the lab. Values that cannot be obtained are omitted or given as unknown."""
     cibs = [outcome.folder / CIB_BEFORE for outcome in outcomes]
     return Header(
         date=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -51,7 +51,7 @@ def header(lab: Lab, outcomes: Sequence[Outcome]) -> Header:
 
 
 def seed(runs: Sequence[Outcome | Entry]) -> int | None:
-    """The seed that all of them had; None when each had its own."""
+    """Return the seed shared by all runs, or None if their seeds differ."""
     seeds = {run.seed for run in runs}
     return seeds.pop() if len(seeds) == 1 else None
 
@@ -66,15 +66,15 @@ def machine(lab: Lab) -> Machine:
 
 
 def versions(lab: Lab) -> dict[str, str]:
-    """The versions of :data:`PACKAGES` on the first node that answers."""
-    asked = ["dpkg-query", "-W", "-f", "${Package} ${Version}\\n", *PACKAGES.values()]
+    """Return the versions of :data:`PACKAGES` on the first running node."""
+    command = ["dpkg-query", "-W", "-f", "${Package} ${Version}\\n", *PACKAGES.values()]
     try:
         node = next(iter(lab.running()), lab.nodes[0])
-        # It ends with 1 when one of them is not installed, and tells of the others.
-        said = lab.exec(node, asked, timeout=20, check=False).out
+        # dpkg-query exits with 1 if a package is missing, but still lists the others.
+        output = lab.exec(node, command, timeout=20, check=False).out
     except (Failed, docker.errors.DockerException, requests.exceptions.RequestException, OSError):
         return {}
-    found = dict(line.split(" ", 1) for line in said.splitlines() if " " in line)
+    found = dict(line.split(" ", 1) for line in output.splitlines() if " " in line)
     return {name: found[package] for name, package in PACKAGES.items() if found.get(package)}
 
 
@@ -87,16 +87,16 @@ def agents(cib: Path) -> dict[str, str]:
     found: dict[str, str] = {}
     for clone in root.iterfind("configuration/resources//clone"):
         for primitive in clone.iter("primitive"):
-            said = (primitive.get("class"), primitive.get("provider"), primitive.get("type"))
-            found[primitive.get("id") or ""] = ":".join(part for part in said if part)
+            parts = (primitive.get("class"), primitive.get("provider"), primitive.get("type"))
+            found[primitive.get("id") or ""] = ":".join(part for part in parts if part)
     return found
 
 
 def commit(folder: Path) -> str:
-    """The commit that the code in *folder* is of, with a plus when it was changed since; empty outside a checkout."""
+    """Return the Git commit of *folder*, with ``+`` if it has local changes, or an empty string outside Git."""
 
     def git(*argv: str) -> str:
-        done = subprocess.run(
+        result = subprocess.run(
             ["git", "-C", str(folder), *argv],
             capture_output=True,
             text=True,
@@ -104,7 +104,7 @@ def commit(folder: Path) -> str:
             check=True,
             stdin=subprocess.DEVNULL,
         )
-        return done.stdout.strip()
+        return result.stdout.strip()
 
     try:
         return git("rev-parse", "--short=12", "HEAD") + (

@@ -1,64 +1,69 @@
-"""HTML and SVG as values: an element is made in one place, and all that is not an element is escaped there."""
+"""Render reports with the Jinja2 templates in ``templates/``. Pages need no scripts, network or other files."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable
+from functools import cache
+from pathlib import Path
 
-_ENTITIES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#39;"}
-_SPECIAL = re.compile("[&<>\"']")
-# Not allowed in a document, and found in logs: control characters (a terminal's colours) and halves of characters.
+import jinja2
+
+from quorate.lab.checkers.availability import Availability
+from quorate.lab.checkers.base import MAX_QUOTED
+from quorate.lab.history import History
+from quorate.lab.report import formatting, summary
+from quorate.lab.report.comparison import Comparison
+from quorate.lab.report.model import Entry, Report
+from quorate.lab.report.timeline import timeline
+
 _FORBIDDEN = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
-_VOID = frozenset({"meta", "br"})
+"""Control characters and lone surrogates. They occur in logs, but are not allowed in HTML."""
 
 
-class Html(str):
-    """Text that is already markup."""
+def render_report(report: Report, history_of: Callable[[Entry], History | None]) -> str:
+    """Return the page of a chaos run.
 
-    __slots__ = ()
-
-
-Child = str | Iterable["Child"] | None
-"""Markup, plain text (which is escaped), a sequence of both, or nothing."""
-
-
-def escape(text: str) -> Html:
-    """*text* as it may stand between tags and inside a quoted attribute; what no document may hold becomes U+FFFD."""
-    return Html(_SPECIAL.sub(lambda match: _ENTITIES[match[0]], _FORBIDDEN.sub("\ufffd", text)))
-
-
-def join(*children: Child) -> Html:
-    """Everything in *children*, one after another."""
-    parts: list[str] = []
-    for child in children:
-        if child is None:
-            continue
-        if isinstance(child, Html):
-            parts.append(child)
-        elif isinstance(child, str):
-            parts.append(escape(child))
-        else:
-            parts.append(join(*child))
-    return Html("".join(parts))
-
-
-def tag(name: str, /, *children: Child, **attributes: str | float | None) -> Html:
-    """The element *name*: ``class_`` is ``class``, other underscores are dashes; an attribute of None is left out."""
-    said = "".join(
-        f' {key.rstrip("_").replace("_", "-")}="{escape(_value(value))}"'
-        for key, value in attributes.items()
-        if value is not None
+    *history_of* is called for one scenario at a time, so that the histories need not all fit in memory. If it returns
+    None, the scenario has no timeline.
+    """
+    return _render(
+        "report.html",
+        report=report,
+        history_of=history_of,
+        timeline=timeline,
+        summary=summary,
+        availability_checkers={Availability(workload).name for workload in report.workloads},
+        max_quoted=MAX_QUOTED,
     )
-    if name in _VOID:
-        return Html(f"<{name}{said}>")
-    return Html(f"<{name}{said}>{join(*children)}</{name}>")
 
 
-def _value(value: str | float) -> str:
-    return value if isinstance(value, str) else num(value)
+def render_comparison(comparison: Comparison) -> str:
+    """Return the page that compares two runs."""
+    return _render("comparison.html", comparison=comparison)
 
 
-def num(value: float) -> str:
-    """A coordinate: one decimal, none when it is zero."""
-    text = f"{value:.1f}"
-    return text.removesuffix(".0") if text != "-0.0" else "0"
+def _render(template: str, **context: object) -> str:
+    return _FORBIDDEN.sub("\ufffd", _environment().get_template(template).render(context))
+
+
+@cache
+def _environment() -> jinja2.Environment:
+    environment = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(Path(__file__).with_name("templates")),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+    )
+    environment.filters.update(
+        seconds=formatting.seconds,
+        latency=formatting.latency,
+        since=formatting.since,
+        counted=formatting.count,
+        metrics=formatting.metrics,
+        number=lambda value: formatting.NONE if value is None else f"{value:,}",
+        slug=lambda name: re.sub("[^a-z0-9]+", "-", name.lower()).strip("-"),
+    )
+    return environment

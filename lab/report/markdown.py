@@ -1,43 +1,41 @@
-"""A report as a table in Markdown (GitHub's), for documents that quote a run."""
+"""Render a report as a GitHub-flavoured Markdown table."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
 
-from quorate.lab.report import parts
 from quorate.lab.report.formatting import NONE, seconds
 from quorate.lab.report.model import Entry, Header, Report
 
 MARKDOWN = "report.md"
-"""What the file is called in a report's folder."""
 _COLUMNS = (
     ("scenario", "---"),
     ("verdict", "---"),
-    ("requests not ok", "--:"),
+    ("errors / requests", "--:"),
     ("longest time without a success", "--:"),
-    ("whole again after (s)", "--:"),
+    ("all recovered (s)", "--:"),
     ("lost / duplicated", "--:"),
 )
 _SPECIAL = re.compile(r"([\\`*_{}\[\]<>|~#&])")
 
 
 def markdown(report: Report) -> str:
-    """What ran and on what in one paragraph, then a row for each scenario. Ends with a line feed."""
-    return "\n".join([_header(report.header), "", *_table(report.entries), *_remade(report.entries)]) + "\n"
+    """Return a paragraph about the environment and a table with one row per scenario, newline-terminated."""
+    return "\n".join([_header(report.header), "", *_table(report.entries), *_rebuild_note(report.entries)]) + "\n"
 
 
 def _header(header: Header) -> str:
     seed = NONE if header.seed is None else str(header.seed)
-    said = {
-        "date": header.date.replace("T", " ").replace("Z", " UTC"),
-        "code": parts.code_version(header),
+    fields = {
+        "date": header.display_date,
+        "code": header.code_version,
         "topology": header.topology,
         "seed": seed,
-        **parts.machine(header),
+        **header.machine.describe(),
         **header.versions,
     }
-    return "; ".join(f"{term} {_text(value)}" for term, value in said.items()) + "."
+    return "; ".join(f"{term} {_escape(value)}" for term, value in fields.items()) + "."
 
 
 def _table(entries: Iterable[Entry]) -> Iterator[str]:
@@ -48,13 +46,13 @@ def _table(entries: Iterable[Entry]) -> Iterator[str]:
 
 
 def _cells(entry: Entry) -> Iterator[str]:
-    worst = max(entry.loads, key=lambda load: load.gap, default=None)
-    yield _text(entry.name)
+    worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
+    yield _escape(entry.name)
     yield entry.value if entry.expected else f"**{entry.value}** ({entry.expect} was expected)"
-    requests = sum(load.requests for load in entry.loads)
-    yield f"{sum(load.bad for load in entry.loads):,} / {requests:,}" if requests else NONE
-    yield f"{seconds(worst.gap)} ({_text(worst.workload)})" if worst else NONE
-    yield NONE if entry.whole is None else f"{entry.whole:.1f}"
+    requests = sum(stats.requests for stats in entry.workloads)
+    yield f"{sum(stats.errors for stats in entry.workloads):,} / {requests:,}" if requests else NONE
+    yield f"{seconds(worst.gap)} ({_escape(worst.workload)})" if worst else NONE
+    yield NONE if entry.all_recovered_s is None else f"{entry.all_recovered_s:.1f}"
     yield f"{_count(entry.lost)} / {_count(entry.duplicated)}"
 
 
@@ -62,18 +60,18 @@ def _count(value: int | None) -> str:
     return NONE if value is None else f"{value:,}"
 
 
-def _remade(entries: Iterable[Entry]) -> Iterator[str]:
-    names = [_text(entry.name) for entry in entries if entry.remade]
+def _rebuild_note(entries: Iterable[Entry]) -> Iterator[str]:
+    names = [_escape(entry.name) for entry in entries if entry.lab_rebuilt_reason]
     if names:
         yield ""
-        yield f"The lab was made anew before {', '.join(names)}."
+        yield f"The lab was rebuilt before {', '.join(names)}."
 
 
 def _line(cells: Iterable[str]) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def _text(value: str) -> str:
-    """*value* on one line, with nothing in it that Markdown or HTML would take for its own."""
+def _escape(value: str) -> str:
+    """Put *value* on one line and escape Markdown and HTML syntax."""
     plain = "".join(char if char.isprintable() else " " for char in value)
     return _SPECIAL.sub(r"\\\1", " ".join(plain.split()))

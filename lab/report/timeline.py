@@ -1,123 +1,93 @@
-"""The picture of a run: a lane per workload, a track per node, one axis of seconds since the fault."""
+"""Lay out the timeline chart of a run: one lane per workload and one track per node, on a common time axis."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator
+from typing import NamedTuple
 
 from quorate.lab.history import FAULT, HEALED, HEALING, INJECTED, RECOVERED, History
-from quorate.lab.report import lanes
-from quorate.lab.report.axis import Axis, axis
+from quorate.lab.report import lanes, svg
+from quorate.lab.report.axis import Axis, axis_for
 from quorate.lab.report.formatting import seconds
-from quorate.lab.report.html import Html, join, num, tag
 from quorate.lab.report.model import Entry
+from quorate.lab.report.svg import Shape, num
 from quorate.lab.report.track import track, tracks
 
 WIDTH, LEFT, RIGHT = 1200.0, 150.0, 1130.0
 _TOP = 42.0
-_SAID = {
+_PHASE_LABELS = {
     FAULT: "fault",
     INJECTED: "injected",
     HEALING: "healing",
     HEALED: "healed",
-    RECOVERED: "whole again",
+    RECOVERED: "recovered",
 }
 
 
-def timeline(entry: Entry, history: History) -> Html | None:
-    """The picture; None when nothing happened that could be shown."""
-    across = axis(history, LEFT, RIGHT)
-    if across is None:
+class Chart(NamedTuple):
+    """An SVG image: its size in pixels, and its shapes from back to front."""
+
+    width: float
+    height: float
+    shapes: list[Shape]
+
+
+def timeline(entry: Entry, history: History) -> Chart | None:
+    """Return the chart, or None if the run has neither operations nor a fault."""
+    axis = axis_for(history, LEFT, RIGHT)
+    if axis is None:
         return None
     y = _TOP
-    body: list[Html] = []
-    for load in entry.loads:
-        ops = [op for op in history.of(load.workload) if not op.final]
-        body.append(lanes.lane(load, ops, across, y))
+    body: list[Shape] = []
+    for stats in entry.workloads:
+        ops = [op for op in history.of(stats.workload) if not op.final]
+        body.extend(lanes.lane(stats, ops, axis, y))
         y += lanes.HEIGHT
     y += 8
     nodes = [str(node) for node in history.header.get("nodes", ())] or sorted({*entry.nodes})
     for node in tracks(entry.events, nodes):
-        drawn, high = track(node, [event for event in entry.events if event.node == node], across, y)
-        body.append(drawn)
-        y += high
-    floor = y + 2
-    return tag(
-        "svg",
-        tag("title", f"{entry.name}: requests and events over time"),
-        _windows(entry, across, floor),
-        _grid(across, floor),
-        _marks(entry, across, floor),
-        *body,
-        viewBox=f"0 0 {num(WIDTH)} {num(floor + 34)}",
-        role="img",
-        class_="timeline",
-    )
+        drawn, height = track(node, [event for event in entry.events if event.node == node], axis, y)
+        body.extend(drawn)
+        y += height
+    bottom = y + 2
+    background = [*_phase_shading(entry, axis, bottom), *_grid(axis, bottom), *_phase_marks(entry, axis, bottom)]
+    return Chart(WIDTH, bottom + 34, background + body)
 
 
-def _windows(entry: Entry, across: Axis, floor: float) -> Html:
-    """The fault's time, and the time from its end until all was whole, as shades behind everything."""
-    fault, healed, whole = (entry.marks.get(name) for name in (FAULT, HEALED, RECOVERED))
-    if fault is None:
-        return Html("")
-    healed = across.end if healed is None else healed
-    whole = across.end if whole is None else whole
-    shades = [("broken", fault, healed), ("mending", healed, whole)]
-    return join(
-        *(
-            tag(
-                "rect", x=across.x(a), y=_TOP - 8, width=across.x(b) - across.x(a), height=floor - _TOP + 8, class_=kind
-            )
-            for kind, a, b in shades
-            if across.x(b) > across.x(a)
-        )
-    )
+def _phase_shading(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
+    """Shade the duration of the fault and of the recovery."""
+    fault, healed, recovered = (axis.x(entry.marks.get(name, axis.end)) for name in (FAULT, HEALED, RECOVERED))
+    for style, left, right in (("fault", fault, healed), ("recovery", healed, recovered)):
+        if right > left:
+            yield svg.rect(style, left, _TOP - 8, right - left, bottom - _TOP + 8)
 
 
-def _grid(across: Axis, floor: float) -> Html:
-    lines = "".join(f"M{num(x)} {num(_TOP - 4)}V{num(floor)}" for x, _ in across.ticks())
-    return join(
-        tag("path", d=lines, class_="grid"),
-        *(tag("text", label, x=x, y=floor + 13, class_="tick") for x, label in across.ticks()),
-        tag(
-            "text",
-            "seconds since the fault",
-            x=(across.left + across.right) / 2,
-            y=floor + 28,
-            class_="tick",
-        ),
-    )
+def _grid(axis: Axis, bottom: float) -> Iterator[Shape]:
+    yield svg.path("grid", "".join(f"M{num(x)} {num(_TOP - 4)}V{num(bottom)}" for x, _ in axis.ticks()))
+    for x, label in axis.ticks():
+        yield svg.text("tick", label, x, bottom + 13)
+    yield svg.text("tick", "seconds since the fault", (axis.left + axis.right) / 2, bottom + 28)
 
 
-def _marks(entry: Entry, across: Axis, floor: float) -> Html:
-    """A line at each phase; the phases that lie too close together share a label."""
+def _phase_marks(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
+    """Draw a labelled line at the start of each phase. Phases that are close together share one."""
     groups: list[tuple[float, list[str]]] = []
-    for name, said in _SAID.items():
+    for name, phase in _PHASE_LABELS.items():
         if name not in entry.marks:
             continue
-        x = across.x(entry.marks[name])
-        words = said if name == FAULT else f"{said} {seconds(entry.marks[name] - across.zero)}"
+        x = axis.x(entry.marks[name])
+        label = phase if name == FAULT else f"{phase} {seconds(entry.marks[name] - axis.zero)}"
         if groups and x - groups[-1][0] < 12:
-            groups[-1][1].append(words)
+            groups[-1][1].append(label)
         else:
-            groups.append((x, [words]))
-    return join(_label(groups, across), *(_line(x, floor) for x, _ in groups))
-
-
-def _line(x: float, floor: float) -> Html:
-    return tag("path", d=f"M{num(x)} {num(_TOP - 8)}V{num(floor)}", class_="mark")
-
-
-def _label(groups: Sequence[tuple[float, list[str]]], across: Axis) -> Html:
+            groups.append((x, [label]))
     ends = [-1000.0, -1000.0]
-    drawn: list[Html] = []
-    for x, words in groups:
-        text = " · ".join(words)
-        wide = 6.3 * len(text)
-        left = min(x - 2, across.right + 60 - wide)
+    for x, labels in groups:
+        text = " · ".join(labels)
+        width = 6.3 * len(text)
+        left = min(x - 2, axis.right + 60 - width)
         row = 0 if left > ends[0] + 8 else 1
-        ends[row] = left + wide
+        ends[row] = left + width
         y = _TOP - 13 - 14 * row
-        drawn.append(tag("text", text, x=left, y=y, class_="phase"))
-        if row:
-            drawn.append(tag("path", d=f"M{num(x)} {num(y + 3)}V{num(_TOP - 8)}", class_="mark"))
-    return join(*drawn)
+        yield svg.text("phase", text, left, y)
+        yield svg.path("mark", f"M{num(x)} {num(y + 3 if row else _TOP - 8)}V{num(bottom)}")

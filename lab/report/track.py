@@ -1,4 +1,4 @@
-"""One node's track in the picture of a run: what the cluster did there, as symbols with labels where there is room."""
+"""A node's track in the timeline: cluster events drawn as symbols, with labels where they fit."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 
+from quorate.lab.report import svg
 from quorate.lab.report.axis import Axis
 from quorate.lab.report.formatting import since
-from quorate.lab.report.html import Html, join, num, tag
-from quorate.lab.report.model import Moment
+from quorate.lab.report.model import ClusterEvent
+from quorate.lab.report.svg import Shape, num
 
-_CHARACTER = 5.6
-"""Pixels that a character of a label takes."""
-_LABEL = 40
-_ROW = 12.0
+_CHARACTER_WIDTH = 5.6
+_MAX_LABEL_LENGTH = 40
+_ROW_HEIGHT = 12.0
 _ROWS = 3
-_CLOSE = 5.0
-"""Pixels within which events of one kind are one symbol."""
+_MERGE_DISTANCE = 5.0
+"""Events of the same kind within this many pixels share a symbol."""
 
-# What each kind looks like: class (the colour), path around (0, 0), and how much it matters for a label.
+# Event kind: (CSS class, SVG path centred on the origin, label priority with 0 as the highest).
 _SYMBOLS: dict[str, tuple[str, str, int]] = {
     "fencing": ("bad", "M-5-5L5 5M5-5L-5 5", 0),
     "fenced": ("bad", "M-5-5h10v10h-10z", 0),
@@ -39,62 +39,50 @@ _SYMBOLS: dict[str, tuple[str, str, int]] = {
     "stopped": ("stopped", "M-3.5-3.5h7v7h-7z", 3),
     "stop": ("plain", "M-3.5-3.5h7v7h-7z", 4),
 }
-_UNSAID = frozenset({"failed", "degraded", "started", "stopped", "promoted"})
+_KIND_NOT_IN_TEXT = frozenset({"failed", "degraded", "started", "stopped", "promoted"})
 _REASON = re.compile("[:,] ")
 _OTHER = ("plain", "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0-6 0", 4)
-_UNSEEN = 4
-"""What matters as little as this has no label, only a text that shows when it is pointed at."""
+_TOOLTIP_ONLY = 4
+"""Events of this priority get a tooltip but no label."""
 
 
-def tracks(events: Sequence[Moment], nodes: Sequence[str]) -> list[str]:
-    """The tracks that a picture has: its *nodes*, any other that has an event, and ``cluster`` for those of none."""
+def tracks(events: Sequence[ClusterEvent], nodes: Sequence[str]) -> list[str]:
+    """Return the track names: *nodes*, other nodes with events, and an empty name for cluster-wide events."""
     others = sorted({event.node for event in events if event.node and event.node not in nodes})
     return [*nodes, *others, *([""] if any(not event.node for event in events) else [])]
 
 
-def track(node: str, events: Sequence[Moment], axis: Axis, top: float) -> tuple[Html, float]:
-    """The track of *node*, *top* px from above, and its height."""
+def track(node: str, events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[Shape], float]:
+    """Draw the track of *node*, starting *top* px from the top of the chart. Return its shapes and its height."""
     y = top + 12
-    inside = [event for event in events if axis.start <= event.t <= axis.end]
-    parts = [
-        tag("text", node or "cluster", x=axis.left - 10, y=y + 4, class_="name"),
-        tag("path", d=f"M{num(axis.left)} {num(y)}H{num(axis.right)}", class_="rail"),
+    visible = [event for event in events if axis.start <= event.t <= axis.end]
+    shapes = [
+        svg.text("name", node or "cluster", axis.left - 10, y + 4),
+        svg.path("rail", f"M{num(axis.left)} {num(y)}H{num(axis.right)}"),
     ]
-    parts += [
-        tag(
-            "rect",
-            tag("title", "not a member"),
-            x=axis.x(a),
-            y=y - 5,
-            width=axis.x(b) - axis.x(a),
-            height=10,
-            class_="away",
-        )
-        for a, b in away(events, axis.end)
-    ]
-    free: list[list[tuple[float, float]]] = [[] for _ in range(_ROWS)]
+    for start, end in offline_periods(events, axis.end):
+        shapes.append(svg.rect("offline", axis.x(start), y - 5, axis.x(end) - axis.x(start), 10, "node offline"))
+    occupied: list[list[tuple[float, float]]] = [[] for _ in range(_ROWS)]
     labels: list[tuple[int, float, str, str]] = []
-    for kind, group in _clusters(inside, axis):
-        style, path, weight = _SYMBOLS.get(kind, _OTHER)
+    for kind, group in _merge_overlapping(visible, axis):
+        style, path, priority = _SYMBOLS.get(kind, _OTHER)
         x = axis.x(group[0].t)
         title = "\n".join(f"{since(event.t - axis.zero)} {kind}: {event.text}" for event in group[:12])
-        parts.append(
-            tag("path", tag("title", title), d=path, transform=f"translate({num(x)} {num(y)})", class_=f"sym {style}")
-        )
+        shapes.append(svg.path(f"sym {style}", path, title, transform=f"translate({num(x)} {num(y)})"))
         more = f" (+{len(group) - 1})" if len(group) > 1 else ""
-        labels.append((weight, x, _short(kind, group[0].text) + more, style))
+        labels.append((priority, x, _label(kind, group[0].text) + more, style))
     used = 0
-    for weight, x, text, style in sorted(labels):
-        row = _room(free, x, len(text) * _CHARACTER, axis) if weight < _UNSEEN else None
+    for priority, x, text, style in sorted(labels):
+        row = _place_label(occupied, x, len(text) * _CHARACTER_WIDTH, axis) if priority < _TOOLTIP_ONLY else None
         if row is not None:
             number, left = row
             used = max(used, number + 1)
-            parts.append(tag("text", text, x=left, y=y + 17 + number * _ROW, class_=f"label {style}"))
-    return join(*parts), 24 + used * _ROW + (4 if used else 0)
+            shapes.append(svg.text(f"label {style}", text, left, y + 17 + number * _ROW_HEIGHT))
+    return shapes, 24 + used * _ROW_HEIGHT + (4 if used else 0)
 
 
-def away(events: Sequence[Moment], end: float) -> Iterator[tuple[float, float]]:
-    """From each loss of the node's membership until it joined again."""
+def offline_periods(events: Sequence[ClusterEvent], end: float) -> Iterator[tuple[float, float]]:
+    """Yield the periods in which a node was not a cluster member. An open period lasts until *end*."""
     lost: float | None = None
     for event in events:
         if event.kind == "membership-lost" and lost is None:
@@ -106,30 +94,32 @@ def away(events: Sequence[Moment], end: float) -> Iterator[tuple[float, float]]:
         yield lost, max(end, lost)
 
 
-def _clusters(events: Sequence[Moment], axis: Axis) -> Iterator[tuple[str, list[Moment]]]:
-    """Events of one kind that would be drawn over each other, together."""
+def _merge_overlapping(events: Sequence[ClusterEvent], axis: Axis) -> Iterator[tuple[str, list[ClusterEvent]]]:
+    """Group events of the same kind whose symbols would overlap."""
     for kind, found in groupby(sorted(events, key=lambda event: (event.kind, event.t)), key=lambda event: event.kind):
-        group: list[Moment] = []
+        group: list[ClusterEvent] = []
         for event in found:
-            if group and axis.x(event.t) - axis.x(group[0].t) > _CLOSE:
+            if group and axis.x(event.t) - axis.x(group[0].t) > _MERGE_DISTANCE:
                 yield kind, group
                 group = []
             group.append(event)
         yield kind, group
 
 
-def _room(free: list[list[tuple[float, float]]], x: float, wide: float, axis: Axis) -> tuple[int, float] | None:
-    """The first row in which a label at *x* overlaps no other, and where it begins there."""
-    left = min(max(x - 4, axis.left), axis.right + 50 - wide)
-    for number, taken in enumerate(free):
-        if all(left > b + 6 or left + wide + 6 < a for a, b in taken):
-            taken.append((left, left + wide))
+def _place_label(
+    occupied: list[list[tuple[float, float]]], x: float, width: float, axis: Axis
+) -> tuple[int, float] | None:
+    """Reserve space for a label in the first free row. Return ``(row, left)``, or None if all are occupied."""
+    left = min(max(x - 4, axis.left), axis.right + 50 - width)
+    for number, taken in enumerate(occupied):
+        if all(left > b + 6 or left + width + 6 < a for a, b in taken):
+            taken.append((left, left + width))
             return number, left
     return None
 
 
-def _short(kind: str, text: str) -> str:
-    """What a label has room for: the text up to its reason, after the kind where the text does not say it."""
+def _label(kind: str, text: str) -> str:
+    """Shorten an event's text by dropping the reason, and prefix the kind if the text does not state it."""
     head = _REASON.split(text, maxsplit=1)[0]
-    said = f"{kind}: {head}" if kind in _UNSAID and head else head or kind
-    return said if len(said) <= _LABEL else said[: _LABEL - 1] + "\u2026"
+    label = f"{kind}: {head}" if kind in _KIND_NOT_IN_TEXT and head else head or kind
+    return label if len(label) <= _MAX_LABEL_LENGTH else label[: _MAX_LABEL_LENGTH - 1] + "\u2026"

@@ -1,4 +1,4 @@
-"""Every workload there is: what clients do to the control plane while it is hurt."""
+"""Workloads: the client traffic that runs against the control plane while faults are injected."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
 
 
 def make(name: str) -> Workload:
-    """The workload called *name*, for one run. Raises :class:`Problem`."""
-    known = {load.name: load for load in (kind() for kind in WORKLOADS)}
+    """Create the workload called *name*, for a single run. Raises :class:`Problem` if there is none."""
+    known = {workload.name: workload for workload in (kind() for kind in WORKLOADS)}
     if name not in known:
-        raise Problem(f"there is no workload {name!r}: known are {', '.join(known)}")
+        raise Problem(f"there is no workload {name!r}: choose from {', '.join(known)}")
     return known[name]

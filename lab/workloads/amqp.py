@@ -1,4 +1,4 @@
-"""Connections to the brokers, kept from operation to operation as an OpenStack service keeps them."""
+"""Persistent AMQP connections, reused between operations as an OpenStack service does."""
 
 from __future__ import annotations
 
@@ -11,101 +11,101 @@ from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
 from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
-from quorate.lab.workloads.link import HELLO_TIMEOUT, shut
+from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, shut_down
 
 PORT = 5672
 HEARTBEAT = 4
-"""Seconds; a broker that keeps its connections but says nothing is given up after about two of these."""
+"""AMQP heartbeat in seconds. An unresponsive broker is detected after about two intervals."""
 ERRORS = (pika.exceptions.AMQPError, AMQPConnectorException, OSError)
-"""What can go wrong with a connection; a handshake that takes too long is to pika no error of AMQP."""
+"""All connection errors. In pika, a handshake timeout is not an ``AMQPError``."""
 
 
 @dataclass
-class _Wire:
+class _Client:
     connection: pika.BlockingConnection
     channel: BlockingChannel | None = None
 
     def socket(self) -> socket.socket | None:
-        """What it talks through; pika keeps it to itself, and has no other way to wake a thread that waits in it."""
+        """Return pika's private socket. Shutting it down is the only way to wake a thread blocked in pika."""
         transport = getattr(getattr(self.connection, "_impl", None), "_transport", None)
         found = getattr(transport, "_sock", None)
         return found if isinstance(found, socket.socket) else None
 
 
-class Channels:
-    """One connection with a confirming channel per node, looked at before it is used."""
+class ChannelPool:
+    """One connection and one channel in confirm mode per node, checked before each use."""
 
     def __init__(self, user: str, password: str, queue: str = "") -> None:
-        """Every channel makes sure that the durable *queue* is there, if one is named."""
+        """If *queue* is given, each new channel declares it as a durable queue."""
         self._credentials = pika.PlainCredentials(user, password)
         self._queue = queue
-        self._wires: dict[str, _Wire] = {}
+        self._clients: dict[str, _Client] = {}
 
-    def get(self, place: Endpoint, timeout: float) -> BlockingChannel:
-        """The channel to *place*. Raises :class:`Refused` when there is none to be had."""
-        wire = self._wires.get(place.node)
-        if wire is not None:
+    def get(self, endpoint: Endpoint, timeout: float) -> BlockingChannel:
+        """Return the channel to *endpoint*, connecting if necessary. Raises :class:`Refused` if that fails."""
+        client = self._clients.get(endpoint.node)
+        if client is not None:
             try:
-                # Reads what the broker has said meanwhile: that it closed, for one.
-                wire.connection.process_data_events(0)
-                if wire.channel is not None and wire.channel.is_open:
-                    return wire.channel
+                # Process pending frames, to detect a connection that the broker has closed.
+                client.connection.process_data_events(0)
+                if client.channel is not None and client.channel.is_open:
+                    return client.channel
             except ERRORS:
                 pass
-            self.drop(place)
+            self.drop(endpoint)
         parameters = pika.ConnectionParameters(
-            place.address,
+            endpoint.address,
             PORT,
             credentials=self._credentials,
             heartbeat=HEARTBEAT,
             socket_timeout=min(CONNECT_TIMEOUT, timeout),
-            stack_timeout=min(HELLO_TIMEOUT, timeout),
+            stack_timeout=min(HANDSHAKE_TIMEOUT, timeout),
             blocked_connection_timeout=timeout,
             tcp_options={"TCP_USER_TIMEOUT": 5000},
             connection_attempts=1,
         )
-        # Nothing is asked of the broker before there is a channel; one that boots or stops takes connections, but
-        # no work.
+        # Errors before the channel is open count as refusals, because no request has been sent. A broker that is
+        # starting or stopping may accept a connection and still refuse a channel.
         try:
-            wire = _Wire(pika.BlockingConnection(parameters))
+            client = _Client(pika.BlockingConnection(parameters))
         except ERRORS as error:
-            raise Refused(_words(error)) from None
-        self._wires[place.node] = wire
+            raise Refused(_error_text(error)) from None
+        self._clients[endpoint.node] = client
         try:
-            channel = wire.connection.channel()
+            channel = client.connection.channel()
             if self._queue:
                 channel.queue_declare(self._queue, durable=True)
             channel.confirm_delivery()
         except ERRORS as error:
-            self.drop(place)
-            raise Refused(_words(error)) from None
-        wire.channel = channel
+            self.drop(endpoint)
+            raise Refused(_error_text(error)) from None
+        client.channel = channel
         return channel
 
-    def drop(self, place: Endpoint) -> None:
-        """Let go of the connection to *place* without a word: what it had taken and not acknowledged goes back."""
-        wire = self._wires.pop(place.node, None)
-        if wire is not None:
-            shut(wire.socket())
-            self._close(wire)
+    def drop(self, endpoint: Endpoint) -> None:
+        """Abort the connection to *endpoint*. The broker requeues its unacknowledged messages."""
+        client = self._clients.pop(endpoint.node, None)
+        if client is not None:
+            shut_down(client.socket())
+            self._close(client)
 
     def interrupt(self) -> None:
-        for wire in list(self._wires.values()):
-            shut(wire.socket())
+        for client in list(self._clients.values()):
+            shut_down(client.socket())
 
     def close(self) -> None:
-        for node in list(self._wires):
-            # The goodbye of a broker that is silent ends with its heartbeats.
-            self._close(self._wires.pop(node))
+        for node in list(self._clients):
+            # If the broker is unresponsive, the heartbeat timeout ends the close handshake.
+            self._close(self._clients.pop(node))
 
     @staticmethod
-    def _close(wire: _Wire) -> None:
+    def _close(client: _Client) -> None:
         try:
-            wire.connection.close()
+            client.connection.close()
         except ERRORS:
             pass
 
 
-def _words(error: BaseException) -> str:
-    # pika's connection errors say nothing as text: what happened is in their representation.
+def _error_text(error: BaseException) -> str:
+    # pika's connection errors have an empty str(); the cause is in their repr().
     return (str(error) or repr(error))[:160]

@@ -1,7 +1,7 @@
-"""What a client of the control plane does, and how it may fail: the words that workloads are written in.
+"""The workload and session protocols, and the exceptions that classify a failed operation.
 
-A workload says which operations there are, opens sessions that carry them out, and names the checkers that know
-what it promises. It records nothing: :mod:`quorate.lab.chaos.recorder` does, so that no workload can forget to.
+A workload generates operations, opens sessions that execute them, and provides the checkers for its invariants.
+Recording is left to :mod:`quorate.lab.chaos.recorder`.
 """
 
 from __future__ import annotations
@@ -16,27 +16,27 @@ if TYPE_CHECKING:
     from quorate.lab.history import Op
 
 CONNECT_TIMEOUT = 1.0
-"""Seconds a client waits for a connection before it takes the next node."""
+"""Seconds to wait for a TCP connection before trying the next node."""
 
 
 class Refused(Exception):
-    """This node takes no request now: nobody listens, or it says that it is not ready. Nothing was asked of it."""
+    """The node is unreachable or not ready. Nothing was executed, so another node can be tried."""
 
 
 class Rejected(Exception):
-    """The service answered, and the answer means that the operation was certainly not done."""
+    """The service's response shows that the operation definitely had no effect."""
 
 
 class Uncertain(Exception):
-    """Nobody knows whether the operation was done; if it was, *result* is what it gave."""
+    """The operation is indeterminate. If it took effect, *result* is its result."""
 
-    def __init__(self, why: str, result: Any) -> None:
-        super().__init__(why)
+    def __init__(self, reason: str, result: Any) -> None:
+        super().__init__(reason)
         self.result = result
 
 
 class Endpoint(NamedTuple):
-    """Where a client goes: a node's name and its address."""
+    """The name and IP address of a node."""
 
     node: str
     address: str
@@ -44,9 +44,9 @@ class Endpoint(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """An operation before it is invoked: the function *f* with *value* (what JSON can say; never a secret).
+    """An operation to invoke: function *f* with *value*, which must be JSON-serializable and not secret.
 
-    *node*: ask this node first, the others when it refuses; with *pinned* only this one.
+    *node* is tried first. With *pinned*, no other node is tried.
     """
 
     f: str
@@ -57,9 +57,9 @@ class Call:
 
 @dataclass(frozen=True)
 class LoadProfile:
-    """How fast a workload goes: *rate* operations per second (0: as fast as they end) by *workers* clients.
+    """A total of *rate* operations per second (0: unlimited), shared by *workers* threads.
 
-    *deadline*: seconds after which an operation has no outcome, whatever its client is stuck in.
+    *deadline* is the timeout of one operation in seconds.
     """
 
     rate: float
@@ -70,65 +70,65 @@ class LoadProfile:
 class Session(Protocol):
     """One client's connections. Used by one thread at a time."""
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        """Carry *call* out at *place* within *timeout* seconds; its result, as JSON can say it.
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        """Execute *call* on *endpoint* within *timeout* seconds and return a JSON-serializable result.
 
-        Raises :class:`Refused` before anything was asked, :class:`Rejected` when it was certainly not done, and
-        :class:`Uncertain` or anything else when nobody knows.
+        Raises :class:`Refused`, :class:`Rejected` or :class:`Uncertain`. Any other exception makes the operation
+        indeterminate, or failed if it is in :attr:`Workload.pure`.
         """
 
     def close(self) -> None:
-        """Let go of the connections."""
+        """Close all connections."""
 
 
 @runtime_checkable
 class Interruptible(Protocol):
-    """A session whose connections another thread can break: whatever library its own thread is stuck in."""
+    """A session that another thread can unblock."""
 
     def interrupt(self) -> None:
-        """Shut every connection down at once, waiting for nothing; a call that is stuck in one fails."""
+        """Shut down all connections without blocking, so that a call in progress fails."""
 
 
 @runtime_checkable
 class Follower(Protocol):
-    """A workload whose next operations depend on how the ones before them ended."""
+    """A workload whose next operations depend on the outcome of earlier ones."""
 
     def ended(self, op: Op) -> None:
-        """*op* is over, and recorded. Never while :meth:`Workload.ops` is asked; it must not wait for anything."""
+        """Handle a completed operation. Must not block. Never called concurrently with :meth:`Workload.ops`."""
 
 
 class Workload(Protocol):
-    """One kind of load on one *service*. *pure* are the functions without effect: an error there is a failure."""
+    """One kind of traffic to one service. *pure* names the functions that have no effect when they fail."""
 
     @property
     def name(self) -> str: ...
 
     @property
     def description(self) -> str:
-        """One line: what the clients do, and what they must never see."""
+        """One line stating what the clients do and what is checked."""
 
     @property
     def service(self) -> str:
-        """The service whose availability it tells."""
+        """The service whose availability this workload measures."""
 
     @property
     def pure(self) -> frozenset[str]: ...
 
     @property
     def pace(self) -> LoadProfile:
-        """The pace when the scenario asks for none."""
+        """The load profile, unless the scenario overrides it."""
 
     def prepare(self, lab: Lab) -> None:
-        """Make what the clients need (tables, queues, users), empty, in a healthy cluster."""
+        """Create the empty tables, queues and users that the clients need. The cluster must be healthy."""
 
     def open(self) -> Session:
-        """A client. Connects to nobody yet."""
+        """Create a session without connecting yet."""
 
     def ops(self) -> Iterator[Call]:
-        """What to do next, without end. One thread takes from it at a time; it must not wait for anything."""
+        """Generate calls endlessly, without blocking. Only one thread advances the iterator at a time."""
 
     def final(self) -> Generator[Call, Op, None]:
-        """The reads that settle, after recovery. Each call is tried until it is ok; what it gave is sent back."""
+        """Generate the final reads. Each is retried until it succeeds, and then sent back into the generator."""
 
     def checkers(self) -> tuple[Checker, ...]:
-        """What decides, from the history alone, whether the promises were kept."""
+        """Return the checkers that verify this workload's invariants."""

@@ -1,4 +1,4 @@
-"""A person's way into the dashboard: the login page, the login, the first page behind it, the logout."""
+"""A Horizon user session: fetch the login page, log in, open a protected page, log out."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ if TYPE_CHECKING:
 
 PORT = 80
 LOGIN, LOGOUT = "/horizon/auth/login/", "/horizon/auth/logout/"
-INSIDE = "/horizon/project/api_access/"
-"""A page that needs a session and little else."""
-_FIELD = re.compile(r'name="csrfmiddlewaretoken" value="([^"]+)"')
+PROTECTED_PAGE = "/horizon/project/api_access/"
+"""A cheap page that requires a login."""
+_CSRF_TOKEN = re.compile(r'name="csrfmiddlewaretoken" value="([^"]+)"')
 _REGION = re.compile(r'name="region" value="([^"]*)"')
 
 
 class NotLoggedIn(Exception):
-    """The dashboard answered, but not with what a person who is logged in sees."""
+    """The dashboard responded, but the login did not succeed."""
 
 
 class Dashboard:
-    """``login`` N: the whole way. It is about availability alone: a session that is lost is logged in again."""
+    """Operation: ``login`` N, the complete sequence. Measures only availability."""
 
     name = "dashboard"
-    description = "a scripted login: page, form with its token, a page behind it, logout"
+    description = "log in, open a protected page and log out"
     service = "dashboard"
     pure = frozenset({"login"})
     pace = LoadProfile(rate=0.7, workers=3)
@@ -65,25 +65,25 @@ class DashboardSession:
         self._password = password
         self._http = Http(PORT)
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        visit = _Visit(self._http, place, time.monotonic() + timeout)
-        page = visit.go("GET", LOGIN).expect(200).body.decode("utf-8", "replace")
-        field, region = _FIELD.search(page), _REGION.search(page)
-        if field is None:
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        browser = _Browser(self._http, endpoint, time.monotonic() + timeout)
+        page = browser.request("GET", LOGIN).expect(200).body.decode("utf-8", "replace")
+        csrf_token, region = _CSRF_TOKEN.search(page), _REGION.search(page)
+        if csrf_token is None:
             raise NotLoggedIn("the login page has no form")
         form = {
-            "csrfmiddlewaretoken": field[1],
+            "csrfmiddlewaretoken": csrf_token[1],
             "region": region[1] if region else "default",
             "username": DEMO_USER,
             "password": self._password,
         }
-        if visit.go("POST", LOGIN, urllib.parse.urlencode(form)).status != 302:
-            raise NotLoggedIn("the login form came back")
-        inside = visit.go("GET", INSIDE)
+        if browser.request("POST", LOGIN, urllib.parse.urlencode(form)).status != 302:
+            raise NotLoggedIn("the login was rejected")
+        protected = browser.request("GET", PROTECTED_PAGE)
         # Without a session there is a redirection to the login page.
-        if inside.status != 200 or LOGOUT.encode() not in inside.body:
-            raise NotLoggedIn(f"status {inside.status} for {INSIDE}")
-        visit.go("GET", LOGOUT).expect(200, 302)
+        if protected.status != 200 or LOGOUT.encode() not in protected.body:
+            raise NotLoggedIn(f"status {protected.status} for {PROTECTED_PAGE}")
+        browser.request("GET", LOGOUT).expect(200, 302)
 
     def interrupt(self) -> None:
         self._http.interrupt()
@@ -92,33 +92,33 @@ class DashboardSession:
         self._http.close()
 
 
-class _Visit:
-    """Requests of one browser to one node, with the cookies that it was given."""
+class _Browser:
+    """Sends requests to one node and keeps its cookies."""
 
-    def __init__(self, http: Http, place: Endpoint, until: float) -> None:
+    def __init__(self, http: Http, endpoint: Endpoint, deadline: float) -> None:
         self._http = http
-        self._place = place
-        self._until = until
+        self._endpoint = endpoint
+        self._deadline = deadline
         self._cookies: dict[str, str] = {}
 
-    def go(self, method: str, path: str, form: str | None = None) -> Reply:
-        left = self._until - time.monotonic()
-        if left <= 0:
-            raise TimeoutError(f"timed out before {path} was asked for")
-        headers = {"Referer": f"http://{self._place.address}{LOGIN}"}
+    def request(self, method: str, path: str, form: str | None = None) -> Reply:
+        remaining = self._deadline - time.monotonic()
+        if remaining <= 0:
+            raise TimeoutError(f"timed out before requesting {path}")
+        headers = {"Referer": f"http://{self._endpoint.address}{LOGIN}"}
         if self._cookies:
             headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self._cookies.items())
         if form is not None:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
-        reply = self._http.request(self._place, method, path, left, headers, form)
+        reply = self._http.request(self._endpoint, method, path, remaining, headers, form)
         for name, value in reply.headers:
             if name.lower() == "set-cookie":
-                self._keep(value)
+                self._store_cookies(value)
         return reply
 
-    def _keep(self, text: str) -> None:
+    def _store_cookies(self, text: str) -> None:
         try:
-            # As it was sent: a value in quotes stays in quotes.
+            # coded_value preserves the server's quoting.
             self._cookies.update({name: morsel.coded_value for name, morsel in SimpleCookie(text).items()})
         except CookieError:
             pass

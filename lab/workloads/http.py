@@ -1,4 +1,4 @@
-"""A client of an HTTP service: each request on a connection of its own, which another thread can break."""
+"""An interruptible HTTP client that opens one connection per request."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorate.lab.workloads.base import Endpoint
-from quorate.lab.workloads.link import connect, shut
+from quorate.lab.workloads.link import connect, shut_down
 
 
 class UnexpectedStatus(Exception):
-    """The service answered with a status that the operation does not know what to make of."""
+    """The response has an HTTP status that the operation does not expect."""
 
 
 @dataclass(frozen=True)
 class Reply:
-    """What the service answered. *headers* in their order: one name may come more than once."""
+    """An HTTP response. *headers* are in their original order, and names may repeat."""
 
     status: int
     headers: tuple[tuple[str, str], ...]
@@ -34,14 +34,14 @@ class Reply:
         return json.loads(self.body)
 
     def expect(self, *statuses: int) -> Reply:
-        """Itself. Raises :class:`UnexpectedStatus` for any status but *statuses*."""
+        """Return self, or raise :class:`UnexpectedStatus` if the status is not in *statuses*."""
         if self.status not in statuses:
             raise UnexpectedStatus(f"status {self.status}")
         return self
 
 
 class Http:
-    """Requests to one *port*. What it raises never quotes a header or a body: they may hold secrets."""
+    """A client for one *port*. Its exceptions never include headers or bodies, which may contain secrets."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -49,31 +49,31 @@ class Http:
 
     def request(
         self,
-        place: Endpoint,
+        endpoint: Endpoint,
         method: str,
         path: str,
         timeout: float,
         headers: Mapping[str, str] | None = None,
         body: str | bytes | None = None,
     ) -> Reply:
-        """One request to *place*. Raises :class:`Refused` when there is no connection to be had."""
-        until = time.monotonic() + timeout
-        link = connect(place, self._port, timeout)
-        self._socket = link
-        connection = http.client.HTTPConnection(place.address, self._port)
-        connection.sock = link
+        """Send one request. Raises :class:`Refused` if the connection cannot be established."""
+        deadline = time.monotonic() + timeout
+        sock = connect(endpoint, self._port, timeout)
+        self._socket = sock
+        connection = http.client.HTTPConnection(endpoint.address, self._port)
+        connection.sock = sock
         try:
-            link.settimeout(max(0.05, until - time.monotonic()))
+            sock.settimeout(max(0.05, deadline - time.monotonic()))
             connection.request(method, path, body, dict(headers or {}))
             response = connection.getresponse()
-            link.settimeout(max(0.05, until - time.monotonic()))
+            sock.settimeout(max(0.05, deadline - time.monotonic()))
             return Reply(response.status, tuple(response.getheaders()), response.read())
         finally:
             self._socket = None
             connection.close()
 
     def interrupt(self) -> None:
-        shut(self._socket)
+        shut_down(self._socket)
 
     def close(self) -> None:
         """No connection outlives its request."""

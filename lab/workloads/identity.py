@@ -1,4 +1,4 @@
-"""What the clients of keystone, and of the services behind it, share: tokens and how they are asked for."""
+"""Obtain keystone tokens for the API workloads."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
 PORT = 5000
 TOKENS = "/v3/auth/tokens"
-_PATIENCE = 20.0
+_SETUP_TIMEOUT = 20.0
 
 
-def issue(http: Http, place: Endpoint, timeout: float, user: str, password: str, project: str) -> str:
-    """A token for *user* in *project*. Raises :class:`UnexpectedStatus` when keystone gives none."""
+def issue(http: Http, endpoint: Endpoint, timeout: float, user: str, password: str, project: str) -> str:
+    """Return a project-scoped token. Raises :class:`UnexpectedStatus` if keystone does not issue one."""
     domain = {"id": "default"}
     body = {
         "auth": {
@@ -31,7 +31,7 @@ def issue(http: Http, place: Endpoint, timeout: float, user: str, password: str,
         }
     }
     headers = {"Content-Type": "application/json"}
-    reply = http.request(place, "POST", TOKENS, timeout, headers, json.dumps(body)).expect(201)
+    reply = http.request(endpoint, "POST", TOKENS, timeout, headers, json.dumps(body)).expect(201)
     token = reply.header("X-Subject-Token")
     if not token:
         raise UnexpectedStatus("status 201 without a token")
@@ -39,23 +39,23 @@ def issue(http: Http, place: Endpoint, timeout: float, user: str, password: str,
 
 
 def _token(lab: Lab, user: str, password: str, project: str) -> str:
-    place = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
+    endpoint = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
     try:
-        return issue(Http(PORT), place, _PATIENCE, user, password, project)
+        return issue(Http(PORT), endpoint, _SETUP_TIMEOUT, user, password, project)
     except (UnexpectedStatus, Refused, OSError) as error:
-        raise Failed(f"node {place.node}: keystone issues no token for {user}: {error}") from None
+        raise Failed(f"node {endpoint.node}: cannot obtain a keystone token for {user}: {error}") from None
 
 
 def demo_token(lab: Lab) -> str:
-    """A token of the demo user. Raises :class:`Failed`."""
+    """Return a token for the demo user. Raises :class:`Failed`."""
     return _token(lab, DEMO_USER, lab.secrets.demo_password, DEMO_PROJECT)
 
 
 def admin_token(lab: Lab) -> str:
-    """A token of the administrator. Raises :class:`Failed`."""
+    """Return a token for the administrator. Raises :class:`Failed`."""
     return _token(lab, "admin", lab.secrets.admin_password, "admin")
 
 
 def service_token(lab: Lab) -> str:
-    """A token of a service, which may look at other users' tokens. Raises :class:`Failed`."""
+    """Return a service token, which may validate other users' tokens. Raises :class:`Failed`."""
     return _token(lab, "nova", lab.secrets.nova_password, "service")

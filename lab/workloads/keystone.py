@@ -1,9 +1,7 @@
-"""Tokens issued on one node, validated on another, revoked on a third.
+"""Issue keystone tokens on one node, and validate and revoke them on others.
 
-A token is a signed statement that every node can read, so one that was issued is valid everywhere at once, whatever
-happens to the node that issued it. A revocation is a row in the database, which every validation reads; a keystone
-may however remember a validation for as long as its cache lives (30 s in the lab), so that a revoked token can be
-taken for valid that long, and no longer.
+Tokens are self-contained, so they are valid on every node immediately, even if the issuing node fails. Revocations are
+stored in the database. Keystone caches validations (30 s in the lab) and may accept a revoked token for that long.
 """
 
 from __future__ import annotations
@@ -24,20 +22,19 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
     from quorate.lab.history import Op
 
-_ROUND = ("issue", "validate", "validate", "revoke", "validate", "look back")
-_KEEP = 4
-"""Tokens that are valid at any time."""
+_CYCLE = ("issue", "validate", "validate", "revoke", "validate", "validate revoked")
+_MIN_LIVE_TOKENS = 4
 
 
 class Keystone:
-    """``issue`` N, ``validate`` N (``valid`` or ``gone``), ``revoke`` N. A token itself is in no history."""
+    """Operations: ``issue`` N, ``validate`` N and ``revoke`` N. The history holds only numbers, never tokens."""
 
     name = "keystone"
-    description = "tokens issued, validated elsewhere and revoked; valid everywhere until revoked, refused after"
+    description = "issue, validate and revoke tokens; every node must accept a token until it is revoked"
     service = "keystone"
-    # A token that nobody has received has no effect.
+    # A token that the client never received has no effect.
     pure = frozenset({"issue", "validate"})
-    # A token costs a third of a second of a processor: passwords are hashed slowly on purpose.
+    # Password hashing makes each token cost about 0.3 s of CPU time.
     pace = LoadProfile(rate=3, workers=4)
 
     def __init__(self) -> None:
@@ -61,20 +58,20 @@ class Keystone:
     def ops(self) -> Iterator[Call]:
         number = 0
         while True:
-            for what in _ROUND:
-                if what == "issue" or not self._live:
+            for step in _CYCLE:
+                if step == "issue" or not self._live:
                     yield Call("issue", number)
                     number += 1
-                elif what == "revoke" and len(self._live) > _KEEP:
-                    yield self._elsewhere("revoke", self._live.pop(0))
-                elif what == "look back" and self._revoked:
-                    yield self._elsewhere("validate", self._random.choice(self._revoked[-8:]))
+                elif step == "revoke" and len(self._live) > _MIN_LIVE_TOKENS:
+                    yield self._on_other_node("revoke", self._live.pop(0))
+                elif step == "validate revoked" and self._revoked:
+                    yield self._on_other_node("validate", self._random.choice(self._revoked[-8:]))
                 else:
-                    yield self._elsewhere("validate", self._random.choice(self._live))
+                    yield self._on_other_node("validate", self._random.choice(self._live))
 
     def final(self) -> Generator[Call, Op, None]:
         for number in sorted(self._issuer):
-            yield self._elsewhere("validate", number)
+            yield self._on_other_node("validate", number)
 
     def ended(self, op: Op) -> None:
         if op.f == "issue" and op.outcome == OK:
@@ -86,39 +83,39 @@ class Keystone:
     def checkers(self) -> tuple[Checker, ...]:
         return (TokenChecker(self.name),)
 
-    def _elsewhere(self, f: str, number: int) -> Call:
-        """Rather not on the node that issued it."""
+    def _on_other_node(self, f: str, number: int) -> Call:
+        """Return a call that prefers a node other than the token's issuer."""
         others = [node for node in self._nodes if node != self._issuer[number]]
         return Call(f, number, node=self._random.choice(others or list(self._nodes)))
 
     # -- for the sessions --------------------------------------------------------------------------------
 
-    def issue(self, http: Http, number: int, place: Endpoint, timeout: float) -> None:
-        self._tokens[number] = issue(http, place, timeout, DEMO_USER, self._password, DEMO_PROJECT)
+    def issue(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> None:
+        self._tokens[number] = issue(http, endpoint, timeout, DEMO_USER, self._password, DEMO_PROJECT)
 
-    def validate(self, http: Http, number: int, place: Endpoint, timeout: float) -> str:
+    def validate(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> str:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
-        reply = http.request(place, "GET", TOKENS, timeout, headers).expect(200, 404)
+        reply = http.request(endpoint, "GET", TOKENS, timeout, headers).expect(200, 404)
         return "valid" if reply.status == 200 else "gone"
 
-    def revoke(self, http: Http, number: int, place: Endpoint, timeout: float) -> None:
+    def revoke(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> None:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
-        reply = http.request(place, "DELETE", TOKENS, timeout, headers).expect(204, 404)
+        reply = http.request(endpoint, "DELETE", TOKENS, timeout, headers).expect(204, 404)
         if reply.status == 404:
-            raise Rejected("status 404: it is not valid any more")
+            raise Rejected("status 404: the token is no longer valid")
 
 
 class KeystoneSession:
-    def __init__(self, load: Keystone) -> None:
-        self._load = load
+    def __init__(self, workload: Keystone) -> None:
+        self._workload = workload
         self._http = Http(PORT)
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         if call.f == "issue":
-            return self._load.issue(self._http, call.value, place, timeout)
+            return self._workload.issue(self._http, call.value, endpoint, timeout)
         if call.f == "revoke":
-            return self._load.revoke(self._http, call.value, place, timeout)
-        return self._load.validate(self._http, call.value, place, timeout)
+            return self._workload.revoke(self._http, call.value, endpoint, timeout)
+        return self._workload.validate(self._http, call.value, endpoint, timeout)
 
     def interrupt(self) -> None:
         self._http.interrupt()

@@ -1,4 +1,4 @@
-"""TCP connections of the clients: refused soon, and broken from another thread when an operation is overdue."""
+"""TCP helpers: connect with a short timeout, and shut a socket down from another thread."""
 
 from __future__ import annotations
 
@@ -6,24 +6,24 @@ import socket
 
 from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
 
-HELLO_TIMEOUT = 3.0
-"""Seconds a client waits for the first words of a server whose kernel has accepted the connection."""
+HANDSHAKE_TIMEOUT = 3.0
+"""Seconds to wait for the protocol handshake after the TCP connection is established."""
 
 
-def connect(place: Endpoint, port: int, timeout: float) -> socket.socket:
-    """A connection to *port* of *place*. Raises :class:`Refused`."""
+def connect(endpoint: Endpoint, port: int, timeout: float) -> socket.socket:
+    """Connect to *port* on *endpoint*. Raises :class:`Refused` if that fails."""
     try:
-        link = socket.create_connection((place.address, port), max(0.05, min(CONNECT_TIMEOUT, timeout)))
+        sock = socket.create_connection((endpoint.address, port), max(0.05, min(CONNECT_TIMEOUT, timeout)))
     except OSError as error:
         raise Refused(str(error)) from None
-    link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return link
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return sock
 
 
-def shut(link: socket.socket | None) -> None:
-    """Break *link* both ways, waiting for nothing: whoever reads from it finds its end. Closed already is fine."""
-    if link is not None:
+def shut_down(sock: socket.socket | None) -> None:
+    """Shut down both directions, so that a blocked reader gets end-of-file. A closed socket is ignored."""
+    if sock is not None:
         try:
-            link.shutdown(socket.SHUT_RDWR)
+            sock.shutdown(socket.SHUT_RDWR)
         except OSError:
             pass

@@ -1,11 +1,11 @@
-"""Key pairs and flavors created, listed and deleted through any node: two catalogues that must stay true."""
+"""Create, list and delete nova key pairs and flavors through all nodes."""
 
 from __future__ import annotations
 
 import base64
 import json
 import re
-import secrets as random
+import secrets
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
@@ -24,24 +24,27 @@ if TYPE_CHECKING:
 
 PORT = 8774
 _KEEP = 8
-"""Entries of a catalogue that are left alone; a user may have 100 key pairs."""
-_ROUND = ("create", "list", "delete")
-_PATIENCE = 20.0
+"""Objects of each kind to keep before deleting the oldest. The quota is 100 key pairs per user."""
+_CYCLE = ("create", "list", "delete")
+_SETUP_TIMEOUT = 20.0
 LAG = 1.0
-"""Seconds in which a list may not show a change yet: while the database that all nodes prefer comes back, some of them
-read it and others another one, and Galera promises no order between readers of different members (46 ms were seen)."""
+"""Seconds by which a list may be out of date.
+
+While the preferred database node rejoins, API servers read from different Galera nodes, which apply a change at
+different times (46 ms apart was observed).
+"""
 
 
 @dataclass
 class _Catalogue:
-    """One kind of thing: where it is listed, and what creates one called *name*."""
+    """One kind of object, with its API *path* and the pattern of the names that this workload creates."""
 
     kind: str
     path: str
     name: re.Pattern[str]
     token: str = ""
     created: list[str] = field(default_factory=list)
-    """Acknowledged, and not yet asked to be deleted."""
+    """Names whose create was acknowledged and whose delete has not been requested."""
 
     def body(self, name: str) -> str:
         if self.kind == "keypair":
@@ -49,18 +52,18 @@ class _Catalogue:
         return json.dumps({"flavor": {"id": name, "name": name, "ram": 1, "vcpus": 1, "disk": 0}})
 
     def names(self, reply: Reply) -> list[str]:
-        """The names of ours in a list, as often as it has them."""
+        """Return this workload's names from a list response, including duplicates."""
         entries = reply.json()[f"{self.kind}s"]
-        # A key pair is wrapped once more.
+        # Key pairs are nested one level deeper than flavors.
         found = [str(entry.get("keypair", entry)["name"]) for entry in entries]
         return [name for name in found if self.name.fullmatch(name)]
 
 
 class NovaApi:
-    """``create-K`` and ``delete-K`` NAME, ``list-Ks``: names, for K in keypair and flavor. A name is used once."""
+    """Operations: ``create-K`` NAME, ``delete-K`` NAME and ``list-Ks``, where K is keypair or flavor."""
 
     name = "nova-api"
-    description = "key pairs and flavors created, listed and deleted; none lost, none twice, none back from the dead"
+    description = "create, list and delete key pairs and flavors; none may be lost, duplicated or reappear"
     service = "nova-api"
     pure = frozenset({"list-keypairs", "list-flavors"})
     pace = LoadProfile(rate=3, workers=4)
@@ -74,15 +77,15 @@ class NovaApi:
 
     def prepare(self, lab: Lab) -> None:
         self._nodes = lab.nodes
-        place, http = Endpoint(lab.nodes[0], lab.address(lab.nodes[0])), Http(PORT)
+        endpoint, http = Endpoint(lab.nodes[0], lab.address(lab.nodes[0])), Http(PORT)
         self._catalogues["keypair"].token = demo_token(lab)
         self._catalogues["flavor"].token = admin_token(lab)
         try:
             for kind in self._catalogues:
-                for name in self.list(http, kind, place, _PATIENCE):
-                    self.delete(http, kind, name, place, _PATIENCE)
+                for name in self.list(http, kind, endpoint, _SETUP_TIMEOUT):
+                    self.delete(http, kind, name, endpoint, _SETUP_TIMEOUT)
         except (Refused, Rejected, UnexpectedStatus, OSError) as error:
-            raise Failed(f"node {place.node}: nova-api does not delete what an earlier run left: {error}") from None
+            raise Failed(f"node {endpoint.node}: cannot delete the nova objects of an earlier run: {error}") from None
 
     def open(self) -> NovaSession:
         return NovaSession(self)
@@ -90,11 +93,11 @@ class NovaApi:
     def ops(self) -> Iterator[Call]:
         number = 0
         while True:
-            for what in _ROUND:
+            for step in _CYCLE:
                 for kind, catalogue in self._catalogues.items():
-                    if what == "create":
+                    if step == "create":
                         yield Call(f"create-{kind}", f"{kind[0]}{number}")
-                    elif what == "delete" and len(catalogue.created) > _KEEP:
+                    elif step == "delete" and len(catalogue.created) > _KEEP:
                         yield Call(f"delete-{kind}", catalogue.created.pop(0))
                     else:
                         yield Call(f"list-{kind}s")
@@ -115,51 +118,51 @@ class NovaApi:
 
     # -- for the sessions --------------------------------------------------------------------------------
 
-    def create(self, http: Http, kind: str, name: str, place: Endpoint, timeout: float) -> None:
+    def create(self, http: Http, kind: str, name: str, endpoint: Endpoint, timeout: float) -> None:
         catalogue = self._catalogues[kind]
-        reply = self._request(http, catalogue, place, "POST", catalogue.path, timeout, catalogue.body(name))
+        reply = self._request(http, catalogue, endpoint, "POST", catalogue.path, timeout, catalogue.body(name))
         if reply.status in (400, 403):
             raise Rejected(f"status {reply.status}")
-        # 409 too: the name is new, so that whoever made it did it for this request.
+        # 409 is indeterminate: names are unique, so this same request must have created the object.
         reply.expect(200, 201)
 
-    def delete(self, http: Http, kind: str, name: str, place: Endpoint, timeout: float) -> None:
+    def delete(self, http: Http, kind: str, name: str, endpoint: Endpoint, timeout: float) -> None:
         catalogue = self._catalogues[kind]
-        reply = self._request(http, catalogue, place, "DELETE", f"{catalogue.path}/{name}", timeout)
+        reply = self._request(http, catalogue, endpoint, "DELETE", f"{catalogue.path}/{name}", timeout)
         if reply.status == 404:
-            raise Rejected("status 404: it is not there")
+            raise Rejected("status 404: the object does not exist")
         reply.expect(202, 204)
 
-    def list(self, http: Http, kind: str, place: Endpoint, timeout: float) -> list[str]:
+    def list(self, http: Http, kind: str, endpoint: Endpoint, timeout: float) -> list[str]:
         catalogue = self._catalogues[kind]
-        return catalogue.names(self._request(http, catalogue, place, "GET", catalogue.path, timeout).expect(200))
+        return catalogue.names(self._request(http, catalogue, endpoint, "GET", catalogue.path, timeout).expect(200))
 
     @staticmethod
     def _request(
         http: Http,
         catalogue: _Catalogue,
-        place: Endpoint,
+        endpoint: Endpoint,
         method: str,
         path: str,
         timeout: float,
         body: str | None = None,
     ) -> Reply:
         headers = {"X-Auth-Token": catalogue.token, "Content-Type": "application/json"}
-        return http.request(place, method, path, timeout, headers, body)
+        return http.request(endpoint, method, path, timeout, headers, body)
 
 
 class NovaSession:
-    def __init__(self, load: NovaApi) -> None:
-        self._load = load
+    def __init__(self, workload: NovaApi) -> None:
+        self._workload = workload
         self._http = Http(PORT)
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         verb, _, kind = call.f.partition("-")
         if verb == "create":
-            return self._load.create(self._http, kind, call.value, place, timeout)
+            return self._workload.create(self._http, kind, call.value, endpoint, timeout)
         if verb == "delete":
-            return self._load.delete(self._http, kind, call.value, place, timeout)
-        return self._load.list(self._http, kind.removesuffix("s"), place, timeout)
+            return self._workload.delete(self._http, kind, call.value, endpoint, timeout)
+        return self._workload.list(self._http, kind.removesuffix("s"), endpoint, timeout)
 
     def interrupt(self) -> None:
         self._http.interrupt()
@@ -169,6 +172,6 @@ class NovaSession:
 
 
 def _public_key() -> str:
-    """A key that nobody has the other half of: nova only looks at its form."""
-    parts = (b"ssh-ed25519", random.token_bytes(32))
+    """Return a random, well-formed SSH public key. Nova checks only the format."""
+    parts = (b"ssh-ed25519", secrets.token_bytes(32))
     return "ssh-ed25519 " + base64.b64encode(b"".join(len(part).to_bytes(4, "big") + part for part in parts)).decode()

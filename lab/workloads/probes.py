@@ -1,13 +1,14 @@
-"""Five light probes, one per service: as many requests as a service's users make, each as small as it can be.
+"""Lightweight workloads that repeat one minimal request per service.
 
-They tell availability and nothing else. The other workloads, which tell what is true, are too heavy for 20 a second
-on a laboratory's processors.
+They measure only availability. The workloads that check consistency need too much CPU to run at 20 requests per second
+in the lab.
 """
 
 from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Generator, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pika
@@ -15,10 +16,10 @@ import pymysql
 
 from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.workloads import dashboard, identity, nova_api
-from quorate.lab.workloads.amqp import ERRORS, Channels
+from quorate.lab.workloads.amqp import ERRORS, ChannelPool
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Session, Workload
 from quorate.lab.workloads.http import Http
-from quorate.lab.workloads.sql import Links, make_database
+from quorate.lab.workloads.sql import ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -26,23 +27,25 @@ if TYPE_CHECKING:
     from quorate.lab.history import Op
 
 RATE = 20.5
-"""Requests per second of each probe: a little above the 20 that the drill promises."""
-DATABASE = "drill"
-QUEUE = "drill"
+"""Default requests per second, chosen so that the measured rate is at least 20."""
+DATABASE = "ping"
+QUEUE = "ping"
 
 
-class Probe:
-    """``ask`` N. *prepare* makes what the clients need and returns what opens one."""
+class Ping:
+    """Operation: ``ping`` N. *prepare* creates what the clients need and returns a session factory."""
 
     pace = LoadProfile(rate=RATE)
 
-    def __init__(self, service: str, about: str, pure: bool, prepare: Callable[[Lab], Callable[[], Session]]) -> None:
-        self.name = f"probe-{service}"
-        self.description = about
+    def __init__(
+        self, service: str, description: str, pure: bool, prepare: Callable[[Lab], Callable[[], Session]]
+    ) -> None:
+        self.name = f"ping-{service}"
+        self.description = description
         self.service = service
-        self.pure = frozenset({"ask"}) if pure else frozenset()
+        self.pure = frozenset({"ping"}) if pure else frozenset()
         self._prepare = prepare
-        self._open: Callable[[], Session] = Unprepared
+        self._open: Callable[[], Session] = _UnpreparedSession
 
     def prepare(self, lab: Lab) -> None:
         self._open = self._prepare(lab)
@@ -52,7 +55,7 @@ class Probe:
 
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
-            yield Call("ask", number)
+            yield Call("ping", number)
 
     def final(self) -> Generator[Call, Op, None]:
         yield from ()
@@ -61,20 +64,20 @@ class Probe:
         return ()
 
 
-class Unprepared:
-    """A client of nobody."""
+class _UnpreparedSession:
+    """Placeholder session until :meth:`Ping.prepare` has run."""
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         raise RuntimeError("the workload was not prepared")
 
     def interrupt(self) -> None:
-        """Nothing to break."""
+        """Nothing to interrupt."""
 
     def close(self) -> None:
         """Nothing to close."""
 
 
-class HttpProbe:
+class HttpSession:
     """GET *path* on *port*: anything but 200 is a failure."""
 
     def __init__(self, port: int, path: str, headers: dict[str, str]) -> None:
@@ -82,8 +85,8 @@ class HttpProbe:
         self._path = path
         self._headers = headers
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        self._http.request(place, "GET", self._path, timeout, self._headers).expect(200)
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        self._http.request(endpoint, "GET", self._path, timeout, self._headers).expect(200)
 
     def interrupt(self) -> None:
         self._http.interrupt()
@@ -92,40 +95,40 @@ class HttpProbe:
         self._http.close()
 
 
-class DatabaseProbe:
-    """A row inserted and committed, on any node."""
+class DatabaseSession:
+    """Inserts and commits one row."""
 
     def __init__(self, password: str) -> None:
-        self._links = Links(DATABASE, password)
+        self._pool = ConnectionPool(DATABASE, password)
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        link = self._links.get(place, timeout)
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        connection = self._pool.get(endpoint, timeout)
         try:
-            with link.cursor() as cursor:
-                cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (place.node,))
+            with connection.cursor() as cursor:
+                cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (endpoint.node,))
         except pymysql.MySQLError as error:
-            raise self._links.failed(place, error) from None
+            raise self._pool.handle_error(endpoint, error) from None
 
     def interrupt(self) -> None:
-        self._links.interrupt()
+        self._pool.interrupt()
 
     def close(self) -> None:
-        self._links.close()
+        self._pool.close()
 
 
-class QueueProbe:
-    """A persistent message published with the broker's confirm, and one taken from the same queue."""
+class QueueSession:
+    """Publishes a persistent message, waits for the publisher confirm, and consumes one message."""
 
     def __init__(self, password: str) -> None:
-        self._channels = Channels(AMQP_USER, password, QUEUE)
+        self._channels = ChannelPool(AMQP_USER, password, QUEUE)
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        channel = self._channels.get(place, timeout)
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        channel = self._channels.get(endpoint, timeout)
         try:
             channel.basic_publish("", QUEUE, b"quorate", pika.BasicProperties(delivery_mode=2))
             channel.basic_get(QUEUE, auto_ack=True)
         except ERRORS:
-            self._channels.drop(place)
+            self._channels.drop(endpoint)
             raise
 
     def interrupt(self) -> None:
@@ -135,65 +138,38 @@ class QueueProbe:
         self._channels.close()
 
 
-def prepare_database(lab: Lab) -> str:
-    """The probe's own database, empty, and its user; returns the user's password, which is new each time."""
-    table = "CREATE TABLE rows_written (id BIGINT AUTO_INCREMENT PRIMARY KEY, node VARCHAR(64))"
-    return make_database(lab, DATABASE, f"{table};\n")
-
-
 def _keystone(lab: Lab) -> Callable[[], Session]:
     token = identity.demo_token(lab)
-    return lambda: HttpProbe(identity.PORT, identity.TOKENS, {"X-Auth-Token": token, "X-Subject-Token": token})
+    return lambda: HttpSession(identity.PORT, identity.TOKENS, {"X-Auth-Token": token, "X-Subject-Token": token})
 
 
 def _nova_api(lab: Lab) -> Callable[[], Session]:
     token = identity.demo_token(lab)
-    return lambda: HttpProbe(nova_api.PORT, "/v2.1/os-keypairs", {"X-Auth-Token": token})
+    return lambda: HttpSession(nova_api.PORT, "/v2.1/os-keypairs", {"X-Auth-Token": token})
 
 
 def _dashboard(lab: Lab) -> Callable[[], Session]:
-    return lambda: HttpProbe(dashboard.PORT, dashboard.LOGIN, {})
+    return lambda: HttpSession(dashboard.PORT, dashboard.LOGIN, {})
 
 
 def _rabbitmq(lab: Lab) -> Callable[[], Session]:
     password = lab.secrets.amqp_password
-    return lambda: QueueProbe(password)
+    return lambda: QueueSession(password)
 
 
-def _galera(lab: Lab) -> Callable[[], Session]:
-    password = prepare_database(lab)
-    return lambda: DatabaseProbe(password)
-
-
-def probe_keystone() -> Workload:
-    return Probe("keystone", "a token validated: decrypted, and its user looked up in the database", True, _keystone)
-
-
-def probe_nova_api() -> Workload:
-    return Probe("nova-api", "a user's key pairs listed: the token is checked, the database is read", True, _nova_api)
-
-
-def probe_dashboard() -> Workload:
-    return Probe("dashboard", "the login page fetched", True, _dashboard)
-
-
-def probe_rabbitmq() -> Workload:
-    return Probe("rabbitmq", "a message published with its confirm, and one taken", False, _rabbitmq)
-
-
-def probe_galera() -> Workload:
-    return Probe("galera", "a row inserted and committed on any node", False, _galera)
-
-
-def probe_ndb_sql() -> Workload:
-    return Probe("ndb-sql", "a row inserted and committed on any node", False, _galera)
+def _database(lab: Lab) -> Callable[[], Session]:
+    table = "CREATE TABLE rows_written (id BIGINT AUTO_INCREMENT PRIMARY KEY, node VARCHAR(64))"
+    password = make_database(lab, DATABASE, f"{table};\n")
+    return lambda: DatabaseSession(password)
 
 
 PROBES: tuple[Callable[[], Workload], ...] = (
-    probe_keystone,
-    probe_nova_api,
-    probe_dashboard,
-    probe_rabbitmq,
-    probe_galera,
-    probe_ndb_sql,
+    partial(Ping, "keystone", "validate a token, which reads the database", pure=True, prepare=_keystone),
+    partial(Ping, "nova-api", "list key pairs, which uses keystone and the database", pure=True, prepare=_nova_api),
+    partial(Ping, "dashboard", "fetch the login page", pure=True, prepare=_dashboard),
+    partial(Ping, "rabbitmq", "publish a message with a confirm and consume one", pure=False, prepare=_rabbitmq),
+    partial(Ping, "galera", "insert and commit a row", pure=False, prepare=_database),
+    partial(Ping, "ndb-sql", "insert and commit a row", pure=False, prepare=_database),
 )
+PING_SERVICES = {ping.name: ping.service for ping in (create() for create in PROBES)}
+"""Workload name to the service that it needs."""

@@ -1,12 +1,12 @@
-"""Numbers published with confirms and consumed with acknowledgements, on a mirrored and on a quorum queue.
+"""Publish numbers with confirms and consume them with acknowledgements, on a mirrored or a quorum queue.
 
-More is published than consumed, so that there is always something in the queue that a fault could take; what is left
-is drained at the end.
+Publishing is faster than consuming, so the queue always holds messages that a fault could lose. The rest is drained at
+the end.
 """
 
 from __future__ import annotations
 
-import secrets as random
+import secrets
 import threading
 import time
 from collections.abc import Generator, Iterator
@@ -18,7 +18,7 @@ from pika.adapters.blocking_connection import BlockingChannel
 
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.cluster.config import AMQP_USER
-from quorate.lab.workloads.amqp import ERRORS, Channels
+from quorate.lab.workloads.amqp import ERRORS, ChannelPool
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected, Uncertain
 from quorate.lib.errors import Failed
 
@@ -29,62 +29,62 @@ if TYPE_CHECKING:
 
 _PREFIX = "chaos-"
 _CHUNK = 200
-"""Messages that one draining takes."""
+"""Maximum number of messages per ``drain`` operation."""
 _EXPIRES = 20 * 60 * 1000
-"""Milliseconds without a consumer after which the broker deletes the queue: nobody has to clean up after a run."""
+"""Queue TTL (``x-expires``) in milliseconds, so that the broker deletes unused queues."""
 _NOT_FOUND = 404
-_ROUND = ("publish", "consume", "publish", "consume", "publish")
-_PATIENCE = 20.0
+_CYCLE = ("publish", "consume", "publish", "consume", "publish")
+_SETUP_TIMEOUT = 20.0
 
 
 class Queue:
-    """``publish`` N, ``consume``: N or null; at the end ``drain``: [N, ...] until nothing comes."""
+    """Operations: ``publish`` N, ``consume`` (returns N or None) and the final ``drain`` (returns a list)."""
 
     service = "rabbitmq"
-    # What was not acknowledged goes back into the queue: that a consumer failed has no effect. (When it may have
-    # acknowledged it says so itself.)
+    # A failed consumer has no effect, because unacknowledged messages are requeued. If it may have acknowledged them,
+    # it raises Uncertain.
     pure = frozenset({"consume", "drain"})
     pace = LoadProfile(rate=20)
 
-    def __init__(self, name: str, kind: str, about: str) -> None:
+    def __init__(self, name: str, kind: str, description: str) -> None:
         self.name = name
-        self.description = about
+        self.description = description
         self._kind = kind
-        # New each time: what an earlier run lost, or left hanging, is no business of this one.
-        self._queue = f"{_PREFIX}{kind}-{random.token_hex(4)}"
+        # A unique name isolates this run from the leftovers of earlier ones.
+        self._queue = f"{_PREFIX}{kind}-{secrets.token_hex(4)}"
         self._password = ""
-        self._numbers = 0
+        self._next_number = 0
 
     def prepare(self, lab: Lab) -> None:
         self._password = lab.secrets.amqp_password
-        place = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
+        endpoint = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
         arguments = {"x-queue-type": self._kind, "x-expires": _EXPIRES}
-        channels = Channels(AMQP_USER, self._password)
-        # Nothing that a broker does not answer may hold the run.
-        watch = threading.Timer(_PATIENCE, channels.interrupt)
-        watch.start()
+        channels = ChannelPool(AMQP_USER, self._password)
+        # queue_declare has no timeout of its own.
+        watchdog = threading.Timer(_SETUP_TIMEOUT, channels.interrupt)
+        watchdog.start()
         try:
-            channels.get(place, _PATIENCE).queue_declare(self._queue, durable=True, arguments=arguments)
+            channels.get(endpoint, _SETUP_TIMEOUT).queue_declare(self._queue, durable=True, arguments=arguments)
         except (Refused, *ERRORS) as error:
-            raise Failed(f"node {place.node}: the queue {self._queue} cannot be declared: {error!r}") from None
+            raise Failed(f"node {endpoint.node}: the queue {self._queue} cannot be declared: {error!r}") from None
         finally:
-            watch.cancel()
+            watchdog.cancel()
             channels.close()
 
     def open(self) -> QueueSession:
-        return QueueSession(Channels(AMQP_USER, self._password), self._queue)
+        return QueueSession(ChannelPool(AMQP_USER, self._password), self._queue)
 
     def ops(self) -> Iterator[Call]:
         while True:
-            for f in _ROUND:
+            for f in _CYCLE:
                 if f == "consume":
                     yield Call(f)
                 else:
-                    yield Call(f, self._numbers)
-                    self._numbers += 1
+                    yield Call(f, self._next_number)
+                    self._next_number += 1
 
     def final(self) -> Generator[Call, Op, None]:
-        # Twice, as what a dying connection held comes back a moment later; and on two nodes.
+        # Require two empty results, from different nodes: messages of a broken connection are requeued with a delay.
         empty = 0
         while empty < 2:
             op = yield Call("drain")
@@ -100,7 +100,7 @@ def queue_mirrored() -> Queue:
     return Queue(
         "queue-mirrored",
         "classic",
-        "numbers through a mirrored queue; none that was confirmed may be missing when it is drained",
+        "publish and consume on a mirrored queue; no confirmed message may be lost",
     )
 
 
@@ -108,12 +108,12 @@ def queue_quorum() -> Queue:
     return Queue(
         "queue-quorum",
         "quorum",
-        "numbers through a quorum queue; none that was confirmed may be missing when it is drained",
+        "publish and consume on a quorum queue; no confirmed message may be lost",
     )
 
 
 def delete_old_queues(lab: Lab) -> None:
-    """Delete the queues of runs that are over, with whatever those left of them. What cannot be deleted stays."""
+    """Delete the queues of earlier runs, ignoring failures."""
     node = lab.nodes[0]
     listed = lab.exec(node, ["rabbitmqctl", "-q", "list_queues", "--no-table-headers", "name"], check=False)
     for name in listed.out.split():
@@ -121,36 +121,36 @@ def delete_old_queues(lab: Lab) -> None:
             lab.exec(node, ["rabbitmqctl", "-q", "--timeout", "10", "delete_queue", name], check=False)
 
 
-def _no_queue(error: BaseException) -> bool:
-    """Whether there is no such queue: one whose node is away is not found either, in other words."""
+def _is_queue_deleted(error: BaseException) -> bool:
+    """Return whether the queue no longer exists. RabbitMQ also sends 404, with other text, if its node is down."""
     if not isinstance(error, pika.exceptions.ChannelClosedByBroker):
         return False
     return bool(error.reply_code == _NOT_FOUND and "no queue" in error.reply_text)
 
 
 class QueueSession:
-    def __init__(self, channels: Channels, queue: str) -> None:
+    def __init__(self, channels: ChannelPool, queue: str) -> None:
         self._channels = channels
         self._queue = queue
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        until = time.monotonic() + timeout
-        channel = self._channels.get(place, timeout)
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        deadline = time.monotonic() + timeout
+        channel = self._channels.get(endpoint, timeout)
         try:
             if call.f == "publish":
                 return self._publish(channel, call.value)
-            taken, tag = self._take(channel, 1 if call.f == "consume" else _CHUNK, until)
-            if taken:
-                self._acknowledge(channel, tag, taken[0] if call.f == "consume" else taken)
+            received, tag = self._take(channel, 1 if call.f == "consume" else _CHUNK, deadline)
+            if received:
+                self._acknowledge(channel, tag, received[0] if call.f == "consume" else received)
         except (*ERRORS, Uncertain) as error:
-            self._channels.drop(place)
-            if call.f == "drain" and _no_queue(error):
-                # It was there, so nothing of what was in it is left.
+            self._channels.drop(endpoint)
+            if call.f == "drain" and _is_queue_deleted(error):
+                # The queue itself was lost, and its messages with it.
                 return []
             raise
         if call.f == "drain":
-            return taken
-        return taken[0] if taken else None
+            return received
+        return received[0] if received else None
 
     def _publish(self, channel: BlockingChannel, number: int) -> None:
         properties = pika.BasicProperties(delivery_mode=2)
@@ -159,27 +159,27 @@ class QueueSession:
         except pika.exceptions.UnroutableError:
             raise Rejected("returned: there is no such queue") from None
 
-    def _take(self, channel: BlockingChannel, most: int, until: float) -> tuple[list[int], int]:
-        """Up to *most* messages and the last one's tag. Nothing of it counts before it is acknowledged."""
-        taken: list[int] = []
+    def _take(self, channel: BlockingChannel, limit: int, deadline: float) -> tuple[list[int], int]:
+        """Receive up to *limit* messages without acknowledging them. Return them and the last delivery tag."""
+        received: list[int] = []
         tag = 0
-        while len(taken) < most:
+        while len(received) < limit:
             method, _, body = channel.basic_get(self._queue, auto_ack=False)
             if method is None or body is None:
                 break
             tag = method.delivery_tag or tag
-            taken.append(int(body))
-            if time.monotonic() > until:
-                raise TimeoutError("taken too late to be acknowledged")
-        return taken, tag
+            received.append(int(body))
+            if time.monotonic() > deadline:
+                raise TimeoutError("timed out before the messages could be acknowledged")
+        return received, tag
 
     @staticmethod
-    def _acknowledge(channel: BlockingChannel, tag: int, taken: int | list[int]) -> None:
+    def _acknowledge(channel: BlockingChannel, tag: int, received: int | list[int]) -> None:
         try:
             channel.basic_ack(tag, multiple=True)
         except ERRORS as error:
-            # The broker may have read it, and forgotten the messages, before the connection broke.
-            raise Uncertain(f"{type(error).__name__}: {error}", taken) from None
+            # The broker may have processed the acknowledgement before the connection failed.
+            raise Uncertain(f"{type(error).__name__}: {error}", received) from None
 
     def interrupt(self) -> None:
         self._channels.interrupt()

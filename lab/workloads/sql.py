@@ -1,8 +1,8 @@
-"""What the workloads on the database share: connections that are kept, as a pool keeps them, and how they may fail."""
+"""Database setup, connection pooling and error classification for the SQL workloads."""
 
 from __future__ import annotations
 
-import secrets as random
+import secrets
 import socket
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +10,7 @@ import pymysql
 from pymysql.constants import ER
 
 from quorate.lab.workloads.base import Endpoint, Refused, Rejected
-from quorate.lab.workloads.link import HELLO_TIMEOUT, connect, shut
+from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
 from quorate.lib.admin.ndb_schema import durable
 
 if TYPE_CHECKING:
@@ -22,22 +22,22 @@ else:
 
 PORT = 3306
 NOT_READY = 1047
-"""'WSREP has not yet prepared node for application use': up, but not (yet, or any more) a part of the cluster."""
+"""'WSREP has not yet prepared node for application use': the server is outside the Primary Component or not synced."""
 ROLLED_BACK = (ER.LOCK_DEADLOCK, ER.LOCK_WAIT_TIMEOUT)
-"""Errors that say that the transaction is certainly undone: a conflict with one certified first is a deadlock too."""
+"""Errors after which the transaction is rolled back. Galera reports certification conflicts as deadlocks."""
 SYNC_READS = "SET @reads = 'synced' /*M!, SESSION wsrep_sync_wait = 1 */"
-"""Every read of the session first waits until its node has applied what any node had acknowledged before it.
+"""Makes each read wait until its node has applied all previously committed transactions.
 
-Only MariaDB reads the comment; the SQL nodes of a MySQL Cluster have no data of their own that could be late.
+Only MariaDB executes the comment. NDB SQL nodes hold no local data that could lag.
 """
 
 
 def make_database(lab: Lab, name: str, statements: str = "") -> str:
-    """An empty database *name* with a user of the same name, on every node.
+    """Recreate the database and user *name*, run *statements* in it, and return the user's new password.
 
-    Returns the user's password, which is new each time.
+    Drops any existing database of that name. Returns when every node has the new one.
     """
-    password = random.token_urlsafe(18)
+    password = secrets.token_urlsafe(18)
     user = (
         f"DROP USER IF EXISTS '{name}'@'%';\nCREATE USER '{name}'@'%' IDENTIFIED BY '{password}';\n"
         f"GRANT ALL ON {name}.* TO '{name}'@'%';\n"
@@ -48,21 +48,21 @@ def make_database(lab: Lab, name: str, statements: str = "") -> str:
     first, *others = lab.nodes
     lab.exec(first, ["mariadb"], stdin=f"{database}{user}USE {name};\n{statements}", timeout=60)
     if lab.on_ndb:
-        # Tables are everybody's at once, and users each server's own.
+        # NDB shares tables between SQL nodes, but not users.
         for node in others:
             lab.exec(node, ["mariadb"], stdin=user, timeout=30)
         return password
     for node in others:
-        # Waits until what was acknowledged there is applied here: a table arrives a moment later.
+        # Wait until this node has applied the statements above.
         lab.exec(node, ["mariadb"], stdin=f"{SYNC_READS};\nSELECT 1 FROM mysql.user LIMIT 1;\n", timeout=30)
     return password
 
 
-class Link(_Connection):
-    """A connection whose patience can be changed while it lives, and whose commits are on disk when they return."""
+class Connection(_Connection):
+    """A connection with an adjustable timeout, whose commits are durable on both Galera and NDB."""
 
-    def patience(self, seconds: float) -> Link:
-        """Wait no longer than *seconds* for each part of an answer from now on; itself."""
+    def with_timeout(self, seconds: float) -> Connection:
+        """Set the read and write timeouts and return self."""
         self._read_timeout = self._write_timeout = max(0.05, seconds)
         return self
 
@@ -71,7 +71,7 @@ class Link(_Connection):
             cursor.execute(durable.COMMIT if self._on_ndb() else "COMMIT")
 
     def transact(self, statement: str, values: tuple[object, ...]) -> tuple[tuple[Any, ...], ...]:
-        """The rows of *statement*, as a transaction of its own: no outage takes back what it has written or read."""
+        """Run *statement* in its own transaction and return its rows once what it read or wrote is durable."""
         on_ndb = self._on_ndb()
         if on_ndb:
             self.begin()
@@ -86,30 +86,30 @@ class Link(_Connection):
         return "MariaDB" not in self.get_server_info()
 
 
-class Links:
-    """One connection per node, kept from operation to operation and looked at before it is used."""
+class ConnectionPool:
+    """One persistent connection per node, pinged before each use."""
 
     def __init__(self, database: str, password: str, init: str = "") -> None:
         self._database = database
         self._password = password
         self._init = init or None
-        self._links: dict[str, Link] = {}
+        self._connections: dict[str, Connection] = {}
         self._sockets: dict[str, socket.socket] = {}
 
-    def get(self, place: Endpoint, timeout: float) -> Link:
-        """The connection to *place*. Raises :class:`Refused` when there is none to be had."""
-        hello = min(HELLO_TIMEOUT, timeout)
-        link = self._links.get(place.node)
-        if link is not None:
+    def get(self, endpoint: Endpoint, timeout: float) -> Connection:
+        """Return the connection to *endpoint*, connecting if necessary. Raises :class:`Refused` if that fails."""
+        handshake_timeout = min(HANDSHAKE_TIMEOUT, timeout)
+        connection = self._connections.get(endpoint.node)
+        if connection is not None:
             try:
-                link.patience(hello).ping(reconnect=False)
-                return link.patience(timeout)
+                connection.with_timeout(handshake_timeout).ping(reconnect=False)
+                return connection.with_timeout(timeout)
             except (pymysql.MySQLError, OSError):
-                self.drop(place)
-        wire = connect(place, PORT, timeout)
-        self._sockets[place.node] = wire
-        link = Link(
-            host=place.address,
+                self.drop(endpoint)
+        sock = connect(endpoint, PORT, timeout)
+        self._sockets[endpoint.node] = sock
+        connection = Connection(
+            host=endpoint.address,
             port=PORT,
             user=self._database,
             password=self._password,
@@ -117,20 +117,20 @@ class Links:
             autocommit=True,
             init_command=self._init,
             defer_connect=True,
-            # The network is the machine's own: a TLS context for each connection only takes processor time.
+            # The network is local to this host, and a TLS context per connection costs CPU time.
             ssl_disabled=True,
         )
-        self._links[place.node] = link
+        self._connections[endpoint.node] = connection
         try:
-            link.patience(hello).connect(wire)
+            connection.with_timeout(handshake_timeout).connect(sock)
         except (pymysql.MySQLError, OSError) as error:
-            self.drop(place)
+            self.drop(endpoint)
             raise Refused(str(error)) from None
-        return link.patience(timeout)
+        return connection.with_timeout(timeout)
 
-    def failed(self, place: Endpoint, error: pymysql.MySQLError) -> Exception:
-        """What *error*, met while *place* carried out one statement, means to the client; the connection is let go."""
-        self.drop(place)
+    def handle_error(self, endpoint: Endpoint, error: pymysql.MySQLError) -> Exception:
+        """Drop the connection after a failed statement and return the exception that classifies *error*."""
+        self.drop(endpoint)
         code = code_of(error)
         if code == NOT_READY:
             return Refused("not ready")
@@ -138,33 +138,33 @@ class Links:
             return Rejected(str(error))
         return error
 
-    def drop(self, place: Endpoint) -> None:
-        """Let go of the connection to *place*, without a word to it: what was under way there is rolled back."""
-        wire = self._sockets.pop(place.node, None)
-        shut(wire)
-        link = self._links.pop(place.node, None)
-        if link is not None:
+    def drop(self, endpoint: Endpoint) -> None:
+        """Abort the connection to *endpoint*, which rolls back its open transaction."""
+        sock = self._sockets.pop(endpoint.node, None)
+        shut_down(sock)
+        connection = self._connections.pop(endpoint.node, None)
+        if connection is not None:
             try:
-                link.close()
+                connection.close()
             except (pymysql.MySQLError, OSError):
                 pass
-        if wire is not None:
-            wire.close()
+        if sock is not None:
+            sock.close()
 
     def interrupt(self) -> None:
-        for wire in list(self._sockets.values()):
-            shut(wire)
+        for sock in list(self._sockets.values()):
+            shut_down(sock)
 
     def close(self) -> None:
-        for node in list(self._links):
-            link = self._links[node]
+        for node in list(self._connections):
+            connection = self._connections[node]
             try:
-                link.close()
+                connection.close()
             except (pymysql.MySQLError, OSError):
                 pass
             self.drop(Endpoint(node, ""))
 
 
 def code_of(error: pymysql.MySQLError) -> int:
-    """The server's or the library's number of *error*."""
+    """Return the MySQL error number, or 0 if there is none."""
     return int(error.args[0]) if error.args and isinstance(error.args[0], int) else 0

@@ -1,4 +1,4 @@
-"""Money moved between accounts in transactions on every node: none is made, none is lost, at any moment."""
+"""Transfer money between accounts on all nodes. The total must never change."""
 
 from __future__ import annotations
 
@@ -12,7 +12,15 @@ from pymysql.constants import ER
 
 from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
-from quorate.lab.workloads.sql import NOT_READY, ROLLED_BACK, SYNC_READS, Link, Links, code_of, make_database
+from quorate.lab.workloads.sql import (
+    NOT_READY,
+    ROLLED_BACK,
+    SYNC_READS,
+    Connection,
+    ConnectionPool,
+    code_of,
+    make_database,
+)
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -21,19 +29,18 @@ if TYPE_CHECKING:
 
 _DATABASE = "chaos_bank"
 ACCOUNTS = 16
-EACH = 100
-TOTAL = ACCOUNTS * EACH
-_MOST = 5
-"""The most that one transfer moves."""
-_PAUSE = (0.01, 0.1)
-"""Seconds, from and to, before a transfer that lost against another one is tried again."""
+INITIAL_BALANCE = 100
+TOTAL = ACCOUNTS * INITIAL_BALANCE
+_MAX_AMOUNT = 5
+_RETRY_DELAY = (0.01, 0.1)
+"""Range of the random delay in seconds before a conflicting transfer is retried."""
 
 
 class SqlBank:
-    """``transfer`` [from, to, amount] in a transaction; ``read``: {account: balance}, of all of them at one moment."""
+    """Operations: ``transfer`` [from, to, amount], and ``read``, which returns a snapshot {account: balance}."""
 
     name = "sql-bank"
-    description = f"transfers between {ACCOUNTS} accounts on every node; whoever reads them all sees {TOTAL} in all"
+    description = f"transfer money between {ACCOUNTS} accounts on all nodes; every read must sum to {TOTAL}"
     service = "galera"
     pure = frozenset({"read"})
     pace = LoadProfile(rate=15)
@@ -45,18 +52,18 @@ class SqlBank:
 
     def prepare(self, lab: Lab) -> None:
         self._nodes = lab.nodes
-        rows = ", ".join(f"({account}, {EACH})" for account in range(ACCOUNTS))
+        rows = ", ".join(f"({account}, {INITIAL_BALANCE})" for account in range(ACCOUNTS))
         table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)"
         self._password = make_database(lab, _DATABASE, f"{table};\nINSERT INTO accounts VALUES {rows};\n")
 
     def open(self) -> SqlBankSession:
-        return SqlBankSession(Links(_DATABASE, self._password, SYNC_READS))
+        return SqlBankSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         while True:
             for _ in range(4):
                 source, target = self._random.sample(range(ACCOUNTS), 2)
-                yield Call("transfer", [source, target, self._random.randint(1, _MOST)])
+                yield Call("transfer", [source, target, self._random.randint(1, _MAX_AMOUNT)])
             yield Call("read")
 
     def final(self) -> Generator[Call, Op, None]:
@@ -68,53 +75,49 @@ class SqlBank:
 
 
 _BALANCES = "SELECT id, balance FROM accounts /*!80000 FOR SHARE */"
-"""All accounts as they were at one moment.
+"""Reads a consistent snapshot of all accounts.
 
-MySQL Cluster reads row by row, and would show half a transfer without the locks; MariaDB has a snapshot for every
-statement, and does not read the comment.
+NDB reads row by row and needs the locks. MariaDB uses a snapshot per statement and ignores the comment.
 """
 
 
 class _Conflict(Rejected):
-    """Another transaction was first; this one is certainly undone."""
+    """The transaction conflicted with another one and was rolled back."""
 
 
 class SqlBankSession:
-    def __init__(self, links: Links) -> None:
-        self._links = links
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         if call.f == "transfer":
-            return self._transfer_anew(place, timeout, *call.value)
-        link = self._links.get(place, timeout)
+            return self._transfer_with_retry(endpoint, timeout, *call.value)
+        connection = self._pool.get(endpoint, timeout)
         try:
-            with link.cursor() as cursor:
+            with connection.cursor() as cursor:
                 cursor.execute(_BALANCES)
                 return {str(account): int(balance) for account, balance in cursor.fetchall()}
         except pymysql.MySQLError as error:
-            raise self._links.failed(place, error) from None
+            raise self._pool.handle_error(endpoint, error) from None
 
-    def _transfer_anew(self, place: Endpoint, timeout: float, source: int, target: int, amount: int) -> None:
-        """A transfer that lost against another one is tried again, as the services' own database layer does.
-
-        Otherwise every conflict, which is no fault of the database, would count as a time without it.
-        """
-        until = time.monotonic() + timeout
+    def _transfer_with_retry(self, endpoint: Endpoint, timeout: float, source: int, target: int, amount: int) -> None:
+        """Retry conflicts, as oslo.db does, so that they do not count as downtime."""
+        deadline = time.monotonic() + timeout
         while True:
             try:
-                return self._transfer(self._links.get(place, timeout), place, source, target, amount)
+                return self._transfer(self._pool.get(endpoint, timeout), endpoint, source, target, amount)
             except _Conflict:
-                pause = random.uniform(*_PAUSE)
-                if time.monotonic() + pause > until:
+                pause = random.uniform(*_RETRY_DELAY)
+                if time.monotonic() + pause > deadline:
                     raise
                 time.sleep(pause)
 
-    def _transfer(self, link: Link, place: Endpoint, source: int, target: int, amount: int) -> None:
-        with link.cursor() as cursor:
+    def _transfer(self, connection: Connection, endpoint: Endpoint, source: int, target: int, amount: int) -> None:
+        with connection.cursor() as cursor:
             try:
                 cursor.execute("START TRANSACTION")
             except pymysql.MySQLError as error:
-                self._links.drop(place)
+                self._pool.drop(endpoint)
                 raise Refused(str(error)) from None
             try:
                 cursor.execute(
@@ -124,26 +127,26 @@ class SqlBankSession:
                 if len(balances) != 2 or balances[source] < amount:
                     cursor.execute("ROLLBACK")
                     raise Rejected(f"accounts {source} and {target} have {balances}")
-                # Sums made here, not in SQL: a transfer whose read was stale would undo another one, and be found.
+                # Compute in the client, so that a stale read causes a lost update that the checker detects.
                 update = "UPDATE accounts SET balance = %s WHERE id = %s"
                 cursor.execute(update, (balances[source] - amount, source))
                 cursor.execute(update, (balances[target] + amount, target))
             except pymysql.MySQLError as error:
-                # Nobody has asked to commit; the transaction ends with its connection.
-                self._links.drop(place)
+                # COMMIT was not sent, so dropping the connection rolls the transaction back.
+                self._pool.drop(endpoint)
                 if code_of(error) == NOT_READY:
                     raise Refused("not ready") from None
                 raise (_Conflict if code_of(error) in ROLLED_BACK else Rejected)(str(error)) from None
             try:
-                link.commit()
+                connection.commit()
             except pymysql.MySQLError as error:
-                self._links.drop(place)
+                self._pool.drop(endpoint)
                 if code_of(error) == ER.LOCK_DEADLOCK:
                     raise _Conflict(str(error)) from None
                 raise
 
     def interrupt(self) -> None:
-        self._links.interrupt()
+        self._pool.interrupt()
 
     def close(self) -> None:
-        self._links.close()
+        self._pool.close()

@@ -1,7 +1,6 @@
-"""Registers written on one node and read on another: what was acknowledged is what everybody reads from then on.
+"""Write registers on one node and read them on another. Reads must reflect every acknowledged write.
 
-Every session asks for reads that wait for what is being applied (``wsrep_sync_wait``): without it Galera promises no
-more than that a row arrives soon.
+Sessions set ``wsrep_sync_wait``, without which Galera allows stale reads.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ import pymysql
 
 from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
-from quorate.lab.workloads.sql import SYNC_READS, Links, make_database
+from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -26,12 +25,10 @@ KEYS = 12
 
 
 class SqlRegister:
-    """``write`` [key, n], n growing per key and one writer per key at a time; ``read`` key: its n, or null."""
+    """Operations: ``write`` [key, n] with increasing n and one writer per key; ``read`` key (returns n or None)."""
 
     name = "sql-register"
-    description = (
-        "registers written on one node and read on another; no read is older than what was acknowledged before it"
-    )
+    description = "write registers on one node and read them on another; no read may be stale"
     service = "galera"
     pure = frozenset({"read"})
     pace = LoadProfile(rate=15)
@@ -51,7 +48,7 @@ class SqlRegister:
         self._password = make_database(lab, _DATABASE, f"{table};\n")
 
     def open(self) -> SqlRegisterSession:
-        return SqlRegisterSession(Links(_DATABASE, self._password, SYNC_READS))
+        return SqlRegisterSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         while True:
@@ -61,7 +58,7 @@ class SqlRegister:
                 self._writing.add(key)
                 number, self._next[key] = self._next[key], self._next[key] + 1
                 yield Call("write", [key, number])
-            # Rather what was written last than anything else, and on another node.
+            # Stale reads are most likely for the key written last, on a node other than its writer.
             for key in (self._last, self._random.randrange(KEYS)):
                 others = [node for node in self._nodes if node != self._writer.get(key)]
                 yield Call("read", key, node=self._random.choice(others) if others else "")
@@ -82,26 +79,26 @@ class SqlRegister:
 
 
 class SqlRegisterSession:
-    def __init__(self, links: Links) -> None:
-        self._links = links
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        link = self._links.get(place, timeout)
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        connection = self._pool.get(endpoint, timeout)
         try:
             if call.f == "read":
-                rows = link.transact("SELECT n FROM registers WHERE k = %s", (call.value,))
+                rows = connection.transact("SELECT n FROM registers WHERE k = %s", (call.value,))
                 return int(rows[0][0]) if rows else None
-            # A write whose answer was lost may still arrive after the next one: it must not set the value back.
-            link.transact(
+            # An indeterminate write may arrive after the next one and must not lower the value.
+            connection.transact(
                 "INSERT INTO registers (k, n) VALUES (%s, %s) ON DUPLICATE KEY UPDATE n = GREATEST(n, VALUES(n))",
                 tuple(call.value),
             )
             return None
         except pymysql.MySQLError as error:
-            raise self._links.failed(place, error) from None
+            raise self._pool.handle_error(endpoint, error) from None
 
     def interrupt(self) -> None:
-        self._links.interrupt()
+        self._pool.interrupt()
 
     def close(self) -> None:
-        self._links.close()
+        self._pool.close()

@@ -1,4 +1,4 @@
-"""Unique rows inserted on every node, all read back at the end: none that was acknowledged may be missing."""
+"""Insert unique rows on all nodes and read them back at the end. No acknowledged row may be lost."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pymysql
 
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
-from quorate.lab.workloads.sql import SYNC_READS, Links, make_database
+from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
 _DATABASE = "chaos_set"
 _CHUNK = 5000
-"""Rows per final read: an operation that ends within its deadline whatever the run's length."""
+"""Rows per final read, so that it meets its deadline however long the run was."""
 
 
 class SqlSet:
-    """``insert`` N: one row. Final ``read`` [from, to): the numbers that are there, on each node."""
+    """Operations: ``insert`` N, and the final ``read`` [from, to), which returns a node's numbers in that range."""
 
     name = "sql-set"
-    description = "unique rows inserted on every node; none that was acknowledged may be missing on any node at the end"
+    description = "insert unique rows on all nodes; every acknowledged row must end up on every node"
     service = "galera"
     pure = frozenset({"read"})
     pace = LoadProfile(rate=30)
@@ -41,7 +41,7 @@ class SqlSet:
         self._password = make_database(lab, _DATABASE, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
 
     def open(self) -> SqlSetSession:
-        return SqlSetSession(Links(_DATABASE, self._password, SYNC_READS))
+        return SqlSetSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
@@ -58,24 +58,23 @@ class SqlSet:
 
 
 class SqlSetSession:
-    def __init__(self, links: Links) -> None:
-        self._links = links
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
-    def invoke(self, call: Call, place: Endpoint, timeout: float) -> Any:
-        link = self._links.get(place, timeout)
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        connection = self._pool.get(endpoint, timeout)
         try:
             if call.f == "insert":
-                # Each number is used once: one that is there already was inserted by an attempt of this very
-                # operation, so that even that error does not say that it was not done.
-                link.transact("INSERT INTO numbers (n) VALUES (%s)", (call.value,))
+                # A duplicate-key error is indeterminate: numbers are unique, so this operation inserted the row.
+                connection.transact("INSERT INTO numbers (n) VALUES (%s)", (call.value,))
                 return None
-            rows = link.transact("SELECT n FROM numbers WHERE n >= %s AND n < %s ORDER BY n", tuple(call.value))
+            rows = connection.transact("SELECT n FROM numbers WHERE n >= %s AND n < %s ORDER BY n", tuple(call.value))
             return [row[0] for row in rows]
         except pymysql.MySQLError as error:
-            raise self._links.failed(place, error) from None
+            raise self._pool.handle_error(endpoint, error) from None
 
     def interrupt(self) -> None:
-        self._links.interrupt()
+        self._pool.interrupt()
 
     def close(self) -> None:
-        self._links.close()
+        self._pool.close()

@@ -24,7 +24,7 @@ from tests.support.lab.release import HAS_MIRRORS
 
 pytestmark = pytest.mark.usefixtures("alone")
 # MySQL Cluster is in Galera's place where it is, and its probe uses the same tables.
-ABSENT = {"probe-ndb-sql"} if HAS_MIRRORS else {"probe-ndb-sql", MIRRORED}
+ABSENT = {"ping-ndb-sql"} if HAS_MIRRORS else {"ping-ndb-sql", MIRRORED}
 NAMES = [name for kind in workloads.WORKLOADS if (name := kind().name) not in ABSENT]
 
 
@@ -42,7 +42,7 @@ def places(lab: Lab) -> list[Endpoint]:
 def pace(load: Workload) -> LoadProfile:
     """A quarter of its own: all at once are more than any run has, and what they do is asked here, not how fast."""
     return replace(
-        load.pace, rate=1 if load.name.startswith("probe-") else min(load.pace.rate, max(1, load.pace.rate / 4))
+        load.pace, rate=1 if load.name.startswith("ping-") else min(load.pace.rate, max(1, load.pace.rate / 4))
     )
 
 

@@ -1,4 +1,4 @@
-"""Runs that never happened, as the runner would have recorded them: histories and outcomes for tests of reports."""
+"""Synthetic chaos runs, with histories and outcomes, for testing reports."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.faults.base import Injected
 from quorate.lab.history import AUDIT, EVENT, FAIL, INFO, OK, History, Mark, Op, read_history
 from quorate.lab.report.model import Header, Machine, Report
-from quorate.lab.report.write import Book
+from quorate.lab.report.write import ReportWriter
 
 WALL = 1_790_000_000.0
 NODES = ("n1", "n2", "n3")
@@ -30,7 +30,7 @@ LOADS = {
     "sql-bank": 0.007,
 }
 """Workloads and their usual latency (s)."""
-PLANTED = "<script>alert('&\"')</script>\x1b[31m\x00"
+HOSTILE_TEXT = "<script>alert('&\"')</script>\x1b[31m\x00"
 HEADER = Header(
     date="2026-11-22T16:20:00Z",
     quorate="0.1.0",
@@ -58,8 +58,8 @@ HEADER = Header(
 
 
 @dataclass(frozen=True)
-class Named:
-    """A fault that has only its name."""
+class FakeFault:
+    """A fault that does nothing."""
 
     name: str
     description: str = "something breaks"
@@ -74,20 +74,23 @@ class Named:
 
 @dataclass(frozen=True)
 class Plan:
-    """A run to be made up: *silence* are seconds after the fault without success per workload, *spill* a bare second
-    in which requests fail, *events* are (seconds since the fault, kind, node, text)."""
+    """The parameters of a synthetic run.
+
+    *outages* maps workloads to their seconds without a success after the fault. *events* are ``(seconds since the
+    fault, kind, node, text)``. *error* is the text of failed requests.
+    """
 
     name: str
     description: str
     injected: str
-    silence: Mapping[str, float] = field(default_factory=dict)
+    outages: Mapping[str, float] = field(default_factory=dict)
     hold: float = 0.0
-    whole: float | None = 12.0
+    all_recovered_s: float | None = 12.0
     events: Sequence[tuple[float, str, str, str]] = ()
     error: str = "n2: connection refused"
     rate: float = 20.0
     verdicts: tuple[Verdict, ...] = ()
-    trouble: str = ""
+    run_error: str = ""
     nodes: tuple[str, ...] = ("n2",)
     expect: str = VALID
 
@@ -97,7 +100,7 @@ KILL = Plan(
     "kill -9 of galera on one node",
     "SIGKILL: n2: 1 process",
     {"sql-set": 5.4, "sql-bank": 5.2, "keystone": 0.9},
-    whole=14.3,
+    all_recovered_s=14.3,
     events=(
         (3.9, "failed", "n2", "monitor of galera: not running (the process of galera is gone)"),
         (4.1, "stop", "n2", "stop of galera"),
@@ -112,7 +115,7 @@ POWER = Plan(
     "power: n2 is off",
     {"keystone": 1.4, "nova-api": 3.2, "queue-mirrored": 5.8, "queue-quorum": 7.4, "sql-set": 6.3, "sql-bank": 6.1},
     hold=6.0,
-    whole=48.7,
+    all_recovered_s=48.7,
     events=(
         (3.6, "membership-lost", "n2", "n2 left, n1 and n3 remain"),
         (3.7, "quorum", "n1", "n1 has quorum"),
@@ -133,27 +136,27 @@ POWER = Plan(
 
 
 def history(plan: Plan, seed: int = 7) -> History:
-    """The run of *plan*, the same for the same *seed*."""
+    """Generate the history of *plan*, deterministically for a given *seed*."""
     rng = random.Random(seed)
     fault = 7.2
-    end = fault + max(plan.hold, plan.whole if plan.whole is not None else 60.0) + 5.0
+    end = fault + max(plan.hold, plan.all_recovered_s if plan.all_recovered_s is not None else 60.0) + 5.0
     ops: list[Op] = []
-    for workload, usual in LOADS.items():
-        silent = (fault, fault + plan.silence.get(workload, 0.0))
+    for workload, typical_latency in LOADS.items():
+        outage = (fault, fault + plan.outages.get(workload, 0.0))
         t, number, busy = 0.3, 0, [0.0] * 6
         while t < end:
             worker = min(range(6), key=busy.__getitem__)
             began = max(t, busy[worker])
-            took = usual * rng.lognormvariate(0.0, 0.35) * (3 if fault < began < fault + 9 else 1)
+            took = typical_latency * rng.lognormvariate(0.0, 0.35) * (3 if fault < began < fault + 9 else 1)
             outcome, error, node = OK, "", NODES[number % 3]
-            if silent[0] < began + took < silent[1]:
+            if outage[0] < began + took < outage[1]:
                 kind = rng.random()
                 if kind < 0.25:
                     outcome, error, took = FAIL, plan.error, 0.02 + rng.random() / 5
                 elif kind < 0.4:
                     outcome, error, took = INFO, "OperationalError: (2013, 'Lost connection')", rng.random()
                 else:
-                    took = silent[1] - began + rng.random() / 3
+                    took = outage[1] - began + rng.random() / 3
             if began > end:
                 break
             ops.append(
@@ -181,96 +184,96 @@ def history(plan: Plan, seed: int = 7) -> History:
         for i, o in enumerate(ops, 1)
     ]
     marks = [("fault", fault, {"fault": plan.name})]
-    marks.append(("injected", fault + 0.11, {"nodes": list(plan.nodes), "words": plan.injected, "facts": {}}))
+    marks.append(("injected", fault + 0.11, {"nodes": list(plan.nodes), "message": plan.injected, "facts": {}}))
     if plan.hold:
         marks.append(("healing", fault + plan.hold, {}))
     marks.append(("healed", fault + plan.hold + 0.2, {}))
-    if plan.whole is not None:
-        marks.append(("recovered", fault + plan.whole, {}))
+    if plan.all_recovered_s is not None:
+        marks.append(("recovered", fault + plan.all_recovered_s, {}))
     marks.append(("final", end, {}))
-    marks += [(AUDIT, end + 1, {"name": "resources", "value": "valid", "seen": "all active everywhere"})]
+    marks += [(AUDIT, end + 1, {"name": "resources", "value": "valid", "message": "all active everywhere"})]
     marks += [(EVENT, fault + t, {"kind": kind, "node": node, "text": text}) for t, kind, node, text in plan.events]
     marks.append(("end", end + 2, {}))
     header = {"type": "run", "wall": WALL, "scenario": plan.name, "seed": seed, "workloads": list(LOADS)}
     header["nodes"] = list(NODES)
-    made = sorted((Mark(name, t, WALL + t, detail) for name, t, detail in marks), key=lambda mark: mark.t)
-    return History(header, tuple(numbered), tuple(made))
+    recorded = sorted((Mark(name, t, WALL + t, detail) for name, t, detail in marks), key=lambda mark: mark.t)
+    return History(header, tuple(numbered), tuple(recorded))
 
 
-def dump(made: History, path: Path) -> None:
-    """Write *made* as the runner does."""
-    lines: list[tuple[float, dict[str, Any]]] = [(-1.0, dict(made.header))]
-    for op in made.ops:
+def dump(recorded: History, path: Path) -> None:
+    """Write a history in the runner's file format."""
+    lines: list[tuple[float, dict[str, Any]]] = [(-1.0, dict(recorded.header))]
+    for op in recorded.ops:
         invoked = {"type": "invoke", "i": op.index, "w": op.workload, "p": op.worker, "f": op.f, "v": op.value}
         lines.append((op.began, {**invoked, "t": op.began, "wall": op.wall}))
         lines.append((op.ended, {"type": op.outcome, "i": op.index, "t": op.ended, "n": op.node, "e": op.error}))
-    for mark in made.marks:
-        said = {"type": "mark", "name": mark.name, "t": mark.t, "wall": mark.wall, "detail": dict(mark.detail)}
-        lines.append((mark.t, said))
+    for mark in recorded.marks:
+        record = {"type": "mark", "name": mark.name, "t": mark.t, "wall": mark.wall, "detail": dict(mark.detail)}
+        lines.append((mark.t, record))
     lines.sort(key=lambda pair: pair[0])
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("".join(json.dumps(line) + "\n" for _, line in lines), encoding="utf-8")
 
 
 def outcome(plan: Plan, folder: Path, seed: int = 7, *, subfolder: str = "") -> Outcome:
-    """*plan* as if it had run, with its history on disk and the verdicts that such a run has."""
-    place = folder / (subfolder or plan.name)
-    dump(history(plan, seed), place / "history.jsonl")
-    made = read_history(place / "history.jsonl")
-    acknowledged = len([op for op in made.of("sql-set") if op.outcome == OK])
-    words = f"all {acknowledged} acknowledged elements are on each of 3 nodes"
-    whole = f"whole again {plan.whole:.1f} s after the fault" if plan.whole is not None else "the cluster is not whole"
+    """Write the history of *plan* and return an outcome with typical verdicts."""
+    directory = folder / (subfolder or plan.name)
+    dump(history(plan, seed), directory / "history.jsonl")
+    recorded = read_history(directory / "history.jsonl")
+    acknowledged = len([op for op in recorded.of("sql-set") if op.outcome == OK])
+    message = f"all {acknowledged} acknowledged elements are on each of 3 nodes"
+    recovery = "the cluster did not recover" if plan.all_recovered_s is None else "fully recovered"
     verdicts = plan.verdicts or (
-        Verdict("recovery", VALID if plan.whole is not None else UNKNOWN, whole),
-        Verdict("audits", VALID, "11 audits found nothing", {"audits": 11}),
-        Verdict("sql-set", VALID, words, {"attempted": acknowledged + 3, "lost": 0, "unexpected": 0, "recovered": 2}),
+        Verdict("recovery", VALID if plan.all_recovered_s is not None else UNKNOWN, recovery),
+        Verdict("audits", VALID, "11 audits passed", {"audits": 11}),
+        Verdict("sql-set", VALID, message, {"attempted": acknowledged + 3, "lost": 0, "unexpected": 0, "recovered": 2}),
         Verdict("queue-quorum", VALID, "all 800 messages arrived", {"published": 800, "lost": 0, "duplicated": 1}),
     )
-    scenario = Scenario(plan.name, plan.description, Named(plan.name), tuple(LOADS), plan.hold, expect=plan.expect)  # type: ignore[arg-type]
-    return Outcome(scenario, seed, place, made, verdicts, plan.trouble)
+    scenario = Scenario(plan.name, plan.description, FakeFault(plan.name), tuple(LOADS), plan.hold, expect=plan.expect)  # type: ignore[arg-type]
+    return Outcome(scenario, seed, directory, recorded, verdicts, plan.run_error)
 
 
 def save(folder: Path, outcomes: Sequence[Outcome], header: Header = HEADER) -> Report:
-    """Write the report of *outcomes* into *folder*, as a run does that ends well."""
-    nowhere: Any = None  # what is known of the lab is in *header*: nobody asks it
-    with Book(folder, nowhere, header) as book:
+    """Write the complete report of *outcomes* to *folder*."""
+    no_lab: Any = None  # never queried, because the header is given
+    with ReportWriter(folder, no_lab, header) as writer:
         for each in outcomes:
-            report = book.add(each)
+            report = writer.add(each)
     return report
 
 
 LOST = Verdict(
     "queue-quorum",
     INVALID,
-    "12 acknowledged messages lost, 0 that nobody published",
+    "12 acknowledged messages lost",
     {"published": 800, "lost": 12, "duplicated": 4},
     (
-        f"#1201 queue-quorum publish 511 at n2, 9.120-9.140 s: ok ({PLANTED})",
+        f"#1201 queue-quorum publish 511 at n2, 9.120-9.140 s: ok ({HOSTILE_TEXT})",
         "#1203 queue-quorum publish 512 at n3, 9.170-9.181 s: ok",
     ),
 )
 
 
 def thirty(folder: Path, rate: float = 20.0) -> list[Outcome]:
-    """Thirty runs of all sorts."""
-    made = []
+    """Return thirty varied outcomes."""
+    recorded = []
     for number in range(30):
         base = (KILL, POWER)[number % 3 == 1]
         rng = random.Random(number)
-        silence = {name: value * rng.uniform(0.1, 3) for name, value in base.silence.items() if rng.random() < 0.7}
+        outages = {name: value * rng.uniform(0.1, 3) for name, value in base.outages.items() if rng.random() < 0.7}
         plan = Plan(
             f"{base.name}-{number:02d}",
             base.description,
             base.injected,
-            silence,
+            outages,
             base.hold,
-            base.whole,
+            base.all_recovered_s,
             base.events,
             expect=UNKNOWN if number == 11 else VALID,
         )
         if number == 4:
             plan = Plan(
-                "two-nodes-off", plan.description, plan.injected, silence, 20.0, 80.0, base.events, verdicts=(LOST,)
+                "two-nodes-off", plan.description, plan.injected, outages, 20.0, 80.0, base.events, verdicts=(LOST,)
             )
         if number == 9:
             plan = Plan(
@@ -281,9 +284,9 @@ def thirty(folder: Path, rate: float = 20.0) -> list[Outcome]:
                 30.0,
                 None,
                 base.events[:4],
-                trouble="the cluster is not whole 180 s after the fault: rabbitmq on n2: not active; keystone on n2 "
+                run_error="the cluster did not recover within 180 s: rabbitmq on n2: not active; keystone on n2 "
                 "does not answer (timed out)",
-                verdicts=(Verdict("recovery", INVALID, "the cluster is not whole 180 s after the fault"),),
+                verdicts=(Verdict("recovery", INVALID, "the cluster did not recover within 180 s"),),
             )
-        made.append(outcome(replace(plan, rate=rate), folder, number))
-    return made
+        recorded.append(outcome(replace(plan, rate=rate), folder, number))
+    return recorded

@@ -1,4 +1,4 @@
-"""Literal histories, told operation by operation: each begins after the last one has ended unless it says when."""
+"""Build histories by hand. Each operation starts after the previous one unless it has an explicit time."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from quorate.lab.checkers.finding import ENOUGH
+from quorate.lab.checkers.finding import MIN_SUCCESSES
 from quorate.lab.history import EVENT, FAIL, FAULT, INFO, INJECTED, OK, RECOVERED, History, Mark, Op
 
 NODES = ("n1", "n2", "n3")
 LOAD = "load"
 
 
-class Told:
-    """A run of one workload. The wall clock is told too, and is nonsense: no checker may look at it."""
+class HistoryBuilder:
+    """The history of one workload. Wall-clock times run backwards, to expose any checker that uses them."""
 
     def __init__(self, workload: str = LOAD, nodes: tuple[str, ...] = NODES) -> None:
         self.workload = workload
@@ -36,7 +36,7 @@ class Told:
         node: str = "n1",
         final: bool = False,
         error: str = "",
-    ) -> Told:
+    ) -> HistoryBuilder:
         began = self.now if at is None else at
         ended = began + took
         index, wall = len(self.ops) + 1, 1e9 - 7 * began
@@ -45,38 +45,38 @@ class Told:
             self.now = ended + 0.01
         return self
 
-    def ok(self, f: str, value: Any = None, result: Any = None, **more: Any) -> Told:
+    def ok(self, f: str, value: Any = None, result: Any = None, **more: Any) -> HistoryBuilder:
         return self.op(OK, f, value, result, **more)
 
-    def fail(self, f: str, value: Any = None, **more: Any) -> Told:
+    def fail(self, f: str, value: Any = None, **more: Any) -> HistoryBuilder:
         return self.op(FAIL, f, value, **more)
 
-    def info(self, f: str, value: Any = None, result: Any = None, **more: Any) -> Told:
+    def info(self, f: str, value: Any = None, result: Any = None, **more: Any) -> HistoryBuilder:
         return self.op(INFO, f, value, result, **more)
 
-    def wait(self, seconds: float) -> Told:
+    def wait(self, seconds: float) -> HistoryBuilder:
         self.now += seconds
         return self
 
-    def mark(self, name: str, /, *, at: float | None = None, **detail: Any) -> Told:
+    def mark(self, name: str, /, *, at: float | None = None, **detail: Any) -> HistoryBuilder:
         t = self.now if at is None else at
         self.marks.append(Mark(name, t, 1e9 - 7 * t, detail))
         self.now = max(self.now, t + 0.001)
         return self
 
-    def event(self, kind: str, node: str = "n1", text: str = "", *, at: float | None = None) -> Told:
+    def event(self, kind: str, node: str = "n1", text: str = "", *, at: float | None = None) -> HistoryBuilder:
         return self.mark(EVENT, at=at, kind=kind, node=node, text=text)
 
-    def warm(self, count: int = ENOUGH) -> Told:
-        """Traffic that no checker has an opinion about."""
+    def warm(self, count: int = MIN_SUCCESSES) -> HistoryBuilder:
+        """Add successful operations that count as traffic but that no consistency checker examines."""
         for _ in range(count):
             self.ok("warm up")
         return self
 
-    def fault(self) -> Told:
-        return self.mark(FAULT).wait(0.1).mark(INJECTED, nodes=["n1"], words="n1 was hurt")
+    def fault(self) -> HistoryBuilder:
+        return self.mark(FAULT).wait(0.1).mark(INJECTED, nodes=["n1"], message="n1 was killed")
 
-    def whole(self) -> Told:
+    def recovered(self) -> HistoryBuilder:
         return self.mark(RECOVERED)
 
     @property
@@ -84,7 +84,7 @@ class Told:
         return History(self.header, tuple(self.ops), tuple(sorted(self.marks, key=lambda mark: mark.t)))
 
     def lines(self) -> Iterator[dict[str, Any]]:
-        """The same as a run would have written it."""
+        """Yield the records in the runner's file format."""
         timed: list[tuple[float, dict[str, Any]]] = []
         for op in self.ops:
             shared = {"i": op.index}
@@ -96,7 +96,7 @@ class Told:
             line = {"type": "mark", "name": mark.name, "t": mark.t, "wall": mark.wall, "detail": dict(mark.detail)}
             timed.append((mark.t, line))
         yield {"type": "run", "wall": 1e9, **self.header}
-        yield from (line for _, line in sorted(timed, key=lambda one: one[0]))
+        yield from (line for _, line in sorted(timed, key=lambda item: item[0]))
 
     def write(self, path: Path) -> Path:
         path.write_text("".join(json.dumps(line) + "\n" for line in self.lines()), encoding="utf-8")

@@ -1,4 +1,4 @@
-"""``quorate chaos`` refuses what it cannot do in one sentence, before anything is touched."""
+"""The ``quorate chaos`` commands: input validation, lab selection and report writing."""
 
 from __future__ import annotations
 
@@ -23,37 +23,37 @@ from quorate.lib.errors import Failed, Problem
 from tests.support import chaos_runs as runs
 
 
-def refusal(*arguments: str) -> str:
+def usage_error(*arguments: str) -> str:
     result = CliRunner().invoke(quorate_command, ["chaos", *arguments])
     assert isinstance(result.exception, Problem), result.output
     assert result.exception.exit_code == 2
     return str(result.exception)
 
 
-def test_the_list_names_everything() -> None:
+def test_list_shows_all_scenarios_faults_and_workloads() -> None:
     result = CliRunner().invoke(quorate_command, ["chaos", "list"], terminal_width=200)
     assert result.exit_code == 0
-    words = set(result.output.split())
-    assert {each.name for each in scenarios.SCENARIOS} <= words
-    assert {each.name for each in faults.FAULTS} <= words
-    assert {kind().name for kind in workloads.WORKLOADS} <= words
+    tokens = set(result.output.split())
+    assert {each.name for each in scenarios.SCENARIOS} <= tokens
+    assert {each.name for each in faults.FAULTS} <= tokens
+    assert {kind().name for kind in workloads.WORKLOADS} <= tokens
 
 
-def test_an_unknown_scenario() -> None:
-    assert "'kill-everything'" in refusal("run", "kill-everything")
+def test_unknown_scenario_is_rejected() -> None:
+    assert "'kill-everything'" in usage_error("run", "kill-everything")
 
 
-def test_a_report_is_not_written_over_anything(tmp_path: Path) -> None:
+def test_report_directory_must_be_empty(tmp_path: Path) -> None:
     (tmp_path / "kept").write_text("kept")
-    assert str(tmp_path) in refusal("run", "kill-keystone", "--report", str(tmp_path))
-    assert str(tmp_path / "kept") in refusal("run", "kill-keystone", "--report", str(tmp_path / "kept"))
+    assert str(tmp_path) in usage_error("run", "kill-keystone", "--report", str(tmp_path))
+    assert str(tmp_path / "kept") in usage_error("run", "kill-keystone", "--report", str(tmp_path / "kept"))
     assert [path.name for path in tmp_path.iterdir()] == ["kept"]
 
 
-def test_a_folder_without_a_report(tmp_path: Path) -> None:
-    assert str(tmp_path) in refusal("report", str(tmp_path))
-    assert str(tmp_path) in refusal("report", str(tmp_path), "--markdown")
-    assert str(tmp_path) in refusal("compare", str(tmp_path), str(tmp_path))
+def test_directory_without_a_report_is_rejected(tmp_path: Path) -> None:
+    assert str(tmp_path) in usage_error("report", str(tmp_path))
+    assert str(tmp_path) in usage_error("report", str(tmp_path), "--markdown")
+    assert str(tmp_path) in usage_error("compare", str(tmp_path), str(tmp_path))
 
 
 @pytest.mark.parametrize("ending", [None, Failed("the lab is gone"), KeyboardInterrupt()])
@@ -64,10 +64,10 @@ def test_the_page_is_written_once_however_the_run_ends(
     plans = [replace(runs.KILL, name=name, rate=2.0) for name in ("kill-galera", "kill-keystone")]
     pages: list[int] = []
 
-    def fake(wanted: list[Scenario], lab: object, into: Path, **_: object) -> Iterator[Outcome]:
+    def fake(selected: list[Scenario], lab: object, into: Path, **_: object) -> Iterator[Outcome]:
         for number, plan in enumerate(plans, 1):
             yield runs.outcome(plan, into)
-            assert [one.name for one in read_report(into).entries] == [each.name for each in plans[:number]]
+            assert [entry.name for entry in read_report(into).entries] == [each.name for each in plans[:number]]
             assert pages == []
         if ending:
             raise ending
@@ -80,7 +80,7 @@ def test_the_page_is_written_once_however_the_run_ends(
     monkeypatch.setattr(write, "rebuild", rebuild)
     monkeypatch.setattr(suite, "run_all", fake)
     monkeypatch.setattr(suite, "skipped", lambda scenarios, lab: {})
-    monkeypatch.setattr(chaos, "_lab", lambda *_: object())
+    monkeypatch.setattr(chaos, "_bring_up", lambda *_: object())
     monkeypatch.setattr(header, "header", lambda lab, outcomes: runs.HEADER)
     result = CliRunner().invoke(
         quorate_command,
@@ -89,6 +89,7 @@ def test_the_page_is_written_once_however_the_run_ends(
     )
     if ending is None:
         assert (result.exception, result.return_value) == (None, 0), result.output
+        assert result.output.splitlines()[-1] == f"Report: {folder / 'index.html'}"
     elif isinstance(ending, Failed):
         assert result.exception is ending
     else:
@@ -107,35 +108,35 @@ def test_the_page_is_written_once_however_the_run_ends(
         (["--name", "another"], 12, str(paths.DEFAULT_TOPOLOGY)),
     ],
 )
-def test_a_lab_that_is_there_is_used_as_it_is_unless_told_otherwise(
+def test_existing_lab_settings_are_reused_unless_overridden(
     options: list[str], release: int, source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     state.write("mine", state.Record(13))
     state.save_topology("mine", "nodes: []")
-    asked: list[tuple[str, int]] = []
+    calls: list[tuple[str, int]] = []
 
     def bring_up(name: str, source: Path, subnet: str | None, release: int, progress: object) -> None:
-        asked.append(("kept" if source == state.topology_file("mine") else str(source), release))
+        calls.append(("kept" if source == state.topology_file("mine") else str(source), release))
         raise Failed("far enough")
 
-    monkeypatch.setattr(chaos, "_lab", bring_up)
+    monkeypatch.setattr(chaos, "_bring_up", bring_up)
     arguments = ["chaos", "run", "kill-keystone", "--report", str(tmp_path / "out"), "--name", "mine", *options]
     CliRunner().invoke(quorate_command, arguments)
-    assert asked == [(source, release)]
+    assert calls == [(source, release)]
 
 
-def test_groups_are_scenarios_and_each_is_run_once() -> None:
+def test_groups_expand_without_duplicates() -> None:
     chosen = [scenario.name for scenario in scenarios.select(["subset", scenarios.SUBSET[0]])]
     assert chosen == list(scenarios.SUBSET)
     assert [scenario.name for scenario in scenarios.select(["all"])] == [each.name for each in scenarios.SCENARIOS]
 
 
-def test_the_estimate_counts_what_is_held() -> None:
+def test_estimate_includes_the_hold_time() -> None:
     short, long = scenarios.find("kill-keystone"), scenarios.find("hang-keystone")
     assert suite.estimate([short, long]) == pytest.approx(2 * suite.estimate([short]) + long.hold)
 
 
-def test_the_estimate_counts_a_node_s_boot() -> None:
+def test_estimate_includes_node_boot_time() -> None:
     service, node = scenarios.find("kill-keystone"), scenarios.find("reset")
-    assert suite.estimate([node]) - suite.estimate([service]) == suite.NODE_BACK - suite.SERVICE_BACK
+    assert suite.estimate([node]) - suite.estimate([service]) == suite.NODE_RECOVERY - suite.SERVICE_RECOVERY

@@ -1,4 +1,4 @@
-"""The history on disk: written by many threads, read back whole, and read back when its writer died."""
+"""The history file: concurrent writes, round trips, truncation and malformed input."""
 
 from __future__ import annotations
 
@@ -15,27 +15,27 @@ from quorate.lab.checkers.base import VALID
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.history import AUDIT, FAULT, INFO, OK, HistoryLog, read_history
 from quorate.lib.errors import Problem
-from tests.support.histories import LOAD, NODES, Told
+from tests.support.histories import LOAD, NODES, HistoryBuilder
 
 
-def complete() -> Told:
-    told = Told().warm().ok("insert", 1).info("insert", 2, error="reset").fault()
+def complete() -> HistoryBuilder:
+    builder = HistoryBuilder().warm().ok("insert", 1).info("insert", 2, error="reset").fault()
     for node in NODES:
-        told.ok("read", [0, 10], [1], node=node, final=True)
-    return told
+        builder.ok("read", [0, 10], [1], node=node, final=True)
+    return builder
 
 
-def test_what_was_told_is_read(tmp_path: Path) -> None:
-    told = complete()
-    history = read_history(told.write(tmp_path / "h"))
-    assert history.ops == told.history.ops
-    assert history.marks == told.history.marks
+def test_builder_round_trip(tmp_path: Path) -> None:
+    builder = complete()
+    history = read_history(builder.write(tmp_path / "h"))
+    assert history.ops == builder.history.ops
+    assert history.marks == builder.history.marks
     assert history.header["nodes"] == list(NODES)
     assert history.workloads == (LOAD,)
-    assert history.end == told.ops[-1].ended
+    assert history.end == builder.ops[-1].ended
 
 
-def test_what_is_written_is_read(tmp_path: Path) -> None:
+def test_writer_round_trip(tmp_path: Path) -> None:
     path = tmp_path / "h"
     with HistoryLog(path, {"workloads": ["a"], "nodes": ["n1"]}) as log:
         one = log.invoke("a", 1, "put", [1, "ü"])
@@ -43,7 +43,7 @@ def test_what_is_written_is_read(tmp_path: Path) -> None:
         log.complete(two, OK, "n1", result={"x": 1})
         at = log.mark(FAULT, fault="kill", name="a detail of that name")
         log.complete(one, INFO, error="reset")
-        log.mark(AUDIT, at=0.0, seen="early")
+        log.mark(AUDIT, at=0.0, message="early")
     history = read_history(path)
     first, second = history.ops
     assert (first.workload, first.worker, first.f, first.value, first.outcome, first.error) == (
@@ -68,14 +68,14 @@ def test_what_is_written_is_read(tmp_path: Path) -> None:
     assert history.mark("never") is None
 
 
-def test_a_time_of_the_wall_clock_finds_its_place(tmp_path: Path) -> None:
+def test_wall_clock_time_converts_to_run_time(tmp_path: Path) -> None:
     with HistoryLog(tmp_path / "h", {}) as log:
         before = log.now()
         found = log.at_wall(time.time() - 100)
         assert before - 100 - 0.05 <= found <= log.now() - 100 + 0.05
 
 
-def test_many_threads_write_whole_lines(tmp_path: Path) -> None:
+def test_concurrent_writes_do_not_interleave(tmp_path: Path) -> None:
     with HistoryLog(tmp_path / "h", {}) as log:
 
         def work(worker: int) -> None:
@@ -92,7 +92,7 @@ def test_many_threads_write_whole_lines(tmp_path: Path) -> None:
     assert {op.index for op in history.ops} == set(range(1, 1601))
 
 
-def test_what_comes_after_the_end_is_not_heard(tmp_path: Path) -> None:
+def test_records_after_close_are_discarded(tmp_path: Path) -> None:
     log = HistoryLog(tmp_path / "h", {})
     index = log.invoke("a", 1, "put", 1)
     log.close()
@@ -102,33 +102,33 @@ def test_what_comes_after_the_end_is_not_heard(tmp_path: Path) -> None:
     assert op.outcome == INFO
 
 
-def test_a_client_that_never_came_back(tmp_path: Path) -> None:
-    told = complete()
-    lines = list(told.lines())
-    gone = next(line for line in lines if line["type"] == OK and line["i"] == told.ops[20].index)
-    lines.remove(gone)
+def test_operation_without_a_completion_is_indeterminate(tmp_path: Path) -> None:
+    builder = complete()
+    lines = list(builder.lines())
+    completion = next(line for line in lines if line["type"] == OK and line["i"] == builder.ops[20].index)
+    lines.remove(completion)
     path = tmp_path / "h"
     path.write_text("".join(json.dumps(line) + "\n" for line in lines))
     history = read_history(path)
-    (op,) = [op for op in history.ops if op.index == gone["i"]]
-    assert (op.outcome, op.ended, op.error) == (INFO, told.ops[-1].ended, "did not complete before the run ended")
-    # An insert that nobody heard of again is there: neither lost nor unexpected.
+    (op,) = [op for op in history.ops if op.index == completion["i"]]
+    assert (op.outcome, op.ended, op.error) == (INFO, builder.ops[-1].ended, "did not complete before the run ended")
+    # The indeterminate insert took effect, so it is neither lost nor unexpected.
     assert SetChecker(LOAD, "insert", "read").check(history).metrics["recovered"] == 1
 
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)
 @given(st.integers(1, 3000))
-def test_a_writer_that_died_leaves_what_it_wrote(tmp_path: Path, cut: int) -> None:
-    whole = complete().write(tmp_path / "whole").read_bytes()
-    cut = max(len(whole) - cut, whole.index(b"\n") + 1)
+def test_truncated_file_is_read_up_to_the_last_complete_line(tmp_path: Path, cut: int) -> None:
+    content = complete().write(tmp_path / "complete").read_bytes()
+    cut = max(len(content) - cut, content.index(b"\n") + 1)
     path = tmp_path / "cut"
-    path.write_bytes(whole[:cut])
+    path.write_bytes(content[:cut])
     history = read_history(path)
-    lines = whole[:cut].count(b"\n")
+    lines = content[:cut].count(b"\n")
     assert len(history.marks) + sum(1 if op.error.startswith("did not") else 2 for op in history.ops) == lines - 1
 
 
-def test_a_history_that_is_not_there_or_none(tmp_path: Path) -> None:
+def test_missing_or_binary_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Problem, match="cannot be read"):
         read_history(tmp_path / "none")
     path = tmp_path / "h"
@@ -150,24 +150,24 @@ def test_a_history_that_is_not_there_or_none(tmp_path: Path) -> None:
         '{"type":"invoke","i":7,"w":"a","p":1,"f":"x","v":1,"t":"late","wall":1}',
     ],
 )
-def test_a_line_that_is_none_is_named(tmp_path: Path, line: str) -> None:
+def test_malformed_line_is_reported_with_its_number(tmp_path: Path, line: str) -> None:
     path = tmp_path / "h"
     path.write_text('{"type":"run","wall":1}\n' + line + "\n")
     with pytest.raises(Problem, match=r"h:2: not"):
         read_history(path)
 
 
-def test_an_empty_history_is_one(tmp_path: Path) -> None:
+def test_empty_file_is_an_empty_history(tmp_path: Path) -> None:
     path = tmp_path / "h"
     path.write_text("")
     assert read_history(path).end == 0.0
 
 
-def test_the_wall_clock_decides_nothing(tmp_path: Path) -> None:
-    told = complete()
-    steps = [dict(line, wall=1e9 - 3600 * n) if "wall" in line else line for n, line in enumerate(told.lines())]
+def test_wall_clock_jumps_do_not_affect_the_result(tmp_path: Path) -> None:
+    builder = complete()
+    steps = [dict(line, wall=1e9 - 3600 * n) if "wall" in line else line for n, line in enumerate(builder.lines())]
     path = tmp_path / "h"
     path.write_text("".join(json.dumps(line) + "\n" for line in steps))
     history = read_history(path)
-    assert [op.index for op in history.ops] == [op.index for op in told.ops]
+    assert [op.index for op in history.ops] == [op.index for op in builder.ops]
     assert SetChecker(LOAD, "insert", "read").check(history).value == VALID

@@ -1,4 +1,4 @@
-"""What all checkers share: how a verdict comes about, and that nothing doubtful passes for success."""
+"""Behaviour shared by all checkers. An inconclusive history must never be valid."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ import pytest
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.checkers.base import INVALID, SHOWN, UNKNOWN, VALID, Checker, Verdict, quote, run_checker, worst
+from quorate.lab.checkers.base import INVALID, MAX_QUOTED, UNKNOWN, VALID, Checker, Verdict, quote, run_checker, worst
 from quorate.lab.checkers.catalogue import CatalogueChecker
-from quorate.lab.checkers.finding import ENOUGH, Offences, conclude, once, too_little
+from quorate.lab.checkers.finding import MIN_SUCCESSES, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.checkers.tokens import TokenChecker
 from quorate.lab.history import AUDIT, History
-from tests.support.histories import LOAD, Told
+from tests.support.histories import LOAD, HistoryBuilder
 
 ALL: tuple[Checker, ...] = (
     Audits(),
@@ -34,27 +34,27 @@ ALL: tuple[Checker, ...] = (
 
 
 def kinds(verdict: Verdict) -> set[str]:
-    """The kinds of offences that *verdict* quotes."""
+    """Return the kinds of violations that *verdict* quotes."""
     return {text.partition(":")[0] for text in verdict.offending}
 
 
 @pytest.mark.parametrize("checker", ALL, ids=lambda checker: type(checker).__name__)
-class TestEvery:
-    def test_an_empty_history_says_nothing(self, checker: Checker) -> None:
+class TestEveryChecker:
+    def test_empty_history_is_unknown(self, checker: Checker) -> None:
         assert checker.check(History({}, (), ())).value == UNKNOWN
 
-    def test_another_workload_s_operations_say_nothing(self, checker: Checker) -> None:
-        told = Told("other").warm().fault().warm().whole()
+    def test_operations_of_other_workloads_are_ignored(self, checker: Checker) -> None:
+        builder = HistoryBuilder("other").warm().fault().warm().recovered()
         if not isinstance(checker, Recovery):
-            assert checker.check(told.history).value == UNKNOWN
+            assert checker.check(builder.history).value == UNKNOWN
 
-    def test_it_is_a_value(self, checker: Checker) -> None:
+    def test_checker_is_immutable(self, checker: Checker) -> None:
         assert hash(checker) == hash(checker)
         with pytest.raises(AttributeError):
             checker.name = "another"  # type: ignore[misc]
 
 
-def test_the_worst_counts() -> None:
+def test_worst_orders_verdicts_by_severity() -> None:
     assert worst([VALID, UNKNOWN, INVALID, VALID]) == INVALID
     assert worst([VALID, UNKNOWN]) == UNKNOWN
     assert worst([VALID]) == VALID
@@ -62,74 +62,74 @@ def test_the_worst_counts() -> None:
 
 
 @dataclass(frozen=True)
-class Broken:
+class CrashingChecker:
     name: str = "broken"
 
     def check(self, history: History) -> Verdict:
         raise KeyError("f")
 
 
-def test_a_checker_that_crashes_knows_nothing() -> None:
-    verdict = run_checker(Broken(), Told().history)
+def test_crashing_checker_is_unknown() -> None:
+    verdict = run_checker(CrashingChecker(), HistoryBuilder().history)
     assert (verdict.value, verdict.message) == (UNKNOWN, "the checker crashed: KeyError: 'f'")
 
 
-def test_a_result_of_another_shape_is_no_success() -> None:
-    told = Told().warm().ok("insert", 1).fault().ok("read", [0, 5], None, final=True)
-    assert run_checker(SetChecker(LOAD, "insert", "read"), told.history).value == UNKNOWN
+def test_malformed_result_is_unknown() -> None:
+    builder = HistoryBuilder().warm().ok("insert", 1).fault().ok("read", [0, 5], None, final=True)
+    assert run_checker(SetChecker(LOAD, "insert", "read"), builder.history).value == UNKNOWN
 
 
-def test_what_was_measured_before_the_fault() -> None:
-    assert too_little(Told().warm(ENOUGH).fault().history, LOAD) == ""
-    assert too_little(Told().warm(ENOUGH - 1).fault().warm().history, LOAD) != ""
-    assert too_little(Told().warm().history, LOAD) == "there was no fault"
-    told = Told().warm(ENOUGH - 1).fail("x").info("x").ok("x", final=True).ok("x", took=9.0).fault()
-    told.marks[0] = type(told.marks[0])(told.marks[0].name, told.ops[-1].ended - 1, 0.0, {})
-    assert "only 19" in too_little(told.history, LOAD)
+def test_only_successes_completed_before_the_fault_count_as_traffic() -> None:
+    assert low_traffic_reason(HistoryBuilder().warm(MIN_SUCCESSES).fault().history, LOAD) == ""
+    assert low_traffic_reason(HistoryBuilder().warm(MIN_SUCCESSES - 1).fault().warm().history, LOAD) != ""
+    assert low_traffic_reason(HistoryBuilder().warm().history, LOAD) == "there was no fault"
+    builder = HistoryBuilder().warm(MIN_SUCCESSES - 1).fail("x").info("x").ok("x", final=True).ok("x", took=9.0).fault()
+    builder.marks[0] = type(builder.marks[0])(builder.marks[0].name, builder.ops[-1].ended - 1, 0.0, {})
+    assert "only 19" in low_traffic_reason(builder.history, LOAD)
 
 
-def test_broken_promises_come_before_doubts_and_doubts_before_good_news() -> None:
-    bad = Offences({"lost": "are lost", "stale": "are stale"})
-    good = conclude("c", bad, ["", ""], "all is well", {"n": 1})
-    assert (good.value, good.message, good.metrics) == (VALID, "all is well", {"n": 1, "lost": 0, "stale": 0})
-    assert conclude("c", bad, ["", "nobody looked"], "all is well", {}).value == UNKNOWN
-    bad.add("stale", "it is old", *Told().ok("read", 1).ops)
-    verdict = conclude("c", bad, ["nobody looked"], "all is well", {})
-    assert (verdict.value, verdict.message) == (INVALID, "1 are stale; nobody looked")
+def test_violations_take_precedence_over_inconclusive_reasons() -> None:
+    violations = Violations({"lost": "are lost", "stale": "are stale"})
+    good = conclude("c", violations, ["", ""], "passed", {"n": 1})
+    assert (good.value, good.message, good.metrics) == (VALID, "passed", {"n": 1, "lost": 0, "stale": 0})
+    assert conclude("c", violations, ["", "not read"], "passed", {}).value == UNKNOWN
+    violations.add("stale", "it is old", *HistoryBuilder().ok("read", 1).ops)
+    verdict = conclude("c", violations, ["not read"], "passed", {})
+    assert (verdict.value, verdict.message) == (INVALID, "1 are stale; not read")
     assert verdict.offending == ("stale: it is old: #1 load read 1 at n1, 0.000-0.010 s: ok",)
 
 
-def test_many_of_one_kind_hide_none_of_another() -> None:
-    bad = Offences({"lost": "are lost", "stale": "are stale"})
-    op = Told().ok("read", 1).ops[0]
+def test_every_kind_of_violation_is_quoted() -> None:
+    violations = Violations({"lost": "are lost", "stale": "are stale"})
+    op = HistoryBuilder().ok("read", 1).ops[0]
     for _ in range(1000):
-        bad.add("lost", "gone", op)
-    bad.add("stale", "old", op)
-    verdict = conclude("c", bad, [], "", {})
+        violations.add("lost", "gone", op)
+    violations.add("stale", "old", op)
+    verdict = conclude("c", violations, [], "", {})
     assert kinds(verdict) == {"lost", "stale"}
-    assert len(verdict.offending) == SHOWN
+    assert len(verdict.offending) == MAX_QUOTED
     assert verdict.metrics == {"lost": 1000, "stale": 1}
 
 
-def test_a_quotation_is_short_and_says_where() -> None:
-    (text,) = quote(Told().info("read", [0, 5000], list(range(5000)), node="", error="reset").ops)
+def test_quoted_operation_is_truncated() -> None:
+    (text,) = quote(HistoryBuilder().info("read", [0, 5000], list(range(5000)), node="", error="reset").ops)
     assert text.startswith("#1 load read [0, 5000] at no node, 0.000-0.010 s: info [0, 1,")
     assert len(text) == 300
 
 
-def test_a_value_that_is_used_twice_can_be_told_nothing_about() -> None:
+def test_duplicate_values_are_rejected() -> None:
     with pytest.raises(ValueError, match="insert 5 was tried twice: #1 and #2"):
-        once(Told().ok("insert", 5).fail("insert", 5).ops)
+        index_by_value(HistoryBuilder().ok("insert", 5).fail("insert", 5).ops)
 
 
 def test_audits() -> None:
-    assert Audits().check(Told().history).message == "the cluster was not audited"
-    told = Told().mark(AUDIT, name="galera", value=VALID, seen="one primary component")
-    assert Audits().check(told.history).value == VALID
-    told.mark(AUDIT, name="rabbitmq", value=UNKNOWN, seen="n2 did not answer")
-    assert Audits().check(told.history).value == UNKNOWN
-    told.mark(AUDIT, name="firewall", value=INVALID, seen="a rule is left on n1")
-    verdict = Audits().check(told.history)
+    assert Audits().check(HistoryBuilder().history).message == "the cluster was not audited"
+    builder = HistoryBuilder().mark(AUDIT, name="galera", value=VALID, message="one primary component")
+    assert Audits().check(builder.history).value == VALID
+    builder.mark(AUDIT, name="rabbitmq", value=UNKNOWN, message="n2 did not answer")
+    assert Audits().check(builder.history).value == UNKNOWN
+    builder.mark(AUDIT, name="firewall", value=INVALID, message="a rule is left on n1")
+    verdict = Audits().check(builder.history)
     assert (verdict.value, verdict.offending) == (
         INVALID,
         ("rabbitmq: n2 did not answer", "firewall: a rule is left on n1"),

@@ -1,4 +1,4 @@
-"""The register: stale reads, reads that go back, lost updates, and what two overlapping operations may show."""
+"""The register checker: stale reads, non-monotonic reads, lost updates and concurrent operations."""
 
 from __future__ import annotations
 
@@ -7,37 +7,37 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
-from quorate.lab.checkers.finding import SETTLE
+from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW
 from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.history import FAIL, INFO, OK, Op
-from tests.support.histories import LOAD, NODES, Told
+from tests.support.histories import LOAD, NODES, HistoryBuilder
 from tests.unit.lab.checkers.test_checkers import kinds
 
 
-def check(told: Told) -> Verdict:
-    return run_checker(RegisterChecker(LOAD), told.history)
+def check(builder: HistoryBuilder) -> Verdict:
+    return run_checker(RegisterChecker(LOAD), builder.history)
 
 
-def told() -> Told:
-    return Told().warm().ok("write", ["k", 1]).fault().ok("write", ["k", 2])
+def base_history() -> HistoryBuilder:
+    return HistoryBuilder().warm().ok("write", ["k", 1]).fault().ok("write", ["k", 2])
 
 
-def settle(run: Told, n: int | None, *nodes: str) -> Told:
+def final_reads(run: HistoryBuilder, n: int | None, *nodes: str) -> HistoryBuilder:
     run.now = max(run.now, *(op.ended + 0.01 for op in run.ops))
     for node in nodes or NODES:
         run.ok("read", "k", n, node=node, final=True)
     return run
 
 
-def test_what_was_written_is_read() -> None:
-    verdict = check(settle(told().ok("read", "k", 2).ok("read", "other"), 2))
+def test_reading_the_latest_write_is_valid() -> None:
+    verdict = check(final_reads(base_history().ok("read", "k", 2).ok("read", "other"), 2))
     assert (verdict.value, verdict.offending) == (VALID, ())
     assert (verdict.metrics["writes"], verdict.metrics["reads"]) == (2, 5)
 
 
 @pytest.mark.parametrize("old", [1, None])
 def test_stale(old: int | None) -> None:
-    verdict = check(settle(told().ok("read", "k", old, node="n3"), 2))
+    verdict = check(final_reads(base_history().ok("read", "k", old, node="n3"), 2))
     assert (verdict.value, kinds(verdict)) == (INVALID, {"stale"})
     assert "write ['k', 2]" in verdict.offending[0]
     assert "at n3" in verdict.offending[0]
@@ -45,136 +45,138 @@ def test_stale(old: int | None) -> None:
 
 def test_a_read_that_overlaps_a_write_may_give_either() -> None:
     for n in (1, 2):
-        run = Told().warm().ok("write", ["k", 1]).fault()
+        run = HistoryBuilder().warm().ok("write", ["k", 1]).fault()
         run.ok("write", ["k", 2], at=5.0, took=1.0).ok("read", "k", n, at=5.9, took=0.5)
-        assert check(settle(run, 2)).value == VALID
-    run = Told().warm().ok("write", ["k", 1]).fault()
+        assert check(final_reads(run, 2)).value == VALID
+    run = HistoryBuilder().warm().ok("write", ["k", 1]).fault()
     run.ok("write", ["k", 2], at=5.0, took=1.0).ok("read", "k", 1, at=6.1)
-    assert check(settle(run, 2)).value == INVALID
+    assert check(final_reads(run, 2)).value == INVALID
 
 
-def test_but_what_was_read_once_is_read_from_then_on() -> None:
-    run = Told().warm().ok("write", ["k", 1]).fault().ok("write", ["k", 2], at=5.0, took=1.0)
+def test_reads_must_be_monotonic() -> None:
+    run = HistoryBuilder().warm().ok("write", ["k", 1]).fault().ok("write", ["k", 2], at=5.0, took=1.0)
     run.ok("read", "k", 2, at=5.1, took=0.1, node="n2").ok("read", "k", 1, at=5.3, took=0.1, node="n3")
-    verdict = check(settle(run, 2))
+    verdict = check(final_reads(run, 2))
     assert (verdict.value, kinds(verdict)) == (INVALID, {"backwards"})
     run.ops[-len(NODES) - 1 :] = []
     run.ok("read", "k", 1, at=5.15, took=0.1, node="n3")
-    assert check(settle(run, 2)).value == VALID
+    assert check(final_reads(run, 2)).value == VALID
 
 
-def test_not_even_when_a_read_that_took_longer_gave_the_old_one() -> None:
-    run = told().info("write", ["k", 3]).ok("read", "k", 3, at=9.1, took=0.1).ok("read", "k", 2, at=9.0, took=1.0)
+def test_slow_read_of_an_old_value_does_not_lower_the_bound() -> None:
+    run = (
+        base_history().info("write", ["k", 3]).ok("read", "k", 3, at=9.1, took=0.1).ok("read", "k", 2, at=9.0, took=1.0)
+    )
     run.ok("read", "k", 2, at=11.0)
-    verdict = check(settle(run, 3))
+    verdict = check(final_reads(run, 3))
     assert (verdict.value, verdict.metrics["backwards"]) == (INVALID, 1)
 
 
-def test_a_write_without_answer_takes_effect_sooner_or_later_or_never() -> None:
-    assert check(settle(told().info("write", ["k", 3]).ok("read", "k", 2), 2)).value == VALID
-    assert check(settle(told().info("write", ["k", 3]).ok("read", "k", 3), 3)).value == VALID
-    late = told().info("write", ["k", 3]).ok("read", "k", 2).wait(60).ok("read", "k", 2).ok("read", "k", 3)
-    assert check(settle(late, 3)).value == VALID
-    assert check(settle(late.ok("read", "k", 2), 3)).value == INVALID
+def test_indeterminate_write_may_take_effect_at_any_time_or_never() -> None:
+    assert check(final_reads(base_history().info("write", ["k", 3]).ok("read", "k", 2), 2)).value == VALID
+    assert check(final_reads(base_history().info("write", ["k", 3]).ok("read", "k", 3), 3)).value == VALID
+    late = base_history().info("write", ["k", 3]).ok("read", "k", 2).wait(60).ok("read", "k", 2).ok("read", "k", 3)
+    assert check(final_reads(late, 3)).value == VALID
+    assert check(final_reads(late.ok("read", "k", 2), 3)).value == INVALID
 
 
-def test_and_never_undoes_a_later_one() -> None:
-    run = told().info("write", ["k", 3]).ok("write", ["k", 4]).ok("read", "k", 3)
-    assert kinds(check(settle(run, 4))) == {"stale"}
+def test_indeterminate_write_must_not_overwrite_a_later_write() -> None:
+    run = base_history().info("write", ["k", 3]).ok("write", ["k", 4]).ok("read", "k", 3)
+    assert kinds(check(final_reads(run, 4))) == {"stale"}
 
 
 def test_a_lost_update() -> None:
-    verdict = check(settle(settle(told().wait(SETTLE + 1), 2, "n1", "n3"), 1, "n2"))
+    verdict = check(final_reads(final_reads(base_history().wait(LATE_EFFECT_WINDOW + 1), 2, "n1", "n3"), 1, "n2"))
     assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
     assert (verdict.metrics["lost"], verdict.metrics["stale"]) == (1, 0)
 
 
-def test_one_that_was_seen_and_vanished_at_the_end() -> None:
-    run = told().info("write", ["k", 3]).ok("read", "k", 3)
-    assert kinds(check(settle(run, 2))) == {"lost"}
-    run = told().info("write", ["k", 3]).wait(SETTLE + 1)
-    verdict = check(settle(settle(run, 3, "n1"), 2, "n2", "n3"))
+def test_value_that_was_read_but_is_missing_at_the_end_is_lost() -> None:
+    run = base_history().info("write", ["k", 3]).ok("read", "k", 3)
+    assert kinds(check(final_reads(run, 2))) == {"lost"}
+    run = base_history().info("write", ["k", 3]).wait(LATE_EFFECT_WINDOW + 1)
+    verdict = check(final_reads(final_reads(run, 3, "n1"), 2, "n2", "n3"))
     assert verdict.metrics["lost"] == 2
     assert kinds(verdict) == {"lost"}
 
 
-def test_a_value_that_nobody_wrote() -> None:
-    assert kinds(check(settle(told().ok("read", "k", 7), 2))) == {"unexpected"}
-    assert kinds(check(settle(told().fail("write", ["k", 3]).ok("read", "k", 3), 2))) == {"unexpected"}
-    assert check(settle(told().fail("write", ["k", 3]).ok("read", "k", 2), 2)).value == VALID
+def test_value_that_was_never_written_is_unexpected() -> None:
+    assert kinds(check(final_reads(base_history().ok("read", "k", 7), 2))) == {"unexpected"}
+    assert kinds(check(final_reads(base_history().fail("write", ["k", 3]).ok("read", "k", 3), 2))) == {"unexpected"}
+    assert check(final_reads(base_history().fail("write", ["k", 3]).ok("read", "k", 2), 2)).value == VALID
     # The value of another key.
-    assert kinds(check(settle(told().ok("write", ["l", 9]).ok("read", "k", 9), 2))) == {"unexpected"}
+    assert kinds(check(final_reads(base_history().ok("write", ["l", 9]).ok("read", "k", 9), 2))) == {"unexpected"}
 
 
 def test_a_value_that_was_not_written_yet() -> None:
-    verdict = check(settle(told().ok("read", "k", 3).ok("write", ["k", 3]), 3))
+    verdict = check(final_reads(base_history().ok("read", "k", 3).ok("write", ["k", 3]), 3))
     assert (verdict.value, kinds(verdict)) == (INVALID, {"unexpected"})
 
 
 def test_nodes_that_disagree_at_the_end() -> None:
-    run = told().info("write", ["k", 3]).wait(SETTLE + 1)
+    run = base_history().info("write", ["k", 3]).wait(LATE_EFFECT_WINDOW + 1)
     run.ok("read", "k", 2, node="n1", final=True)
-    verdict = check(settle(run, 3, "n2", "n3"))
+    verdict = check(final_reads(run, 3, "n2", "n3"))
     assert (verdict.value, kinds(verdict)) == (INVALID, {"diverged"})
-    hung = told().info("write", ["k", 3]).ok("read", "k", 2, node="n1", final=True)
-    verdict = check(settle(hung, 3, "n2", "n3"))
-    assert (verdict.value, "too soon" in verdict.message) == (UNKNOWN, True)
+    hung = base_history().info("write", ["k", 3]).ok("read", "k", 2, node="n1", final=True)
+    verdict = check(final_reads(hung, 3, "n2", "n3"))
+    assert (verdict.value, "late write" in verdict.message) == (UNKNOWN, True)
 
 
 def test_a_key_that_was_not_read_on_every_node() -> None:
-    assert check(settle(told(), 2, "n1", "n3")).value == UNKNOWN
-    assert check(settle(told().ok("write", ["l", 1]), 2)).value == UNKNOWN
-    assert check(settle(told().info("write", ["l", 1]), 2)).value == VALID
-    bare = told().ok("read", "k", 2)
+    assert check(final_reads(base_history(), 2, "n1", "n3")).value == UNKNOWN
+    assert check(final_reads(base_history().ok("write", ["l", 1]), 2)).value == UNKNOWN
+    assert check(final_reads(base_history().info("write", ["l", 1]), 2)).value == VALID
+    bare = base_history().ok("read", "k", 2)
     bare.header = {}
     assert check(bare).value == UNKNOWN
 
 
-def test_a_failed_read_says_nothing() -> None:
-    assert check(settle(told().op("fail", "read", "k", 1), 2)).value == VALID
+def test_failed_read_is_ignored() -> None:
+    assert check(final_reads(base_history().op("fail", "read", "k", 1), 2)).value == VALID
 
 
-def test_nothing_written_or_too_little_before_the_fault_or_nothing_read_since() -> None:
-    assert check(settle(Told().warm().fault(), None)).value == UNKNOWN
-    assert check(settle(Told().fault().ok("write", ["k", 1]), 1)).value == UNKNOWN
-    assert check(settle(Told().warm().ok("write", ["k", 1]), 1).fault()).value == UNKNOWN
+def test_insufficient_traffic_is_unknown() -> None:
+    assert check(final_reads(HistoryBuilder().warm().fault(), None)).value == UNKNOWN
+    assert check(final_reads(HistoryBuilder().fault().ok("write", ["k", 1]), 1)).value == UNKNOWN
+    assert check(final_reads(HistoryBuilder().warm().ok("write", ["k", 1]), 1).fault()).value == UNKNOWN
 
 
-def test_a_number_that_is_used_twice_is_a_mistake() -> None:
-    verdict = check(settle(told().info("write", ["k", 2]), 2))
+def test_reused_number_is_unknown() -> None:
+    verdict = check(final_reads(base_history().info("write", ["k", 2]), 2))
     assert (verdict.value, "crashed" in verdict.message) == (UNKNOWN, True)
 
 
-MOMENTS = st.integers(0, 6)
-WRITES = st.lists(st.tuples(st.sampled_from([OK, OK, INFO, FAIL]), MOMENTS, MOMENTS), max_size=3)
-READS = st.lists(st.tuples(MOMENTS, MOMENTS, st.sampled_from([None, 1, 2, 3])), max_size=4)
+TIMES = st.integers(0, 6)
+WRITES = st.lists(st.tuples(st.sampled_from([OK, OK, INFO, FAIL]), TIMES, TIMES), max_size=3)
+READS = st.lists(st.tuples(TIMES, TIMES, st.sampled_from([None, 1, 2, 3])), max_size=4)
 
 
-def some_order_explains(left: tuple[Op, ...], now: int) -> bool:
-    """Whether the operations that are *left* can happen one after another, to a register that has *now*."""
-    if all(op.outcome != OK for op in left):
+def is_linearizable(remaining: tuple[Op, ...], current: int) -> bool:
+    """Search by brute force for a valid order of the *remaining* operations, starting from the value *current*."""
+    if all(op.outcome != OK for op in remaining):
         return True
-    for op in left:
-        rest = tuple(other for other in left if other is not op)
-        # Nothing may have ended before it began and still be to come; one without answer has no end.
+    for op in remaining:
+        rest = tuple(other for other in remaining if other is not op)
+        # Respect real-time order. Indeterminate operations have no end.
         if any(other.outcome == OK and other.ended < op.began for other in rest):
             continue
-        if op.f == "write" and some_order_explains(rest, max(now, op.value[1])):
+        if op.f == "write" and is_linearizable(rest, max(current, op.value[1])):
             return True
-        if op.f == "read" and (op.result or 0) == now and some_order_explains(rest, now):
+        if op.f == "read" and (op.result or 0) == current and is_linearizable(rest, current):
             return True
     return False
 
 
 @settings(max_examples=500)
 @given(WRITES, READS)
-def test_it_objects_exactly_when_no_order_explains_it(
+def test_invalid_exactly_when_not_linearizable(
     writes: list[tuple[str, int, int]], reads: list[tuple[int, int, int | None]]
 ) -> None:
-    run = Told()
+    run = HistoryBuilder()
     for n, (outcome, began, took) in enumerate(sorted(writes, key=lambda write: write[1]), 1):
         run.op(outcome, "write", ["k", n], at=began, took=took)
     for began, took, n in reads:
         run.ok("read", "k", n, at=began, took=took)
-    explained = some_order_explains(tuple(op for op in run.ops if op.outcome != FAIL), 0)
+    explained = is_linearizable(tuple(op for op in run.ops if op.outcome != FAIL), 0)
     assert (check(run).value == INVALID) is not explained

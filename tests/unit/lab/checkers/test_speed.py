@@ -1,4 +1,4 @@
-"""A long run is read and judged in a time that grows with its length, and not faster."""
+"""Reading and checking a history takes roughly linear time."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ KEPT = 8
 
 
 def calls(rounds: int) -> Iterator[tuple[str, str, Any, Any]]:
-    """Workload, function, value and result of an eighth as many rounds as there will be operations."""
+    """Yield ``(workload, function, value, result)``, about eleven per round."""
     numbers = dict.fromkeys(range(12), 0)
     for n in range(rounds):
         yield "set", "insert", n, None
@@ -52,7 +52,7 @@ def calls(rounds: int) -> Iterator[tuple[str, str, Any, Any]]:
 
 
 def write(path: Path, operations: int) -> int:
-    """A correct history of about so many operations; how many they are."""
+    """Write a valid history of about *operations* operations and return the exact number."""
     rounds = operations // 11
     index, t, lines = 0, 0.0, [{"type": "run", "nodes": list(NODES), "workloads": [c.name for c in CHECKERS]}]
 
@@ -91,8 +91,8 @@ def write(path: Path, operations: int) -> int:
     return index
 
 
-def judged(path: Path) -> float:
-    """Seconds of processor time to read *path* and have every checker look at it."""
+def checking_time(path: Path) -> float:
+    """Return the CPU seconds needed to read *path* and run every checker."""
     began = time.process_time()
     history = read_history(path)
     verdicts = [run_checker(checker, history) for checker in CHECKERS]
@@ -103,17 +103,16 @@ def judged(path: Path) -> float:
     return seconds
 
 
-def test_the_time_grows_with_the_length(tmp_path: Path) -> None:
+def test_time_is_linear_for_a_valid_history(tmp_path: Path) -> None:
     small, large = write(tmp_path / "small", 20_000), write(tmp_path / "large", 100_000)
     assert large > 95_000
-    few, many = min(judged(tmp_path / "small") for _ in range(2)), judged(tmp_path / "large")
+    few, many = min(checking_time(tmp_path / "small") for _ in range(2)), checking_time(tmp_path / "large")
     print(f"{small} operations: {few:.2f} s; {large} operations: {many:.2f} s")
-    # Five times the length: 25 times the work where it is quadratic.
+    # At five times the length, a quadratic algorithm would take 25 times as long.
     assert many < 12 * few
 
 
-def test_a_long_run_full_of_violations_is_no_slower(tmp_path: Path) -> None:
-    """What goes wrong is quoted a few times only, however often it goes wrong."""
+def test_time_is_linear_for_a_history_full_of_violations(tmp_path: Path) -> None:
     seconds = []
     for operations in (10_000, 50_000):
         path = tmp_path / str(operations)

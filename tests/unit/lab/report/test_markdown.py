@@ -1,4 +1,4 @@
-"""The table in Markdown: a row for each scenario, and nothing in it that would break the table."""
+"""The Markdown report."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from tests.support import chaos_runs as runs
 KILL, POWER = replace(runs.KILL, rate=5.0), replace(runs.POWER, rate=5.0)
 
 
-def entry(folder: Path, plan: runs.Plan) -> Entry:
-    return write.entry(runs.outcome(plan, folder), folder)
+def build_entry(folder: Path, plan: runs.Plan) -> Entry:
+    return write.build_entry(runs.outcome(plan, folder), folder)
 
 
 def rows(text: str) -> list[list[str]]:
@@ -27,30 +27,37 @@ def rows(text: str) -> list[list[str]]:
 
 
 def test_a_row_for_each_scenario(tmp_path: Path) -> None:
-    kill, power = entry(tmp_path, KILL), entry(tmp_path, POWER)
-    lost = replace(kill, name="lost", value=INVALID, verdicts=(runs.LOST,), whole=None)
+    kill, power = build_entry(tmp_path, KILL), build_entry(tmp_path, POWER)
+    lost = replace(kill, name="lost", value=INVALID, verdicts=(runs.LOST,), all_recovered_s=None)
     head, rule, *table = rows(markdown(Report(runs.HEADER, (kill, power, lost))))
     assert head == [
         "scenario",
         "verdict",
-        "requests not ok",
+        "errors / requests",
         "longest time without a success",
-        "whole again after (s)",
+        "all recovered (s)",
         "lost / duplicated",
     ]
     assert rule == ["---", "---", "--:", "--:", "--:", "--:"]
-    bad, requests = sum(load.bad for load in power.loads), sum(load.requests for load in power.loads)
-    gap = max(load.gap for load in power.loads)
-    assert bad > 0
-    assert table[1] == ["power-off", "valid", f"{bad:,} / {requests:,}", f"{gap:.2f} s (queue-quorum)", "48.7", "0 / 1"]
+    errors, requests = sum(load.errors for load in power.workloads), sum(load.requests for load in power.workloads)
+    gap = max(load.gap for load in power.workloads)
+    assert errors > 0
+    assert table[1] == [
+        "power-off",
+        "valid",
+        f"{errors:,} / {requests:,}",
+        f"{gap:.2f} s (queue-quorum)",
+        "48.7",
+        "0 / 1",
+    ]
     assert [row[0] for row in table] == ["kill-galera", "power-off", "lost"]
     assert table[2][1] == "**invalid** (valid was expected)"
     assert table[2][4:] == ["\u2013", "12 / 4"]
 
 
-def test_the_header_is_one_line_with_what_a_reader_asks_first() -> None:
+def test_header_describes_the_environment_on_one_line() -> None:
     first = markdown(Report(runs.HEADER, ())).splitlines()[0]
-    for said in (
+    for text in (
         "date 2026-11-22 16:20:00 UTC",
         "code quorate 0.1.0 (4ad4261fe012)",
         "topology quorate",
@@ -59,31 +66,37 @@ def test_the_header_is_one_line_with_what_a_reader_asks_first() -> None:
         "23.5 GiB",
         "kernel 6.1.0-41-cloud-amd64",
         "pacemaker 2.1.5-1+deb12u1",
-        # Two of them on a line would strike out what is between.
+        # Unescaped tildes would render as strikethrough.
         "nova 2:26.2.2-1\\~deb12u3",
     ):
-        assert said in first
+        assert text in first
     assert "seed \u2013" in markdown(Report(replace(runs.HEADER, seed=None), ()))
 
 
 def test_a_run_without_clients_has_a_row(tmp_path: Path) -> None:
-    nobody = replace(entry(tmp_path, KILL), loads=(), whole=None, verdicts=(Verdict("x", UNKNOWN, ""),), value=UNKNOWN)
-    (*_, row) = rows(markdown(Report(runs.HEADER, (nobody,))))
+    no_clients = replace(
+        build_entry(tmp_path, KILL),
+        workloads=(),
+        all_recovered_s=None,
+        verdicts=(Verdict("x", UNKNOWN, ""),),
+        value=UNKNOWN,
+    )
+    (*_, row) = rows(markdown(Report(runs.HEADER, (no_clients,))))
     assert row[2:] == ["\u2013", "\u2013", "\u2013", "\u2013 / \u2013"]
 
 
-def test_what_was_recorded_cannot_break_the_table(tmp_path: Path) -> None:
-    odd = replace(entry(tmp_path, KILL), name=f"a|b\n{runs.PLANTED}*")
-    text = markdown(Report(runs.HEADER, (odd,)))
+def test_recorded_text_is_escaped(tmp_path: Path) -> None:
+    hostile = replace(build_entry(tmp_path, KILL), name=f"a|b\n{runs.HOSTILE_TEXT}*")
+    text = markdown(Report(runs.HEADER, (hostile,)))
     assert len(text.splitlines()) == 5
     assert "\n| a\\|b \\<script\\>alert('\\&\"')\\</script\\> \\[31m \\* | valid |" in text
 
 
-def test_a_lab_that_was_made_anew_is_mentioned(tmp_path: Path) -> None:
-    kill, power = entry(tmp_path, KILL), entry(tmp_path, POWER)
-    assert "anew" not in markdown(Report(runs.HEADER, (kill, power)))
-    remade = replace(power, remade="after kill-galera: galera data: table a differs")
-    assert markdown(Report(runs.HEADER, (kill, remade))).endswith("\n\nThe lab was made anew before power-off.\n")
+def test_lab_rebuild_is_mentioned(tmp_path: Path) -> None:
+    kill, power = build_entry(tmp_path, KILL), build_entry(tmp_path, POWER)
+    assert "rebuilt" not in markdown(Report(runs.HEADER, (kill, power)))
+    rebuilt = replace(power, lab_rebuilt_reason="after kill-galera: galera data: table a differs")
+    assert markdown(Report(runs.HEADER, (kill, rebuilt))).endswith("\n\nThe lab was rebuilt before power-off.\n")
 
 
 # -- the command -------------------------------------------------------------------------------------------
@@ -96,18 +109,18 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path / "out"
 
 
-def test_the_command_prints_it_or_writes_it(folder: Path, tmp_path: Path) -> None:
-    def report(*given: str) -> str:
-        result = CliRunner().invoke(quorate_command, ["chaos", "report", *given], standalone_mode=False)
+def test_report_command_writes_to_stdout_or_a_file(folder: Path, tmp_path: Path) -> None:
+    def report(*arguments: str) -> str:
+        result = CliRunner().invoke(quorate_command, ["chaos", "report", *arguments], standalone_mode=False)
         assert result.exception is None, result.output
         return result.output
 
-    wanted = markdown(read_report(folder))
-    assert report(str(folder), "--markdown", "-") == wanted
+    expected = markdown(read_report(folder))
+    assert report(str(folder), "--markdown", "-") == expected
     assert report(str(folder), "--markdown").strip() == str(folder / "report.md")
     assert report(str(folder), "--markdown", str(tmp_path / "docs" / "run.md")).strip() == str(tmp_path / "docs/run.md")
     for path in (folder / "report.md", tmp_path / "docs" / "run.md"):
-        assert path.read_text(encoding="utf-8") == wanted
+        assert path.read_text(encoding="utf-8") == expected
     assert not (folder / write.PAGE).exists(), "only what was asked for"
     assert report(str(folder)).strip() == str(folder / write.PAGE)
     assert (folder / write.PAGE).exists()

@@ -1,4 +1,4 @@
-"""The workloads without a cluster: what they ask for, and that no server holds a client beyond its deadline."""
+"""The workloads without a cluster: the operations they generate, and their handling of unresponsive servers."""
 
 from __future__ import annotations
 
@@ -39,10 +39,10 @@ def completed(index: int, call: Call, outcome: str = OK, node: str = "n1", resul
     return Op(index, "w", 1, call.f, call.value, index, index + 0.5, outcome, node, result)
 
 
-# -- the list ------------------------------------------------------------------------------------------------
+# -- registry ------------------------------------------------------------------------------------------------
 
 
-def test_every_workload_is_called_by_its_name_and_is_new_each_time() -> None:
+def test_make_creates_a_new_instance_of_each_workload() -> None:
     assert len(set(NAMES)) == len(NAMES)
     assert set(ALL_WORKLOADS) <= set(NAMES)
     for name in NAMES:
@@ -55,12 +55,12 @@ def test_every_workload_is_called_by_its_name_and_is_new_each_time() -> None:
         assert isinstance(load.open(), Interruptible)
 
 
-def test_a_workload_that_does_not_exist() -> None:
-    with pytest.raises(Problem, match="there is no workload 'x': known are keystone, "):
+def test_unknown_workload_is_rejected() -> None:
+    with pytest.raises(Problem, match="there is no workload 'x': choose from keystone, "):
         workloads.make("x")
 
 
-# -- what they ask for ---------------------------------------------------------------------------------------
+# -- generated calls ---------------------------------------------------------------------------------------
 
 
 def test_a_register_has_one_writer_at_a_time_and_its_numbers_grow() -> None:
@@ -79,7 +79,7 @@ def test_a_register_has_one_writer_at_a_time_and_its_numbers_grow() -> None:
 
 
 def test_registers_are_all_written_and_reads_never_stop() -> None:
-    """Every key is being written and nobody answers: what is left to ask for is reads."""
+    """While a write of every key is in flight, only reads are generated."""
     calls = list(itertools.islice(SqlRegister().ops(), 100))
     assert len({call.value[0] for call in calls if call.f == "write"}) == 12
     assert {call.f for call in calls[-20:]} == {"read"}
@@ -138,10 +138,9 @@ def test_a_queue_is_drained_until_it_was_empty_twice(monkeypatch: pytest.MonkeyP
     assert list(drain(queue_quorum().final())) == answers
 
 
-# -- servers that hold their clients -------------------------------------------------------------------------
+# -- unresponsive servers -------------------------------------------------------------------------
 
-STARTS = {
-    # The beginning of an answer that is long.
+PARTIAL_RESPONSES = {
     "http": b"HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n",
     "mysql": b"\xff\xff\x00\x00\x0a",
     "amqp": b"\x01\x00\x00\x00\xff\xff\xff",
@@ -150,15 +149,15 @@ STARTS = {
 
 @contextmanager
 def server(start: bytes, drip: bool) -> Iterator[int]:
-    """Accepts everybody and never answers in full: not a word, or a byte now and then for ever. Yields its port."""
-    over = threading.Event()
+    """Yield the port of a server that sends nothing or, with *drip*, an endless response one byte at a time."""
+    stopped = threading.Event()
 
-    def serve(link: socket.socket) -> None:
-        with link:
+    def serve(connection: socket.socket) -> None:
+        with connection:
             try:
-                link.sendall(start if drip else b"")
-                while not over.wait(0.1):
-                    link.sendall(b"x" if drip else b"")
+                connection.sendall(start if drip else b"")
+                while not stopped.wait(0.1):
+                    connection.sendall(b"x" if drip else b"")
             except OSError:
                 pass
 
@@ -166,24 +165,24 @@ def server(start: bytes, drip: bool) -> Iterator[int]:
         listener.settimeout(0.1)
 
         def accept() -> None:
-            while not over.is_set():
+            while not stopped.is_set():
                 try:
-                    link, _ = listener.accept()
+                    connection, _ = listener.accept()
                 except TimeoutError:
                     continue
-                threading.Thread(target=serve, args=(link,), daemon=True).start()
+                threading.Thread(target=serve, args=(connection,), daemon=True).start()
 
         thread = threading.Thread(target=accept, daemon=True)
         thread.start()
         try:
             yield listener.getsockname()[1]
         finally:
-            over.set()
+            stopped.set()
             thread.join()
 
 
 def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
-    """The workload as if it had been prepared, its service at *port*."""
+    """Return a workload that connects to *port*, without preparing it on a lab."""
     for module in (amqp, dashboard, identity, keystone, nova_api, sql):
         monkeypatch.setattr(module, "PORT", port)
     load = workloads.make(name)
@@ -194,13 +193,12 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
 
 @pytest.mark.parametrize("drip", [False, True], ids=["silent", "dripping"])
 @pytest.mark.parametrize("name", NAMES)
-def test_no_server_holds_an_operation_beyond_its_deadline(
+def test_operations_end_at_their_deadline_and_leak_no_threads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, drip: bool
 ) -> None:
-    """And no thread is left behind, nor a connection."""
     load = workloads.make(name)
     kind = {"rabbitmq": "amqp", "galera": "mysql"}.get(load.service, "http")
-    with server(STARTS[kind], drip) as port:
+    with server(PARTIAL_RESPONSES[kind], drip) as port:
         load = prepared(name, port, monkeypatch)
         with HistoryLog(tmp_path / "history.jsonl", {}) as log:
             recorder = Recorder(
@@ -213,32 +211,32 @@ def test_no_server_holds_an_operation_beyond_its_deadline(
         assert len(ops) >= 2
         assert not [op for op in ops if op.outcome == OK]
         assert max(op.seconds for op in ops) < 0.3 + 2.0
-        until = time.monotonic() + 5
-        while (left := clients(name)) and time.monotonic() < until:
+        deadline = time.monotonic() + 5
+        while (left := clients(name)) and time.monotonic() < deadline:
             time.sleep(0.05)
         assert left == []
 
 
 def test_a_connection_to_the_database_builds_no_tls_context(monkeypatch: pytest.MonkeyPatch) -> None:
-    made: list[object] = []
-    monkeypatch.setattr(ssl, "create_default_context", lambda *given, **named: made.append(named))
-    with server(STARTS["mysql"], drip=False) as port:
+    contexts: list[object] = []
+    monkeypatch.setattr(ssl, "create_default_context", lambda *args, **kwargs: contexts.append(kwargs))
+    with server(PARTIAL_RESPONSES["mysql"], drip=False) as port:
         monkeypatch.setattr(sql, "PORT", port)
         with pytest.raises(Refused):
-            sql.Links("chaos", "secret").get(Endpoint("here", "127.0.0.1"), 0.2)
-    assert made == []
+            sql.ConnectionPool("chaos", "secret").get(Endpoint("here", "127.0.0.1"), 0.2)
+    assert contexts == []
 
 
-def test_nor_does_the_wait_for_the_database_on_a_node() -> None:
-    asked: list[str] = []
+def test_provisioning_connects_to_the_database_without_tls() -> None:
+    calls: list[str] = []
 
     class Fake:
         def exec(self, node: str, argv: list[str], *, stdin: str, timeout: float, check: bool) -> ExecResult:
-            asked.append(stdin)
+            calls.append(stdin)
             return ExecResult(0, "", "")
 
     provision._await_database(Fake(), "n1")  # type: ignore[arg-type]
-    (script,) = asked
+    (script,) = calls
     (call,) = (
         node for node in ast.walk(ast.parse(script)) if getattr(getattr(node, "func", 0), "attr", "") == "connect"
     )
@@ -247,13 +245,13 @@ def test_nor_does_the_wait_for_the_database_on_a_node() -> None:
 
 
 DENIED = "ALTER USER 'x' IDENTIFIED BY 'sesame'\nERROR 1227 (42000) at line 2: Access denied"
-OUTSIDE = "CREATE DATABASE x\nERROR 1047 (08S01) at line 1: WSREP has not yet prepared node for application use"
+NOT_READY = "CREATE DATABASE x\nERROR 1047 (08S01) at line 1: WSREP has not yet prepared node for application use"
 
 
 @pytest.mark.parametrize(
-    ("errors", "said"), [([OUTSIDE, ""], ""), ([DENIED], "Access denied"), ([OUTSIDE] * 9, "WSREP")]
+    ("errors", "message"), [([NOT_READY, ""], ""), ([DENIED], "Access denied"), ([NOT_READY] * 9, "WSREP")]
 )
-def test_databases_are_made_as_soon_as_galera_takes_queries(errors: list[str], said: str) -> None:
+def test_database_creation_is_retried_until_galera_is_ready(errors: list[str], message: str) -> None:
     left = list(errors)
 
     class Fake:
@@ -264,11 +262,11 @@ def test_databases_are_made_as_soon_as_galera_takes_queries(errors: list[str], s
             error = left.pop(0)
             return ExecResult(int(bool(error)), "", error)
 
-    if not said:
+    if not message:
         provision._make_databases(Fake(), "n1")  # type: ignore[arg-type]
         assert left == []
         return
-    with pytest.raises(Failed, match=said) as failed:
+    with pytest.raises(Failed, match=message) as failed:
         provision._make_databases(Fake(), "n1", patience=0.6)  # type: ignore[arg-type]
     assert "sesame" not in str(failed.value)
 
@@ -277,29 +275,29 @@ def clients(name: str) -> list[str]:
     return [thread.name for thread in threading.enumerate() if thread.name.startswith(f"{name}-")]
 
 
-def test_a_broker_that_says_nothing_has_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing was asked of it yet: what is published next goes to another one, and is not in doubt."""
+def test_amqp_handshake_timeout_counts_as_a_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nothing was published yet, so the operation can safely move to another node."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
         monkeypatch.setattr(amqp, "PORT", silent.getsockname()[1])
         with pytest.raises(Refused, match="Timeout during AMQP handshake"):
-            amqp.Channels("user", "password").get(Endpoint("n1", "127.0.0.1"), 0.5)
+            amqp.ChannelPool("user", "password").get(Endpoint("n1", "127.0.0.1"), 0.5)
 
 
 @pytest.mark.parametrize(
-    ("code", "words", "gone"),
+    ("code", "message", "gone"),
     [
         (404, "NOT_FOUND - no queue 'q' in vhost '/'", True),
         (404, "NOT_FOUND - home node 'rabbit@n1' of durable queue 'q' in vhost '/' is down or inaccessible", False),
         (406, "PRECONDITION_FAILED - no queue", False),
     ],
 )
-def test_a_drained_queue_that_is_gone_has_nothing_left(
-    monkeypatch: pytest.MonkeyPatch, code: int, words: str, gone: bool
+def test_draining_a_deleted_queue_returns_no_messages(
+    monkeypatch: pytest.MonkeyPatch, code: int, message: str, gone: bool
 ) -> None:
     session = queue_quorum().open()
-    error = ChannelClosedByBroker(code, words)
+    error = ChannelClosedByBroker(code, message)
     monkeypatch.setattr(session, "_take", lambda *_: (_ for _ in ()).throw(error))
-    monkeypatch.setattr(amqp.Channels, "get", lambda *_: None)
+    monkeypatch.setattr(amqp.ChannelPool, "get", lambda *_: None)
     if gone:
         assert session.invoke(Call("drain"), Endpoint("n1", "127.0.0.1"), 1.0) == []
     else:

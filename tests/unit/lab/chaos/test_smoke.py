@@ -1,0 +1,84 @@
+"""The scenarios and checks of ``quorate chaos run smoke``."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from pathlib import Path
+from unittest.mock import MagicMock
+
+import pytest
+
+from quorate.lab import paths, workloads
+from quorate.lab.chaos import runner, scenarios, suite
+from quorate.lab.chaos.scenario import Scenario, adapt_to_topology
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.history import FAIL, FAULT, INFO, INJECTED
+from quorate.lab.layout import read_topology
+from tests.support.histories import HistoryBuilder
+
+SMOKE = scenarios.select(["smoke"])
+COMMON_SERVICES = ["keystone", "nova-api", "dashboard", "rabbitmq"]
+
+
+def verdicts(scenario: str, builder: HistoryBuilder) -> dict[str, str]:
+    checkers = runner.checkers(scenarios.find(scenario), [workloads.make(builder.workload)])
+    return {checker.name: checker.check(builder.history).value for checker in checkers}
+
+
+def fake_lab(topology: Path) -> MagicMock:
+    lab = MagicMock(topology=read_topology(topology), nodes=("n1", "n2", "n3"))
+    lab.clones.return_value = {f"{service.name}-clone": 3 for service in lab.topology.services}
+    return lab
+
+
+@pytest.mark.parametrize(
+    ("topology", "database"),
+    [(paths.DEFAULT_TOPOLOGY, ["galera"]), (paths.NDB_TOPOLOGY, ["ndb-mgmd", "ndb-data", "ndb-sql"])],
+)
+def test_faults_and_workloads_follow_the_topology(topology: Path, database: list[str]) -> None:
+    lab = fake_lab(topology)
+    selected = [scenario for scenario in SMOKE if scenario.name not in suite.skipped(SMOKE, lab)]
+    kills = [f"smoke-kill-{service}" for service in COMMON_SERVICES + database]
+    assert [scenario.name for scenario in selected] == [*kills, "smoke-power-off"]
+    pings = tuple(f"ping-{service}" for service in [*COMMON_SERVICES, database[-1]])
+    assert {adapt_to_topology(scenario, lab.topology).workloads for scenario in selected} == {pings}
+
+
+@pytest.mark.parametrize(
+    ("scenario", "workload", "outcome", "started", "expected"),
+    [
+        ("smoke-kill-galera", "ping-nova-api", FAIL, 2.2, INVALID),
+        ("smoke-kill-galera", "ping-keystone", INFO, 2.2, INVALID),
+        ("smoke-kill-galera", "ping-nova-api", FAIL, 2.05, VALID),  # in flight during the kill
+        ("smoke-kill-galera", "ping-galera", FAIL, 2.2, VALID),
+        ("smoke-power-off", "ping-nova-api", FAIL, 2.2, VALID),
+    ],
+)
+def test_api_requests_that_start_after_a_kill_must_succeed(
+    scenario: str, workload: str, outcome: str, started: float, expected: str
+) -> None:
+    builder = HistoryBuilder(workload).warm().mark(FAULT, at=2.0).mark(INJECTED, at=2.1, nodes=["n1"])
+    builder.op(outcome, "ping", at=started, took=0.3)
+    assert verdicts(scenario, builder)[f"availability of {workload}"] == expected
+
+
+def test_powered_off_node_must_be_fenced() -> None:
+    builder = HistoryBuilder("ping-keystone").fault()
+    assert verdicts("smoke-power-off", builder)["fencing"] == UNKNOWN
+    assert verdicts("smoke-power-off", builder.event("fencing", "n1").event("fenced", "n2"))["fencing"] == INVALID
+    assert verdicts("smoke-power-off", builder.event("fenced", "n1"))["fencing"] == VALID
+
+
+def test_only_the_last_scenario_is_audited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    builder, restorer = HistoryBuilder("ping-keystone"), MagicMock()
+    (tmp_path / runner.CIB_BEFORE).touch()
+
+    def run(scenario: Scenario, *_: object, **__: object) -> runner.Outcome:
+        return runner.Outcome(scenario, 0, tmp_path, builder.history, ())
+
+    monkeypatch.setattr(runner, "run", run)
+    monkeypatch.setattr(suite, "LabRestorer", lambda *_: restorer)
+    monkeypatch.setattr(suite.state, "exclusive_lock", nullcontext)
+    list(suite.run_all(SMOKE, fake_lab(paths.DEFAULT_TOPOLOGY), tmp_path))
+    assert [call.kwargs["audited"] for call in restorer.restore.call_args_list] == [True] * 6
+    assert [each.name for each in SMOKE if "audits" in verdicts(each.name, builder)] == ["smoke-power-off"]
