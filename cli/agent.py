@@ -1,4 +1,4 @@
-"""``quorate agent``: what the agents are, and running one of their actions by hand."""
+"""``quorate agent``: describe the resource agents and run their actions manually."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from quorate.lib.system.host import RealHost
 
 @click.group()
 def agent() -> None:
-    """The OCF resource agents: list them, read them, run an action by hand.
+    """List and describe the OCF resource agents, or run an action manually.
 
     \b
     Examples:
@@ -37,14 +37,14 @@ def _find(name: str) -> type[Agent]:
     return BY_NAME[name]
 
 
-def _names(_context: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
+def _complete_name(_context: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
     return [name for name in BY_NAME if name.startswith(incomplete)]
 
 
 @agent.command("list")
-@click.option("--json", "as_json", is_flag=True, help="As JSON, for a program.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def list_agents(as_json: bool) -> None:
-    """List the agents, a line each."""
+    """List the available agents."""
     if as_json:
         click.echo(json.dumps([{"name": a.name, "shortdesc": a.shortdesc} for a in AGENTS], indent=2))
         return
@@ -53,9 +53,9 @@ def list_agents(as_json: bool) -> None:
 
 
 @agent.command()
-@click.argument("name", shell_complete=_names)
-@click.option("--json", "as_json", is_flag=True, help="As JSON, for a program.")
-@click.option("--xml", type=click.Choice(["1.1", "1.0"]), help="The OCF metadata itself, in this API's form.")
+@click.argument("name", shell_complete=_complete_name)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@click.option("--xml", type=click.Choice(["1.1", "1.0"]), help="Print the metadata XML for this OCF API version.")
 def show(name: str, as_json: bool, xml: str | None) -> None:
     """Show an agent's parameters and actions.
 
@@ -64,50 +64,55 @@ def show(name: str, as_json: bool, xml: str | None) -> None:
       quorate agent show galera
       quorate agent show galera --xml 1.1
     """
-    found = _find(name)
+    agent_class = _find(name)
     if xml:
-        click.echo(render(found, __version__, xml), nl=False)
+        click.echo(render(agent_class, __version__, xml), nl=False)
     elif as_json:
-        click.echo(json.dumps(_as_data(found), indent=2))
+        click.echo(json.dumps(_as_data(agent_class), indent=2))
     else:
-        click.echo(f"ocf:quorate:{found.name}: {found.shortdesc}\n\n{found.longdesc}\n\nParameters (* required):")
-        for parameter in found.parameters:
+        click.echo(
+            f"ocf:quorate:{agent_class.name}: {agent_class.shortdesc}\n\n"
+            f"{agent_class.longdesc}\n\nParameters (* required):"
+        )
+        for parameter in agent_class.parameters:
             star = "*" if parameter.required else " "
             default = f" [{parameter.default}]" if parameter.default else ""
             click.echo(f" {star}{parameter.name} ({parameter.type}){default}\n      {parameter.longdesc}")
         click.echo("\nActions:")
-        for action in found.actions:
+        for action in agent_class.actions:
             every = f", every {action.interval} s, check level {action.depth}" if action.interval else ""
-            click.echo(f"  {action.name}: at least {action.timeout} s{every}")
+            click.echo(f"  {action.name}: timeout at least {action.timeout} s{every}")
 
 
-def _as_data(found: type[Agent]) -> dict[str, Any]:
+def _as_data(agent_class: type[Agent]) -> dict[str, Any]:
     return {
-        "name": found.name,
-        "shortdesc": found.shortdesc,
-        "longdesc": found.longdesc,
+        "name": agent_class.name,
+        "shortdesc": agent_class.shortdesc,
+        "longdesc": agent_class.longdesc,
         "parameters": [
             {key: getattr(p, key) for key in ("name", "type", "default", "required", "reloadable", "longdesc")}
-            for p in found.parameters
+            for p in agent_class.parameters
         ],
-        "actions": [{key: getattr(a, key) for key in ("name", "timeout", "interval", "depth")} for a in found.actions],
+        "actions": [
+            {key: getattr(a, key) for key in ("name", "timeout", "interval", "depth")} for a in agent_class.actions
+        ],
     }
 
 
-def _flags(found: type[Agent], words: tuple[str, ...]) -> dict[str, str]:
-    """``--port 5000`` or ``--port=5000`` as ``{"port": "5000"}``; dashes and underscores are the same."""
-    known = {p.name.replace("_", "-"): p.name for p in found.parameters}
+def _parse_parameters(agent_class: type[Agent], args: tuple[str, ...]) -> dict[str, str]:
+    """Parse ``--port 5000`` or ``--port=5000`` to ``{"port": "5000"}``. Dashes and underscores are equivalent."""
+    known = {p.name.replace("_", "-"): p.name for p in agent_class.parameters}
     given: dict[str, str] = {}
-    rest = list(words)
+    rest = list(args)
     while rest:
-        word = rest.pop(0)
-        flag, equals, value = word.removeprefix("--").partition("=")
+        arg = rest.pop(0)
+        flag, equals, value = arg.removeprefix("--").partition("=")
         name = known.get(flag.replace("_", "-"))
-        if not word.startswith("--") or name is None:
-            raise Problem(f"agent {found.name} has no parameter '{word}': it has {', '.join(sorted(known))}")
+        if not arg.startswith("--") or name is None:
+            raise Problem(f"agent {agent_class.name} has no parameter '{arg}': choose from {', '.join(sorted(known))}")
         if not equals:
             if not rest:
-                raise Problem(f"parameter {word} needs a value")
+                raise Problem(f"parameter {arg} needs a value")
             value = rest.pop(0)
         given[name] = value
     return given
@@ -117,13 +122,13 @@ def _flags(found: type[Agent], words: tuple[str, ...]) -> dict[str, str]:
     context_settings={"ignore_unknown_options": True, "allow_extra_args": False},
     epilog="\b\nExit code: the action's own OCF code (0 success, 7 not running, 190 degraded ...).",
 )
-@click.argument("name", shell_complete=_names)
+@click.argument("name", shell_complete=_complete_name)
 @click.argument("action")
-@click.option("--instance", help="Name of the resource instance; the agent's name if not given.")
+@click.option("--instance", help="Resource id.  [default: the agent's name]")
 @click.option("--depth", type=click.IntRange(0), help="Check level of a monitor (OCF_CHECK_LEVEL).")
 @click.option("--timeout", type=click.IntRange(1), metavar="SECONDS", help="The action's timeout.")
-@click.option("--probe", is_flag=True, help="Monitor as Pacemaker's initial probe does.")
-@click.option("--json", "as_json", is_flag=True, help="As JSON, for a program.")
+@click.option("--probe", is_flag=True, help="Run the monitor as a probe (interval 0).")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.argument("flags", nargs=-1, type=click.UNPROCESSED)
 def run(
     name: str,
@@ -135,7 +140,9 @@ def run(
     as_json: bool,
     flags: tuple[str, ...],
 ) -> int:
-    """Run ACTION of agent NAME on this machine, its parameters as flags; prints the code by name and the reason.
+    """Run ACTION of agent NAME on this host and print the OCF return code and exit reason.
+
+    Pass resource parameters as --PARAMETER VALUE.
 
     \b
     Examples:
@@ -143,13 +150,13 @@ def run(
       quorate agent run keystone validate-all --port 5000 --config /etc/keystone/keystone.conf
       quorate agent run galera stop --timeout 60
     """
-    found = _find(name)
-    actions = sorted({each.name for each in found.actions} - {"meta-data"})
+    agent_class = _find(name)
+    actions = sorted({each.name for each in agent_class.actions} - {"meta-data"})
     if action not in actions:
-        raise Problem(f"agent {name} has no action '{action}': it has {', '.join(actions)}")
-    # The caller's own OCF variables would be parameters nobody sees on this command line.
+        raise Problem(f"agent {name} has no action '{action}': choose from {', '.join(actions)}")
+    # Ignore inherited OCF variables, so that only the command line sets parameters.
     environ = {key: value for key, value in os.environ.items() if not key.startswith("OCF_")}
-    given = _flags(found, flags)
+    given = _parse_parameters(agent_class, flags)
     environ.update({f"OCF_RESKEY_{key}": value for key, value in given.items()})
     environ["OCF_RESOURCE_INSTANCE"] = instance or name
     environ["OCF_RESKEY_CRM_meta_interval"] = "0" if probe else "10000"
@@ -158,9 +165,9 @@ def run(
     if depth is not None:
         environ["OCF_CHECK_LEVEL"] = str(depth)
     try:
-        # An action makes do with the default for some; whoever typed the value wants to know.
-        Params(found.parameters, given, lenient=probe or action in ("stop", "notify"))
-        rc, reason = call(found, action, environ, RealHost())
+        # Reject invalid reloadable parameters too, which the action would replace with their defaults.
+        Params(agent_class.parameters, given, lenient=probe or action in ("stop", "notify"))
+        rc, reason = call(agent_class, action, environ, RealHost())
     except OcfError as error:
         rc, reason = error.rc, error.reason
     if as_json:

@@ -1,4 +1,4 @@
-"""Groups whose commands are imported when they are asked for: most of a command's start is its libraries."""
+"""Click groups that import their commands on demand, because imports dominate startup time."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import click
 
 
 class LazyGroup(click.Group):
-    """A group that knows where its commands are: *elsewhere* gives ``module:name`` in ``quorate.cli`` for each."""
+    """A group with *lazy_commands*, which maps command names to ``module:attribute`` relative to ``quorate.cli``."""
 
     def __init__(self, *args: Any, elsewhere: Mapping[str, str], **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)

@@ -1,4 +1,4 @@
-"""The ``quorate`` command: translates options, calls the libraries, prints. No logic lives here."""
+"""The entry point of the ``quorate`` command and its error handling."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from quorate.lib.errors import Problem, Unavailable
 
 EXIT_CODES = """\b
 Exit codes:
-  0    done
-  1    the input was good, but what was asked did not succeed
-  2    bad input: an unknown option, key, value or file
-  3    something the machine must have is missing or refuses
+  0    success
+  1    the operation or check failed
+  2    invalid option, key, value or file
+  3    a required program, service or permission is unavailable
   130  interrupted
 """
 
@@ -29,7 +29,7 @@ COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 )
 @click.version_option(quorate.__version__, prog_name="quorate")
 def quorate_command() -> None:
-    """Keep an OpenStack-style control plane up under Pacemaker, and prove it.
+    """Run an OpenStack control plane active/active under Pacemaker, and verify it by fault injection.
 
     \b
     Examples:
@@ -40,7 +40,7 @@ def quorate_command() -> None:
 
 
 def main(argv: list[str] | None = None) -> None:
-    """Entry point: run the command and turn a :class:`Problem` into one sentence and its exit code."""
+    """Run the command and exit. A :class:`Problem` is printed without a traceback and sets the exit code."""
     try:
         rc = quorate_command.main(args=argv, prog_name="quorate", standalone_mode=False)
     except click.ClickException as error:
@@ -56,19 +56,16 @@ def main(argv: list[str] | None = None) -> None:
         sys.stderr.close()
         sys.exit(1)
     except Exception as error:
-        if not _of_the_engine(error):
+        if not _is_docker_error(error):
             raise
-        # An engine that ends or restarts under a command.
-        click.echo(f"quorate: the Docker engine: {' '.join(str(error).split())}", err=True)
+        # For example, Docker was stopped or restarted during the command.
+        click.echo(f"quorate: Docker request failed: {' '.join(str(error).split())}", err=True)
         sys.exit(Unavailable.exit_code)
     sys.exit(rc if isinstance(rc, int) else 0)
 
 
-def _of_the_engine(error: Exception) -> bool:
-    """Whether *error* is of docker's library, or of the one that it talks to the engine with.
-
-    A command that did not import them has no such error.
-    """
+def _is_docker_error(error: Exception) -> bool:
+    """Return whether *error* comes from the Docker SDK or its HTTP library, without importing either."""
     for module, name in (("docker.errors", "DockerException"), ("requests.exceptions", "RequestException")):
         errors = sys.modules.get(module)
         if errors is not None and isinstance(error, getattr(errors, name)):

@@ -1,4 +1,4 @@
-"""``quorate sentinel``: what the daemons that watch the services say."""
+"""``quorate sentinel``: show the status of the sentinels in the lab."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from quorate.lib.errors import Failed
 
 @click.group()
 def sentinel() -> None:
-    """Ask the daemons that watch the services, and tell Pacemaker of a failure when it happens.
+    """Inspect the lab's sentinels, the per-node daemons that report service failures to Pacemaker.
 
-    On a node itself, `quorate-sentinel status` says the same of that node.
+    On a cluster node, use `quorate-sentinel status` instead.
 
     \b
     Examples:
@@ -34,12 +34,12 @@ def sentinel() -> None:
 
 @sentinel.command()
 @NAME
-@click.option("--node", default="", help="Only this node's.  [default: every node's]")
-@click.option("--json", "as_json", is_flag=True, help="As JSON, for a program.")
+@click.option("--node", default="", help="Show only this node.  [default: all nodes]")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def status(name: str, node: str, as_json: bool) -> int:
-    """Show what is watched, in which state, when it was last looked at, and what was reported.
+    """Show each watched resource with its state and last health check, and recent failure reports.
 
-    Ends with 1 when a node's daemon does not answer.
+    Exits with 1 if the sentinel on any node does not respond.
 
     \b
     Examples:
@@ -47,50 +47,59 @@ def status(name: str, node: str, as_json: bool) -> int:
       quorate sentinel status --node n1 --json
     """
     lab = open_lab(name, engine.connect())
-    found: list[Status] = []
-    silent: dict[str, str] = {}
+    statuses: list[Status] = []
+    errors: dict[str, str] = {}
     for each in [node] if node else lab.nodes:
         try:
-            found.append(sentinels.status(lab, each))
+            statuses.append(sentinels.status(lab, each))
         except Failed as failure:
-            silent[each] = str(failure)
+            errors[each] = str(failure)
     if as_json:
-        click.echo(json.dumps({"nodes": [asdict(one) for one in found], "errors": silent}, indent=2))
+        click.echo(json.dumps({"nodes": [asdict(daemon) for daemon in statuses], "errors": errors}, indent=2))
     else:
         console = Console(width=None if Console().is_terminal else 150)
-        if found:
-            console.print(table(found))
-        for line in lines(found, time.time()):
+        if statuses:
+            console.print(table(statuses))
+        for line in summary_lines(statuses, time.time()):
             console.print(escape(line), highlight=False)
-        for why in silent.values():
-            console.print(f"[red]{escape(why)}", highlight=False)
-    return 1 if silent else 0
+        for error in errors.values():
+            console.print(f"[red]{escape(error)}", highlight=False)
+    return 1 if errors else 0
 
 
-def table(found: list[Status]) -> Table:
-    """One row per watched instance."""
+def table(statuses: list[Status]) -> Table:
+    """Build a table with one row per watched instance."""
     grid = Table()
-    for heading in ("node", "instance", "agent", "pid", "state", "misses", "last look", "reports", "seen"):
-        right = heading in ("pid", "misses", "last look", "reports")
+    for heading in ("node", "instance", "agent", "pid", "state", "failed checks", "last check", "reports", "detail"):
+        right = heading in ("pid", "failed checks", "last check", "reports")
         grid.add_column(heading, justify="right" if right else "left")
-    for one in found:
-        for watch in one.watched:
-            look = "-" if watch.last_check is None else f"{watch.last_check:.1f} s ago"
+    for daemon in statuses:
+        for watch in daemon.watched:
+            age = "-" if watch.last_check is None else f"{watch.last_check:.1f} s ago"
             agent = watch.agent or "(by pid file)"
-            cells = (one.node, watch.instance, agent, watch.pid, watch.state, watch.failed_checks, look, watch.reports)
+            cells = (
+                daemon.node,
+                watch.instance,
+                agent,
+                watch.pid,
+                watch.state,
+                watch.failed_checks,
+                age,
+                watch.reports,
+            )
             grid.add_row(*map(str, cells), escape(watch.detail))
         grid.add_section()
     return grid
 
 
-def lines(found: list[Status], now: float) -> list[str]:
-    """Each daemon in a line, and under it what it reported."""
-    said = []
-    for one in found:
-        late = f", late {one.stalls} times" if one.stalls else ""
-        hours = max(0.0, now - one.since) / 3600
-        said.append(f"{one.node}: pid {one.pid}, for {hours:.1f} h{late}, {one.reported} failures reported")
-        for told in one.reports:
-            when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.at))
-            said.append(f"  {when} {told.instance}: {told.reason}: {told.outcome}")
-    return said
+def summary_lines(statuses: list[Status], now: float) -> list[str]:
+    """Return a summary line for each sentinel, followed by its recent failure reports."""
+    output = []
+    for daemon in statuses:
+        stalls = f", {daemon.stalls} stalls" if daemon.stalls else ""
+        hours = max(0.0, now - daemon.since) / 3600
+        output.append(f"{daemon.node}: pid {daemon.pid}, up {hours:.1f} h{stalls}, {daemon.reported} failures reported")
+        for report in daemon.reports:
+            when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(report.at))
+            output.append(f"  {when} {report.instance}: {report.reason}: {report.outcome}")
+    return output

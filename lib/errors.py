@@ -1,7 +1,6 @@
-"""The errors that reach a person at the command line: one sentence that names the place, and an exit code.
+"""Errors for command-line users, each with a message and an exit code.
 
-Libraries raise these; only the command line prints them and exits. The agents' own failures are
-:class:`quorate.lib.rc.OcfError`.
+Libraries raise these; only the CLI prints them and exits. Agents raise :class:`quorate.lib.rc.OcfError` instead.
 """
 
 from __future__ import annotations
@@ -20,12 +19,12 @@ class Problem(Exception):
 
 
 class Failed(Problem):
-    """The input was good, but what was asked did not succeed (a check said no, a step failed). Exit code 1."""
+    """The input was valid, but an operation or check failed. Exit code 1."""
 
     exit_code = 1
 
 
 class Unavailable(Problem):
-    """Something the machine must have is missing or refuses: an engine, a program, a permission. Exit code 3."""
+    """A prerequisite such as Docker, a program or a permission is unavailable. Exit code 3."""
 
     exit_code = 3

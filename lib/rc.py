@@ -1,15 +1,13 @@
-"""OCF return codes and the one failure a handler raises.
+"""Return codes of the OCF resource agent API 1.1, including Pacemaker's degraded codes, and OcfError.
 
-Codes are those of the OCF resource-agent API 1.1 and Pacemaker's extensions (190/191).
-Plain ints instead of ``enum``: importing ``enum`` alone costs more than half an interpreter start,
-and this module is on the path of every monitor.
+Every monitor imports this module, so it avoids ``enum``, which costs over half as much as starting the interpreter.
 """
 
 from __future__ import annotations
 
 
 class Rc(int):
-    """An OCF return code: an ``int`` that knows its name."""
+    """An OCF return code with its symbolic name."""
 
     name: str
 
@@ -35,11 +33,11 @@ FAILED_PROMOTED = Rc(9, "OCF_FAILED_PROMOTED")
 DEGRADED = Rc(190, "OCF_DEGRADED")
 DEGRADED_PROMOTED = Rc(191, "OCF_DEGRADED_PROMOTED")
 WARNINGS = (DEGRADED, DEGRADED_PROMOTED)
-"""What a monitor says of a service that is left alone: Pacemaker's words for them differ from release to release."""
+"""Monitor results that cause no recovery. Compare codes: Pacemaker's text for them varies between releases."""
 
 
 class OcfError(Exception):
-    """A handler's only failure: *rc* is the action's exit code, *reason* one sentence for the operator."""
+    """An action's unsuccessful result: *rc* is the exit code and *reason* the exit reason shown to the operator."""
 
     def __init__(self, rc: Rc, reason: str) -> None:
         super().__init__(reason)

@@ -1,10 +1,10 @@
-"""Version numbers, to be compared."""
+"""Parsing of version numbers for comparison."""
 
 from __future__ import annotations
 
 
 def version_tuple(text: str) -> tuple[int, ...]:
-    """``3.13.7-rc.1`` as (3, 13, 7): up to the first part that is no number."""
+    """Return the leading numeric components, for example (3, 13, 7) for ``3.13.7-rc.1``."""
     found: list[int] = []
     for part in text.partition("-")[0].partition("+")[0].split("."):
         if not part.isdigit():

@@ -1,0 +1,1 @@
+"""Unit, conformance and lab tests."""

@@ -1,4 +1,4 @@
-"""Settings that every tier of tests shares."""
+"""Settings shared by all tests."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import os
 import pytest
 from hypothesis import HealthCheck, settings
 
-# The same examples every time, and no clock: the machine that runs the tests also runs other things.
+# Use reproducible examples and no deadlines, because the test machine may be busy.
 settings.register_profile(
     "quorate",
     deadline=None,
@@ -20,7 +20,7 @@ settings.load_profile("quorate")
 
 @pytest.fixture(autouse=True)
 def _no_cluster_variables(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Tests run on a cluster node too: nothing of its environment may decide a result."""
+    """Clear Pacemaker's environment variables, in case the tests run on a cluster node."""
     for name in list(os.environ):
         if name.startswith(("OCF_", "HA_", "PCMK_")):
             monkeypatch.delenv(name)

@@ -1,0 +1,1 @@
+"""Operator tools for RabbitMQ and NDB schemas. Agents never import them."""

@@ -1,0 +1,1 @@
+"""The framework for OCF resource agents: declarations, parameters, action dispatch and daemon management."""

@@ -1,4 +1,4 @@
-"""The base class of every agent: ONE declaration that metadata, dispatch, validation and the CIB generator read."""
+"""The base class of all agents. Its declaration drives the metadata, dispatch, validation and CIB generation."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ if TYPE_CHECKING:
 
 
 class Context:
-    """One call of one action on one instance: what Pacemaker said, and the machine it is said on.
+    """One invocation of an action on a resource instance.
 
-    *timeout* is the action's own, in seconds. *probe* is a monitor with interval 0: Pacemaker asks what is there,
-    on a node that may never have been meant to run it; *recurring* is one with another interval, and not one that
-    somebody asks for by hand. *node* is this node's cluster name, or empty when the caller
-    did not say.
+    Attributes:
+        instance: The resource id without a clone suffix.
+        timeout: The action's timeout in seconds.
+        depth, depth_given: OCF_CHECK_LEVEL, and whether the caller set it.
+        probe: A monitor with interval 0. It also runs on nodes where the service is not installed.
+        recurring: A monitor with a non-zero interval. A manual monitor is neither this nor a probe.
+        node: The local node name, or "" if the caller did not provide it.
     """
 
     __slots__ = ("action", "depth", "depth_given", "host", "instance", "log", "node", "probe", "recurring", "timeout")
@@ -52,10 +55,9 @@ class Context:
 
 
 class Agent:
-    """One OCF resource agent. A handler returns, or raises OcfError; it never prints and never exits.
+    """An OCF resource agent. Action handlers return or raise OcfError; they never print or exit.
 
-    An agent that reloads parameters declares the action ``reload-agent`` and defines ``reload``; one that wants
-    notifications declares ``notify`` and defines it.
+    To support ``reload-agent`` or ``notify``, declare the action and override :meth:`reload` or :meth:`notify`.
     """
 
     name: str
@@ -65,7 +67,7 @@ class Agent:
     actions: tuple[Action, ...] = ()
     # Agents that this one starts after, unless the topology file sets another order.
     starts_after: tuple[str, ...] = ()
-    # Meta attributes that the agent advises for its clone; a topology's own come before them.
+    # Recommended meta attributes for the clone. Those in the topology file take precedence.
     meta: tuple[tuple[str, str], ...] = ()
 
     def __init__(self, context: Context, params: Params) -> None:
@@ -86,19 +88,19 @@ class Agent:
         raise NotImplementedError
 
     def validate(self) -> None:
-        """Raise OcfError for what is wrong on *this* host: ERR_INSTALLED, ERR_ARGS or ERR_PERM."""
+        """Check this host's prerequisites. Raises OcfError with ERR_INSTALLED, ERR_ARGS or ERR_PERM."""
 
     def reload(self) -> None:
-        """Apply reloadable parameters to the running service. Those that only our own actions read need nothing."""
+        """Apply reloadable parameters to the running service. Those that only the agent reads need no action."""
 
     def reloaded(self) -> None:
-        """After a reload that succeeded. Must not raise."""
+        """Hook called after a successful reload. Must not raise."""
 
     def notify(self, event: str, nodes: tuple[str, ...]) -> None:
-        """*event* is 'pre-start', 'post-stop' and so on, on *nodes*; the result is ignored by Pacemaker."""
+        """Handle a clone notification such as 'pre-start' or 'post-stop' for *nodes*. Pacemaker ignores the result."""
 
     def node(self) -> str:
-        """This node's name in the cluster."""
+        """Return this node's name in the cluster."""
         return self.context.node or self.host.attributes.node()
 
     def may_change(self, change: str) -> bool:
@@ -125,7 +127,7 @@ class Agent:
 
     @classmethod
     def action_timeout(cls, name: str, depth: int) -> float:
-        """Seconds the declaration advises for an action; 20 for one it does not name."""
+        """Return the declared timeout of an action in seconds, or 20 if the action is not declared."""
         for action in cls.actions:
             if action.name == name and (action.depth or 0) == depth:
                 return action.timeout

@@ -1,4 +1,4 @@
-"""An agent whose service is a daemon in a session of its own: start, stop and monitor, done once for all of them."""
+"""Shared start, stop and monitor actions for agents that run a daemon in its own process session."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ if TYPE_CHECKING:
     from quorate.lib.system.port_block import PortBlock
 
 RUN_DIR = "/run/quorate"
-LOGS = "/var/log/quorate"
-# What the service gets of a stop's time to end by itself; the rest is for KILL and the proof.
-GENTLE = 0.7
-# Seconds for a service that is given up while it starts: it waits, and has nothing that it could save.
-GIVEN_UP = 8.0
-# How long a planned stop waits for the answers that clients are waiting for (s), and for a sign that any will come.
-DRAIN = 3.0
-SIGN_OF_LIFE = 1.0
-POLL = 0.2
+LOG_DIR = "/var/log/quorate"
+# Fraction of a stop's time allowed for exiting after SIGTERM. The rest is for SIGKILL and verification.
+GRACEFUL_SHARE = 0.7
+# Seconds for terminating a service whose start is aborted. It has no state to save yet.
+ABORT_TIMEOUT = 8.0
+# Seconds that a stop waits for open connections to finish, and for the health check that precedes this.
+DRAIN_TIMEOUT = 3.0
+DRAIN_CHECK_TIMEOUT = 1.0
+POLL_INTERVAL = 0.2
 # Seconds between checks for the first listening socket of a service. Clients that connect meanwhile are not rejected.
-LISTEN_POLL = 0.01
+LISTEN_POLL_INTERVAL = 0.01
 # Seconds that a start waits for a server that was started outside the agent.
 EXTERNAL_SERVER_TIMEOUT = 30.0
 # Fractions of a stop's remaining time: for the graceful handover, and for any other optional step.
@@ -35,7 +35,7 @@ BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Command:
-    """How the daemon is started. *log* is the service's own log file, whose last lines explain a failed start."""
+    """How to start the daemon. *log* is the service's own log file, which is quoted if the start fails."""
 
     __slots__ = ("argv", "cwd", "env", "log", "user")
 
@@ -56,75 +56,76 @@ class Command:
 
 
 class Daemon(Agent):
-    """Subclasses say how the service is started, which exchange proves it alive, and what an error means."""
+    """Base class for daemon agents. Subclasses implement at least :meth:`command` and :meth:`check_health`."""
 
-    # Parameters every daemon agent has are declared by each agent: binary, check_timeout.
+    # Every subclass must declare this parameter and check_timeout.
     binary_parameter = "binary"
-    # Helpers that a service leaves behind on purpose and that hold none of its work (Erlang's port mapper):
-    # alone they are not the service. A stop terminates them unless another program uses them.
+    # Names of helper processes that outlive the service by design, such as epmd. They do not count as a running
+    # service. A stop terminates them unless another program uses them.
     helpers: tuple[str, ...] = ()
     # Wrappers that would restart a manually started server after a stop has killed it.
     supervisors: tuple[str, ...] = ()
-    # Whether probe_service() connects to listens_on(), where another user's program could answer instead.
+    # Whether check_health() connects to listens_on(), where another user's program could answer instead.
     probes_tcp_port = True
-    # Whether the node's sentinel, where one runs, watches this service between two monitors.
+    # Whether to register the service with the local sentinel.
     watched = True
-    # What the service answers, or that it does not, may be its backend's doing: which, its monitor finds out, and the
-    # sentinel leaves everything but a refused connection to it.
+    # If true, a timeout or error response may be caused by a backend such as the database. The sentinel's check then
+    # fails only on a refused connection and leaves other errors to the monitor.
     errors_may_come_from_backend = False
-    # How many of the sentinel's looks, one a second, it takes to the next whole exchange: between two of them it only
-    # sees that connections are accepted. More than one for a service that logs every exchange, or works for it.
+    # Every Nth sentinel check (one per second) runs check_health(); the others only open a TCP connection. Increase it
+    # if the service logs each request or the check is expensive.
     full_check_every = 1
 
     _log_offsets: dict[str, int] = {}
     # Set during a start if the addresses to block are not known until the service listens.
-    _pending_gate: PortBlock | None = None
-    _looks = 0
-    _doubtful = True
-    # Set by every glance.
+    _pending_block: PortBlock | None = None
+    _check_count = 0
+    _needs_full_check = True
+    # Updated by sentinel_check().
     _healthy = False
 
-    # --- what a subclass says
+    # --- hooks for subclasses
 
     def command(self) -> Command:
+        """Return the command that runs the service in the foreground."""
         raise NotImplementedError
 
     def check_health(self, deadline: Deadline) -> None:
-        """One exchange with the service. Raises ProbeError."""
+        """Send one request to the service. Raises HealthCheckError."""
         raise NotImplementedError
 
     def prepare(self) -> None:
-        """Folders and files that the service needs before it starts."""
+        """Create the directories and files that the service needs before it starts."""
 
     def launch(self) -> None:
-        """Bring the service up; returns when it answers. The default starts the command and waits."""
+        """Start the service and wait until it is ready."""
         self.spawn(self.command())
         self._block_port_once_listening()
         self.wait_until_ready(self.deadline)
 
     def deep_check(self) -> None:
-        """A deep check (level 10 and up) of a service that answers. Raises OcfError, DEGRADED where it is so."""
+        """Run the depth-10 checks after :meth:`check_health` has passed. Raises OcfError, possibly with DEGRADED."""
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        """What a failed exchange means. A service whose backend is gone is DEGRADED: restarting it helps nobody."""
+        """Convert a failed health check to an OCF result. Use DEGRADED if a restart cannot help."""
         return OcfError(ERR_GENERIC, error.detail)
 
     def listens_on(self) -> tuple[str, int] | None:
-        """Where the service will listen, so that a stranger there is named before the start fails on it."""
+        """Return the service's TCP address, if it has one. A start fails early if another process listens there."""
         return None
 
     def port_block(self) -> PortBlock | None:
-        """What keeps clients away while the service boots, for one that listens before it can answer.
+        """Return the port block for a service that listens before it can serve requests.
 
-        It is closed only where the parameter ``block_port`` is set, and opened in any case.
+        It is applied only if the ``block_port`` parameter is true. Leftover rules are always removed.
         """
         return None
 
     def on_running(self) -> None:
-        """A probe found the service up: what must be published anew after Pacemaker itself was restarted."""
+        """Republish node attributes for a service that was found running, for example after a Pacemaker restart."""
 
     def mark_publish_pending(self) -> None:
-        """The service runs, and has not said so."""
+        """Record that the service is running but :meth:`on_running` has not succeeded yet."""
 
     def before_stop(self) -> None:
         """Prepare a graceful shutdown. An error or a timeout here is logged and does not fail the stop."""
@@ -140,37 +141,38 @@ class Daemon(Agent):
         """Return whether another program depends on the helpers. Called after the service has exited."""
         return False
 
-    # --- what the sentinel asks
+    # --- sentinel interface
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        """What is wrong with the service, by the shallow monitor's own exchange, or the empty string.
+        """Run the depth-0 health check for the sentinel and return why it failed.
 
-        Empty too for what a restart would not mend. Raises whatever goes wrong in the asking itself.
+        Returns "" if it passed or if a restart would not help. Local errors, such as running out of file descriptors,
+        are raised.
         """
-        # Whatever is asked on the way is asked within this look: the agent's own deadline was one action's.
+        # The sentinel reuses this object, so the original action deadline has expired.
         self.deadline = deadline
-        where = self.listens_on()
-        whole = self._doubtful or where is None or self._looks % self.full_check_every == 0
-        self._looks += 1
-        # What was wrong once is asked whole until it is right again.
-        self._doubtful = True
-        seen = self._exchange(deadline, None if whole else where)
-        self._doubtful = bool(seen)
-        return seen
+        endpoint = self.listens_on()
+        full = self._needs_full_check or endpoint is None or self._check_count % self.full_check_every == 0
+        self._check_count += 1
+        # After a failure or an exception, run full checks until one passes.
+        self._needs_full_check = True
+        problem = self._run_sentinel_check(deadline, None if full else endpoint)
+        self._needs_full_check = bool(problem)
+        return problem
 
     def is_healthy(self) -> bool:
-        """After a glance: whether the shallow monitor would find nothing to say or to do either."""
+        """Return whether, as of the last sentinel check, a depth-0 monitor would succeed and have no work to do."""
         return self._healthy
 
-    def _exchange(self, deadline: Deadline, where: tuple[str, int] | None) -> str:
-        """What is wrong with the service; only whether it accepts a connection at *where*, if that is given."""
+    def _run_sentinel_check(self, deadline: Deadline, endpoint: tuple[str, int] | None) -> str:
+        """Only connect to *endpoint* if it is given, otherwise run the full check. Return the failure, or ""."""
         try:
-            if where is None:
+            if endpoint is None:
                 self._check_health(deadline)
                 self._healthy = True
             else:
-                # That it accepts takes nothing back of what the last whole exchange found.
-                Connection(self.host, where, deadline).close()
+                # A successful connection does not override the result of the last full check.
+                Connection(self.host, endpoint, deadline).close()
         except HealthCheckError as error:
             self._healthy = False
             if not error.refused and self.errors_may_come_from_backend:
@@ -180,7 +182,7 @@ class Daemon(Agent):
             return error.detail
         return ""
 
-    # --- the actions
+    # --- OCF actions
 
     def validate(self) -> None:
         binary = self.params.text(self.binary_parameter)
@@ -188,7 +190,7 @@ class Daemon(Agent):
             raise OcfError(ERR_INSTALLED, f"{binary} is not installed on this host (parameter {self.binary_parameter})")
 
     def require_files(self, *parameters: str) -> None:
-        """Raise OcfError(ERR_ARGS) if a file that one of *parameters* names is not on this host."""
+        """Raise OcfError(ERR_ARGS) if a file named by one of *parameters* does not exist."""
         for name in parameters:
             path = self.params.text(name)
             if not self.host.files.exists(path):
@@ -198,22 +200,23 @@ class Daemon(Agent):
         record = self.pid_record()
         process = processes.read_recorded_process(self.host, record) if record else None
         if process is None:
-            process = self._adopt_external_server() or self._without_main(record)
+            process = self._adopt_external_server() or self._find_unrecorded_main(record)
             if process is None:
                 return NOT_RUNNING
         if process.stopped:
-            raise OcfError(ERR_GENERIC, f"{process.comm} (pid {process.pid}) is held stopped by a signal")
+            raise OcfError(ERR_GENERIC, f"{process.comm} (pid {process.pid}) is suspended by SIGSTOP or a debugger")
         try:
             self._check_health(self.check_deadline())
         except HealthCheckError as error:
-            found = self.diagnose(error)
-            if self.context.probe and found.rc == DEGRADED:
-                # To Pacemaker it runs: no start comes that would say so, or take away the rule of one that was killed.
+            diagnosis = self.diagnose(error)
+            if self.context.probe and diagnosis.rc == DEGRADED:
+                # Pacemaker treats a degraded resource as running, so no start will follow to publish its state or to
+                # remove the port block of an interrupted start.
                 self.mark_publish_pending()
-                gate = self.port_block()
-                if gate is not None:
-                    gate.open(self.deadline)
-            raise found from None
+                block = self.port_block()
+                if block is not None:
+                    block.remove(self.deadline)
+            raise diagnosis from None
         if self.context.probe:
             self.announce_running()
         elif self.watched and not self.host.files.exists(self.watch_path()):
@@ -223,7 +226,7 @@ class Daemon(Agent):
         return SUCCESS
 
     def start(self) -> None:
-        self._withdraw()
+        self._unregister()
         record = self.pid_record()
         if record and processes.read_recorded_process(self.host, record):
             self.log.info("start: the service is running already")
@@ -238,39 +241,39 @@ class Daemon(Agent):
                 raise OcfError(ERR_GENERIC, f"{reason}: {error.reason}") from None
             self.announce_running()
             return
-        left = self.service_processes(record)
-        if left:
-            self.log.warning(f"start: ending what an earlier instance left: {processes.describe(left)}")
+        remaining = self.service_processes(record)
+        if remaining:
+            self.log.warning(f"start: terminating leftover processes: {processes.describe(remaining)}")
             self._terminate(record)
         self.require_datadir_unused()
-        where = self.listens_on()
-        if where and accepts(self.host, where, 1.0):
+        endpoint = self.listens_on()
+        if endpoint and accepts(self.host, endpoint, 1.0):
             raise OcfError(
                 ERR_GENERIC,
-                f"port {where[1]} on {where[0]} is already served by a process that is not this resource's",
+                f"port {endpoint[1]} on {endpoint[0]} is already in use by another process",
             )
         self.host.files.make_dir(RUN_DIR, 0o700)
-        self.host.files.make_dir(LOGS, 0o750)
+        self.host.files.make_dir(LOG_DIR, 0o750)
         try:
             self.prepare()
         except KeyError as error:
             raise OcfError(ERR_INSTALLED, f"there is no such user on this host: {error}") from None
-        gate = self.port_block()
-        if gate is not None:
-            gate.open(self.deadline)
-        if gate is None or not self.params.flag("block_port"):
+        block = self.port_block()
+        if block is not None:
+            block.remove(self.deadline)
+        if block is None or not self.params.flag("block_port"):
             self.launch()
         else:
-            if not gate.close(self.deadline):
-                self._pending_gate = gate
+            if not block.apply(self.deadline):
+                self._pending_block = block
             try:
                 self.launch()
             finally:
-                opened = gate.open(self.deadline)
-            if not opened:
-                # A service that is up and lets nobody in is worse than one that is seen to have failed.
+                unblocked = block.remove(self.deadline)
+            if not unblocked:
+                # Clients cannot connect, and the monitor would not notice because it uses the loopback interface.
                 raise OcfError(
-                    ERR_GENERIC, "the service is up, but the rule that keeps clients away could not be taken away"
+                    ERR_GENERIC, "cannot remove the port block, so clients are rejected: check 'iptables -S INPUT'"
                 )
         self._save_worker_uids()
         self._register()
@@ -281,28 +284,28 @@ class Daemon(Agent):
 
         Subclasses extend :meth:`before_stop` and :meth:`after_stop`, never this method.
         """
-        # Before anything else: from here on an end is no failure.
-        self.best_effort("notifying the sentinel", self._withdraw)
+        # Unregister first, so that the sentinel does not report the exit as a failure.
+        self.best_effort("notifying the sentinel", self._unregister)
         if self._main_process() is None:
             self.best_effort("recording an external server", self._adopt_external_server)
         record = self.pid_record()
         was_running = bool(record) or any(p.comm not in self.helpers for p in self.service_processes(None))
         self.best_effort("preparing the shutdown", self.before_stop, HANDOVER_SHARE)
-        gate = self.port_block()
-        if gate is not None:
-            self.best_effort("draining connections", lambda: self._let_clients_finish(gate, record))
+        block = self.port_block()
+        if block is not None:
+            self.best_effort("draining connections", lambda: self._drain_connections(block, record))
         try:
             self._terminate(record)
         finally:
-            if gate is not None:
-                self.best_effort("unblocking the port", lambda: gate.open(self.deadline), 1.0)
+            if block is not None:
+                self.best_effort("unblocking the port", lambda: block.remove(self.deadline), 1.0)
         self.best_effort("removing the pid file", self._remove_record)
         self.best_effort("cleaning up", lambda: self.after_stop(was_running=was_running))
 
     def reloaded(self) -> None:
         self._register()
 
-    # --- the parts they are made of
+    # --- helpers
 
     def best_effort(self, description: str, step: Callable[[], object], share: float = STEP_SHARE) -> None:
         """Run *step* for at most *share* of the remaining time. Log any failure instead of raising it."""
@@ -316,7 +319,7 @@ class Daemon(Agent):
         return self.params.text("user") if any(p.name == "user" for p in self.parameters) else "root"
 
     def data_users(self) -> list[Process]:
-        """Return the processes beside which no server may be started."""
+        """Return the processes whose use of the data directory must prevent a start."""
         return self.servers_on_data()
 
     def require_datadir_unused(self) -> None:
@@ -378,18 +381,18 @@ class Daemon(Agent):
         self.host.files.remove(self._worker_uids_path())
 
     def _check_health(self, deadline: Deadline) -> None:
-        """Probe the service. Raises ProbeError, also if the answer came from another account's socket."""
+        """Run the health check. Raises HealthCheckError, also if the response came from another account's socket."""
         try:
             self.check_health(deadline)
         finally:
             self._require_own_listener()
 
     def _require_own_listener(self) -> None:
-        where = self.listens_on() if self.probes_tcp_port else None
-        record = self.pid_record() if where else None
-        if where is None or record is None:
+        endpoint = self.listens_on() if self.probes_tcp_port else None
+        record = self.pid_record() if endpoint else None
+        if endpoint is None or record is None:
             return
-        address, port = where
+        address, port = endpoint
         listeners = self.host.listeners(port)
         # The kernel prefers an exact address to the wildcard.
         owners = {each.uid for each in listeners if each.address == address}
@@ -400,68 +403,70 @@ class Daemon(Agent):
             )
 
     def _block_port_once_listening(self) -> None:
-        gate, where = self._pending_gate, self.listens_on()
-        while gate and where and not self.deadline.passed() and (main := self._main_process()):
-            if accepts(self.host, where, self.deadline.at_most(1.0)):
-                gate.close(self.deadline, main.pid)
+        block, endpoint = self._pending_block, self.listens_on()
+        while block and endpoint and not self.deadline.passed() and (main := self._main_process()):
+            if accepts(self.host, endpoint, self.deadline.at_most(1.0)):
+                block.apply(self.deadline, main.pid)
                 return
-            self.host.clock.sleep(LISTEN_POLL)
+            self.host.clock.sleep(LISTEN_POLL_INTERVAL)
 
-    def _let_clients_finish(self, gate: PortBlock, record: PidRecord | None) -> None:
-        """Refuse new clients, and wait until those who are connected have gone; not if nobody would answer them."""
+    def _drain_connections(self, block: PortBlock, record: PidRecord | None) -> None:
+        """Block new connections and wait for the open ones to finish, unless the service is unresponsive."""
         process = processes.read_recorded_process(self.host, record) if record else None
         if process is None or process.stopped or not self.params.flag("block_port"):
             return
         try:
-            self.check_health(Deadline(self.host.clock, self.deadline.at_most(SIGN_OF_LIFE)))
+            self.check_health(Deadline(self.host.clock, self.deadline.at_most(DRAIN_CHECK_TIMEOUT)))
         except HealthCheckError:
             return
-        gate.close(self.deadline.share(0.1), process.pid)
-        left = gate.drain(Deadline(self.host.clock, self.deadline.at_most(DRAIN)))
-        if left:
-            self.log.info(f"stop: {left} connections had not ended after {DRAIN:.0f} s")
+        block.apply(self.deadline.share(0.1), process.pid)
+        remaining = block.drain(Deadline(self.host.clock, self.deadline.at_most(DRAIN_TIMEOUT)))
+        if remaining:
+            self.log.info(f"stop: {remaining} connections were still open after {DRAIN_TIMEOUT:.0f} s")
 
     def announce_running(self) -> None:
-        """The service was found up by an action that did not start it."""
-        gate = self.port_block()
-        if gate is not None:
-            # A start that was killed leaves its rule; whoever finds the service serving lets the clients in.
-            gate.open(self.deadline)
+        """Unblock the port, publish the state and register with the sentinel for a service that was found running."""
+        block = self.port_block()
+        if block is not None:
+            # An interrupted start may have left its port block behind.
+            block.remove(self.deadline)
         try:
             self.on_running()
         except (OcfError, HealthCheckError) as error:
-            # No reason to call a serving service failed: Pacemaker itself may only just be starting.
-            self.log.warning(f"{self.context.action}: the cluster could not be told that the service runs: {error}")
+            # Do not fail a working service for this: Pacemaker itself may still be starting.
+            self.log.warning(f"{self.context.action}: cannot publish the running state as a node attribute: {error}")
             self.mark_publish_pending()
         self._register()
 
     def watch_path(self) -> str:
-        """Where the sentinel reads what to watch."""
+        """Return the path of this instance's watch record for the sentinel."""
         return f"{RUN_DIR}/sentinel/{self.context.instance}"
 
     def _register(self) -> None:
-        """From now on the sentinel watches the running service. Never raises."""
+        """Make the sentinel watch the running service. Never raises."""
         record = self.pid_record() if self.watched else None
         if record:
-            from quorate.lib.ocf import sentinel_client as watched
+            from quorate.lib.ocf import sentinel_client
 
-            watched.register(self, record, RUN_DIR)
+            sentinel_client.register(self, record, RUN_DIR)
 
-    def _withdraw(self) -> None:
-        """From now on nothing that happens to the service is a failure to the sentinel. Never raises."""
+    def _unregister(self) -> None:
+        """Make the sentinel stop watching the service. Never raises."""
         if self.watched:
-            from quorate.lib.ocf import sentinel_client as watched
+            from quorate.lib.ocf import sentinel_client
 
-            watched.withdraw(self, RUN_DIR)
+            sentinel_client.unregister(self.context, RUN_DIR)
 
     def record_path(self) -> str:
+        """Return the path of the pid file."""
         return f"{RUN_DIR}/{self.context.instance}.pid"
 
     def output_path(self) -> str:
-        """Where the daemon's own standard output and error go."""
-        return f"{LOGS}/{self.context.instance}.out"
+        """Return the file that receives the daemon's stdout and stderr."""
+        return f"{LOG_DIR}/{self.context.instance}.out"
 
     def pid_record(self) -> PidRecord | None:
+        """Read the pid file. Return None if it is missing or invalid."""
         try:
             return PidRecord.decode(self.host.files.read(self.record_path()))
         except OSError:
@@ -481,10 +486,11 @@ class Daemon(Agent):
         )
 
     def check_deadline(self) -> Deadline:
+        """Return the deadline for one health check: ``check_timeout``, limited by the action's remaining time."""
         return Deadline(self.host.clock, self.deadline.at_most(self.params.seconds("check_timeout")))
 
     def spawn(self, command: Command) -> None:
-        """Start the daemon and write down who it is."""
+        """Start the daemon and write its pid file, without waiting for it to be ready. Raises OcfError."""
         self.require_datadir_unused()
         self._log_offsets = {path: self.host.files.size(path) for path in (self.output_path(), command.log) if path}
         env = {"PATH": BASE_PATH, "LANG": "C.UTF-8", TAG: self.context.instance, **command.env}
@@ -500,25 +506,25 @@ class Daemon(Agent):
         self.log.info(f"start: {command.argv[0]} started as pid {pid}")
 
     def wait_until_ready(self, deadline: Deadline) -> None:
-        """Wait until the service answers. Raises OcfError with what was awaited and seen, and the last log lines."""
+        """Wait until the health check passes. Raises OcfError, quoting the service's log, on timeout or exit."""
         while True:
-            seen = self.startup_problem()
-            if not seen:
+            problem = self.startup_problem()
+            if not problem:
                 return
             if deadline.passed():
                 raise OcfError(
                     ERR_GENERIC,
-                    f"waited {deadline.length:.0f} s for an answer, but {seen}{self.log_tail()}",
+                    f"service not ready after {deadline.length:.0f} s: {problem}{self.log_tail()}",
                 )
-            self.host.clock.sleep(min(POLL, deadline.remaining() + 0.01))
+            self.host.clock.sleep(min(POLL_INTERVAL, deadline.remaining() + 0.01))
 
     def startup_problem(self) -> str:
-        """Empty when the service answers, else what was seen. Raises OcfError when its process is gone."""
+        """Return why the service is not ready, or "" if it is ready or degraded. Raises OcfError if it has exited."""
         record = self.pid_record()
         if record is None or processes.read_recorded_process(self.host, record) is None:
             status = self.host.ended(record.pid) if record else None
             how = "" if status is None else f" with status {status}" if status >= 0 else f" on signal {-status}"
-            raise OcfError(ERR_GENERIC, f"the service ended while starting{how}{self.log_tail()}")
+            raise OcfError(ERR_GENERIC, f"the service exited during startup{how}{self.log_tail()}")
         try:
             self._check_health(self.check_deadline())
         except HealthCheckError as error:
@@ -532,12 +538,12 @@ class Daemon(Agent):
         return []
 
     def log_tail(self) -> str:
-        """The last line that the service logged, for a reason; more of them go to our own log.
+        """Copy the service's last log lines to our log, and return the last one as a suffix for an exit reason.
 
-        crm_mon shows some 130 characters of a reason: what it ends on is lost.
+        It goes at the end because crm_mon truncates exit reasons to about 130 characters.
         """
         lines: list[str] = []
-        # Only what was written since the start: a line of last week explains nothing.
+        # Ignore lines from before this start.
         for path in (self.output_path(), self.command().log):
             if path:
                 lines += self.host.files.tail(path, 5, self._log_offsets.get(path, 0))
@@ -552,8 +558,8 @@ class Daemon(Agent):
         return f"; last log line: {lines[-1].strip()[:200]}"
 
     def abort_start(self) -> None:
-        """End what this start has begun, because it waits in vain."""
-        self._terminate(self.pid_record(), Deadline(self.host.clock, self.deadline.at_most(GIVEN_UP)))
+        """Terminate the processes of a start that cannot complete."""
+        self._terminate(self.pid_record(), Deadline(self.host.clock, self.deadline.at_most(ABORT_TIMEOUT)))
 
     def _terminate(self, record: PidRecord | None, deadline: Deadline | None = None) -> None:
         until = deadline or self.deadline
@@ -564,28 +570,31 @@ class Daemon(Agent):
             found[:] = self.service_processes(record, found)
             return [process for process in found if (process.comm in self.helpers) == helpers]
 
-        def end_unused_helpers() -> None:
+        def terminate_unused_helpers() -> None:
             for helper in found:
                 if helper.stopped:
                     self.host.kill(helper.pid, processes.SIGCONT)
             if not self.helpers_in_use():
-                processes.end(self.host, lambda: find(helpers=True), 0, until.share(STEP_SHARE), GENTLE)
+                processes.terminate(self.host, lambda: find(helpers=True), 0, until.share(STEP_SHARE), GRACEFUL_SHARE)
 
-        processes.end(self.host, lambda: find(helpers=False), record.pid if record else 0, until, GENTLE)
+        processes.terminate(self.host, lambda: find(helpers=False), record.pid if record else 0, until, GRACEFUL_SHARE)
         if found:
-            self.best_effort("terminating helper processes", end_unused_helpers)
+            self.best_effort("terminating helper processes", terminate_unused_helpers)
 
-    def _without_main(self, record: PidRecord | None) -> Process | None:
-        """No recorded main process lives. None if nothing else does either; raises if remains do.
+    def _find_unrecorded_main(self, record: PidRecord | None) -> Process | None:
+        """Search for the service's processes when the recorded main process does not exist.
 
-        With no record at all (a wiped ``/run``), a tagged daemon is taken up again: it serves, so it is running.
+        Return None if there are none.
+
+        If the pid file was lost, for example because ``/run`` was wiped, adopt and return the oldest session leader.
+        Otherwise the processes are orphans, and OcfError is raised.
         """
-        left = [p for p in self.service_processes(record) if p.comm not in self.helpers]
-        if not left:
+        remaining = [p for p in self.service_processes(record) if p.comm not in self.helpers]
+        if not remaining:
             return None
-        leaders = [p for p in left if p.session == p.pid and not p.dead]
+        leaders = [p for p in remaining if p.session == p.pid and not p.dead]
         if record is None and leaders:
             leader = min(leaders, key=lambda p: p.start)
             self._adopt(leader, "its pid file was lost")
             return leader
-        raise OcfError(ERR_GENERIC, f"the main process is gone, but {processes.describe(left)} is left")
+        raise OcfError(ERR_GENERIC, f"the main process has exited, leaving orphans: {processes.describe(remaining)}")

@@ -1,7 +1,4 @@
-"""What an agent declares about itself: parameters and actions.
-
-One declaration is read by the metadata renderer, the dispatcher, the validation and the CIB generator.
-"""
+"""Declarations of an agent's parameters and actions."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ if TYPE_CHECKING:
 
     ParameterType = Literal["string", "integer", "boolean", "time", "select"]
 
-SHALLOW_BESIDE_SENTINEL, DEEP_BESIDE_SENTINEL = 30, 60
+WATCHED_INTERVAL, WATCHED_DEEP_INTERVAL = 30, 60
 
 
 class Parameter:
@@ -77,12 +74,14 @@ class Parameter:
 
 
 class Action:
-    """One action of an agent, with the least timeout that the agent advises (seconds).
+    """An action of an agent. Times are in seconds.
 
-    Only ``monitor`` has an ``interval`` (seconds) and a ``depth`` (``OCF_CHECK_LEVEL``). ``watched_interval`` is the
-    interval (seconds) on a node whose sentinel notices failures by itself, so that polling is only the net below it:
-    30 for a shallow monitor and 60 for a deep one unless the agent says otherwise, and never more often than without.
-    ``on_fail`` is what Pacemaker shall do when the action fails, where its own choice would be too much.
+    Attributes:
+        timeout: The recommended minimum timeout.
+        interval, depth: The interval and OCF_CHECK_LEVEL of a monitor.
+        watched_interval: The monitor interval if the sentinel is enabled and polling is only a fallback. Defaults to 30
+            at depth 0 and 60 otherwise, but not less than *interval*.
+        on_fail: The operation's ``on-fail`` value, if Pacemaker's default is too drastic.
     """
 
     __slots__ = ("depth", "interval", "name", "on_fail", "role", "timeout", "watched_interval")
@@ -105,5 +104,5 @@ class Action:
         self.role = role
         self.on_fail = on_fail
         if interval is not None and watched_interval is None:
-            watched_interval = max(interval, DEEP_BESIDE_SENTINEL if depth else SHALLOW_BESIDE_SENTINEL)
+            watched_interval = max(interval, WATCHED_DEEP_INTERVAL if depth else WATCHED_INTERVAL)
         self.watched_interval = watched_interval

@@ -1,4 +1,4 @@
-"""From the words Pacemaker calls an agent with to its handler, and back to an exit code and one reason."""
+"""Dispatch an OCF invocation to the agent's handler, and convert the result to an exit code and exit reason."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ MAX_TIMEOUT_MS = 2**31 - 1
 
 
 def usage(agent: type[Agent]) -> str:
-    """The one line that a wrong call is answered with."""
+    """Return the agent's usage line."""
     return f"usage: {agent.name} {{{'|'.join(dict.fromkeys(action.name for action in agent.actions))}}}"
 
 
 def api_version(environ: dict[str, str]) -> str:
-    """Which OCF API the caller speaks.
+    """Return the OCF API version that the caller expects, by default 1.1.
 
-    Pacemaker says so. ocf-tester does not, and lints against the 1.0 document type; it is the one caller that sets
-    an action's timeout without a version. Anybody else reads 1.1.
+    Pacemaker sets the version. ocf-tester does not, but validates against the 1.0 DTD. It is recognised as the only
+    caller that sets an action timeout without a version.
     """
     minor = environ.get("OCF_RA_VERSION_MINOR", "")
     if minor == "0" or (not minor and f"{META}timeout" in environ):
@@ -58,12 +58,12 @@ def require_utf8(agent: type[Agent], given: dict[str, str]) -> None:
 
 
 def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> Context:
-    """What *environ* says about this call. Raises OcfError(ERR_ARGS) for numbers that are none."""
+    """Build the Context from the OCF environment. Raises OcfError(ERR_ARGS) if OCF_CHECK_LEVEL is invalid."""
     interval = environ.get(f"{META}interval", "")
     probe = action == "monitor" and interval == "0"
     depth_text = environ.get("OCF_CHECK_LEVEL", "") or "0"
     if action not in ("monitor", "validate-all"):
-        # Only these have levels; a stop must not fail for a word that does not concern it.
+        # Other actions have no check level. In particular, an invalid one must not fail a stop.
         depth_text = "0"
     if not (depth_text.isascii() and depth_text.isdecimal() and len(depth_text) < 10):
         if not probe:
@@ -78,7 +78,7 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
     return Context(
         host,
         Log(f"{agent.name}({instance})" if is_valid_name(instance) else agent.name, environ),
-        # An anonymous clone's instances are 'name:0', 'name:1'; on its node each is just the service.
+        # Drop the clone suffix in 'name:0': an anonymous clone has only one instance per node.
         instance=instance.partition(":")[0],
         action=action,
         timeout=seconds,
@@ -91,9 +91,9 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
 
 
 def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
-    """Run one action; returns its code, or raises what the handler raised."""
+    """Validate the *given* parameters, run the action and return its code. Exceptions propagate."""
     action = context.action
-    # OCF 1.1: validate-all at check level 0 judges what can be judged on any host; unset means the whole check.
+    # OCF 1.1: validate-all at check level 0 runs only host-independent checks. Without a level, it runs all.
     parameters_only = action == "validate-all" and context.depth_given and context.depth == 0
     lenient = context.probe or action in ("stop", "notify")
     if not is_valid_name(context.instance):
@@ -127,7 +127,7 @@ def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
 
 
 def main(agent: type[Agent], argv: list[str], environ: dict[str, str], host: Host, version: str) -> int:
-    """Run the action named in *argv*; returns the exit code. Writes metadata to stdout, one reason to stderr."""
+    """Run the action in *argv* and return the exit code. Metadata goes to stdout, the exit reason to stderr."""
     action = argv[0] if len(argv) == 1 else ""
     if action == "meta-data":
         from quorate.lib.ocf.metadata import render
@@ -142,13 +142,13 @@ def main(agent: type[Agent], argv: list[str], environ: dict[str, str], host: Hos
         return ERR_UNIMPLEMENTED
     rc, reason = call(agent, action, environ, host)
     if reason:
-        # The one line that Pacemaker shows in crm_mon.
+        # Pacemaker shows this line in crm_mon.
         sys.stderr.write("ocf-exit-reason:" + " ".join(reason.split()) + "\n")
     return rc
 
 
 def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> tuple[Rc, str]:
-    """Run *action* as *environ* (``OCF_RESKEY_*``) says; the code, and the reason where there is one."""
+    """Run *action* in the OCF environment *environ*. Log any error, and return the code and redacted exit reason."""
     given = {key[len(PREFIX) :]: value for key, value in environ.items() if key.startswith(PREFIX)}
     log = Log(agent.name, environ)
     try:
@@ -166,8 +166,8 @@ def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -
         import traceback
 
         log.error(f"{action}: unexpected {type(error).__name__}\n{traceback.format_exc()}")
-        what = _redact(f"{type(error).__name__}: {error}")
-        return ERR_GENERIC, f"internal error in {action}: {what}; the traceback is in the log"
+        summary = _redact(f"{type(error).__name__}: {error}")
+        return ERR_GENERIC, f"internal error in {action}: {summary}; the traceback is in the log"
 
 
 def _redact(reason: str) -> str:
@@ -177,7 +177,7 @@ def _redact(reason: str) -> str:
 
 
 def run(agent: type[Agent], argv: list[str], version: str) -> int:
-    """The entry point of the launcher: this process's environment on this machine."""
+    """Run an action on the real host with this process's environment. This is the launcher's entry point."""
     from quorate.lib.system.host import RealHost
 
     os.environ.setdefault("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")

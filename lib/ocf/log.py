@@ -1,7 +1,7 @@
-"""Logging as the cluster expects it: syslog, and the cluster's log file (``HA_debuglog`` for debug, where it is set).
+"""Logging to syslog and to the cluster's log file. Debug messages go to ``HA_debuglog`` if that is set.
 
-The ``logging`` package costs more than an interpreter start; this is what an agent needs of it.
-Recognisable secrets are redacted, because messages quote the logs and error output of services.
+The ``logging`` package is avoided because importing it costs more than starting the interpreter. Recognisable secrets
+are redacted, because messages quote the logs and error output of services.
 """
 
 from __future__ import annotations
@@ -11,17 +11,14 @@ import time
 
 from quorate.lib.system.files import open_log
 
-# OCF's name, the one that Pacemaker 2 sets for agents, and Pacemaker's own.
+# Variables that name the log file: the OCF one, the one that Pacemaker 2 sets for agents, and Pacemaker's own.
 NAMES = ("HA_logfile", "HA_LOGFILE", "PCMK_logfile")
 DEBUG_NAMES = ("HA_debuglog", "HA_DEBUGLOG")
 DEBUG = 7
 
 
 class Log:
-    """Writes one line per message: to syslog, and to the cluster's log file.
-
-    Never raises: a full disk must not keep a service from being stopped.
-    """
+    """A logger that never raises, because a full disk must not prevent a stop."""
 
     __slots__ = ("environ", "name")
 
@@ -42,24 +39,24 @@ class Log:
         if self.environ.get("HA_debug", "0") not in ("", "0"):
             self._write(DEBUG, "DEBUG", message)
 
-    def _write(self, level: int, word: str, message: str) -> None:
+    def _write(self, level: int, label: str, message: str) -> None:
         import syslog
 
         from quorate.lib.redact import redact
 
-        # What was read from a file may hold what UTF-8 cannot say.
+        # Text from files can contain surrogates and NUL, which syslog rejects.
         message = redact(message).encode("utf-8", "backslashreplace").decode().replace("\0", "\\0")
         syslog.openlog(self.name, syslog.LOG_PID, syslog.LOG_DAEMON)
         for line in message.splitlines():
-            syslog.syslog(level, f"{word}: {line}")
+            syslog.syslog(level, f"{label}: {line}")
         names = (*DEBUG_NAMES, *NAMES) if level == DEBUG else NAMES
         path = next((self.environ[name] for name in names if self.environ.get(name)), "")
         if not path or path == "none":
             return
         stamp = time.strftime("%b %d %H:%M:%S")
-        text = "".join(f"{stamp} {self.name}[{os.getpid()}] {word}: {line}\n" for line in message.splitlines())
+        text = "".join(f"{stamp} {self.name}[{os.getpid()}] {label}: {line}\n" for line in message.splitlines())
         try:
-            # Not created here: a log file that the cluster does not keep is not ours to make.
+            # Never create the file: it belongs to the cluster.
             fd = open_log(path)
         except OSError:
             return

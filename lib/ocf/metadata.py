@@ -1,4 +1,4 @@
-"""The XML that ``meta-data`` prints, rendered from the declaration: OCF 1.1, or 1.0 for tools that know no other."""
+"""Render the XML for the ``meta-data`` action, as OCF 1.1 or, for older tools, OCF 1.0."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.ocf.declare import Parameter
 
-# OCF 1.0's document type lists the actions it knows; the reload of parameters came with 1.1.
+# The OCF 1.0 DTD rejects these action names.
 ACTIONS_SINCE_1_1 = ("reload-agent",)
 
 
 def escape(text: str) -> str:
-    """*text* as XML character data or a double-quoted attribute value."""
+    """Escape *text* for XML character data or a double-quoted attribute value."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace('"', "&quot;")
 
 
 def render(agent: type[Agent], version: str, api: str = "1.1") -> str:
-    """The metadata document of *agent* for the OCF resource-agent API *api* ("1.1" or "1.0")."""
-    old = api == "1.0"
+    """Return the metadata of *agent* for OCF resource agent API version *api* ("1.1" or "1.0")."""
+    legacy = api == "1.0"
     # No encoding here: crmsh parses the document from a decoded string, and lxml refuses one that names its encoding.
     lines = ['<?xml version="1.0"?>']
-    if old:
+    if legacy:
         lines.append('<!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">')
     lines += [
         f'<resource-agent name="{escape(agent.name)}" version="{escape(version)}">',
@@ -31,10 +31,10 @@ def render(agent: type[Agent], version: str, api: str = "1.1") -> str:
         "<parameters>",
     ]
     for parameter in agent.parameters:
-        lines += _parameter(parameter, old)
+        lines += _parameter(parameter, legacy)
     lines += ["</parameters>", "<actions>"]
     for action in agent.actions:
-        if old and action.name in ACTIONS_SINCE_1_1:
+        if legacy and action.name in ACTIONS_SINCE_1_1:
             continue
         attributes = f'name="{action.name}" timeout="{action.timeout}s"'
         if action.interval is not None:
@@ -48,17 +48,17 @@ def render(agent: type[Agent], version: str, api: str = "1.1") -> str:
     return "\n".join(lines)
 
 
-def _parameter(parameter: Parameter, old: bool) -> list[str]:
+def _parameter(parameter: Parameter, legacy: bool) -> list[str]:
     attributes = f'name="{escape(parameter.name)}" required="{int(parameter.required)}"'
-    if old:
+    if legacy:
         attributes += f' unique="{int(bool(parameter.unique_group))}"'
     else:
         if parameter.unique_group:
             attributes += f' unique-group="{escape(parameter.unique_group)}"'
         attributes += f' reloadable="{int(parameter.reloadable)}"'
-    # 1.1 has no type for a time; 1.0 has none for a selection.
+    # OCF 1.1 has no "time" type, and OCF 1.0 has no "select" type.
     kind = parameter.type
-    if (kind == "time" and not old) or (kind == "select" and old):
+    if (kind == "time" and not legacy) or (kind == "select" and legacy):
         kind = "string"
     content = f'type="{kind}"'
     if parameter.default is not None:

@@ -1,4 +1,4 @@
-"""Typed reading of ``OCF_RESKEY_*``: a bad value is refused with one sentence that names the parameter."""
+"""Validation of ``OCF_RESKEY_*`` parameters and typed access to them."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ UNITS = {
 
 
 def parse_time(text: str) -> float:
-    """Seconds of ``10``, ``10s``, ``500ms``, ``2m``, ``1h``; ValueError if it is none of these."""
+    """Convert a duration such as ``10``, ``10s``, ``500ms``, ``2m`` or ``1h`` to seconds. Raises ValueError."""
     digits = text.rstrip("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")
     unit = text[len(digits) :].strip().lower()
-    # float() would also take 'nan', '1e3' or '1_0'; none of these is a duration that an operator means.
+    # float() alone would also accept 'nan', '1e3' and '1_0'.
     if unit not in UNITS or not digits.replace(".", "", 1).isdecimal():
         raise ValueError(text)
     return float(digits) * UNITS[unit]
 
 
 def problem_with(parameter: Parameter, text: str) -> str:
-    """What is wrong with *text* as a value of *parameter*, or the empty string."""
+    """Return why *text* is not a valid value of *parameter*, or "" if it is valid."""
     kind = parameter.type
     if kind == "integer":
         body = text[1:] if text[:1] in ("+", "-") else text
-        # Python itself refuses to read thousands of digits; no parameter has more than a few.
+        # Limit the length, because int() raises ValueError for thousands of digits.
         if not (body.isascii() and body.isdecimal() and len(body) < 20):
             from quorate.lib.redact import redact
 
@@ -65,19 +65,23 @@ def _out_of_range(parameter: Parameter, value: float, text: str, unit: str = "")
 
 
 class Params:
-    """The instance's parameters: the given values, else the defaults; typed on reading."""
+    """The parameter values of a resource instance, with defaults applied.
+
+    Attributes:
+        given: The explicitly configured values that are in effect.
+        ignored: A message for each invalid value that was replaced.
+    """
 
     __slots__ = ("_declared", "_values", "given", "ignored")
 
     def __init__(
         self, declared: tuple[Parameter, ...], given: dict[str, str], *, lenient: bool = False, tolerant: bool = False
     ) -> None:
-        """*lenient* (stop and probes) falls back to the default where a given value cannot be used.
+        """Validate *given*. Raises OcfError(ERR_CONFIGURED) for an invalid or missing value.
 
-        *tolerant* does so for reloadable parameters: for ERR_CONFIGURED Pacemaker stops a service on all nodes, which
-        is too much for one that can be changed while the service runs. What was given and could be used stays in
-        *given*, and *ignored* says what was wrong with the others. Raises OcfError(ERR_CONFIGURED) for a bad or missing
-        value otherwise.
+        With *lenient*, used for stops and probes, such values are replaced by their default or safest value instead.
+        *tolerant* does that only for reloadable parameters: ERR_CONFIGURED stops the resource on all nodes, which is
+        too drastic for a value that can be corrected while it runs.
         """
         self._declared = {p.name: p for p in declared}
         self._values: dict[str, str] = {}
@@ -90,10 +94,10 @@ class Params:
                 raise OcfError(ERR_CONFIGURED, f"parameter {parameter.name} {problem}")
             if problem and parameter.safest is not None:
                 self.ignored.append(f"parameter {parameter.name} {problem}; using the safest value, {parameter.safest}")
-                # Those who pass the given values on, as to the sentinel, must not fall back to the default either.
+                # Store it in self.given, so that the sentinel also uses the safest value and not the default.
                 text, problem = parameter.safest, ""
             if problem:
-                self.ignored.append(f"parameter {parameter.name} {problem}; its default is in force")
+                self.ignored.append(f"parameter {parameter.name} {problem}; using the default")
             if not text or problem:
                 if parameter.required and not lenient:
                     raise OcfError(ERR_CONFIGURED, f"parameter {parameter.name} is required and has no value")

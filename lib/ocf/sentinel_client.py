@@ -1,55 +1,55 @@
-"""Tells the node's sentinel what runs, and what is about to end on purpose.
+"""Register a service with the local sentinel after a start, and unregister it before a planned stop.
 
-The sentinel only makes things faster. Whatever goes wrong here costs that speed and nothing else: nothing raises, and
-a sentinel that is not there or does not answer is waited for half a second and not mentioned.
+The sentinel only speeds up failure detection, so nothing here raises an exception. A sentinel that is absent or does
+not respond within half a second is silently ignored.
 """
 
 from __future__ import annotations
 
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import OcfError
-from quorate.lib.sentinel.records import Watched
+from quorate.lib.sentinel.records import WatchRecord
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.ocf.daemon import Daemon
+    from quorate.lib.ocf.agent import Agent, Context
     from quorate.lib.system.process import PidRecord
 
-# Seconds for the whole conversation. The daemon's main loop answers, which never waits for anything.
-PATIENCE = 0.5
+# Seconds for a request and its reply. The sentinel replies from its event loop, which never blocks.
+REQUEST_TIMEOUT = 0.5
 
 
-def register(agent: Daemon, record: PidRecord, run: str) -> None:
-    """Write down in the folder *run* what the sentinel needs to watch *agent*'s service, and tell it to read that."""
-    instance = agent.context.instance
-    entry = Watched(instance, agent.name, record.pid, record.start, agent.params.given)
+def register(agent: Agent, process: PidRecord, run_dir: str) -> None:
+    """Write the watch record for *agent* and its main *process* below *run_dir*, and make the sentinel load it."""
+    context, files = agent.context, agent.host.files
+    record = WatchRecord(context.instance, agent.name, process.pid, process.start, agent.params.given)
     try:
-        agent.host.files.make_dir(run, 0o700)
-        agent.host.files.make_dir(f"{run}/sentinel", 0o700)
-        agent.host.files.write(agent.watch_path(), entry.encode())
+        files.make_dir(run_dir, 0o700)
+        files.make_dir(f"{run_dir}/sentinel", 0o700)
+        files.write(f"{run_dir}/sentinel/{context.instance}", record.encode())
     except Exception as error:
-        # Every monitor tries again, and need not say again what the start said.
-        if agent.context.action != "monitor" or agent.context.probe:
-            agent.log.warning(f"{agent.context.action}: the sentinel will not watch {instance}: {error}")
+        # Every recurring monitor retries, so do not repeat the warning there.
+        if context.action != "monitor" or context.probe:
+            context.log.warning(f"{context.action}: the sentinel will not watch {context.instance}: {error}")
         return
-    nudge(agent, "watch", run)
+    _request(context, "watch", run_dir)
 
 
-def withdraw(agent: Daemon, run: str) -> None:
-    """Take the record away, and make the sentinel forget what it knew; returns when it has."""
+def unregister(context: Context, run_dir: str) -> None:
+    """Delete the watch record and wait until the sentinel has stopped watching the instance."""
     try:
-        agent.host.files.remove(agent.watch_path())
+        context.host.files.remove(f"{run_dir}/sentinel/{context.instance}")
     except Exception as error:
-        agent.log.warning(f"{agent.context.action}: the sentinel's record stays: {error}")
-    nudge(agent, "forget", run)
+        context.log.warning(f"{context.action}: cannot remove the sentinel's watch record: {error}")
+    _request(context, "forget", run_dir)
 
 
-def nudge(agent: Daemon, verb: str, run: str) -> None:
-    """Say *verb* about the instance to the daemon, and wait until it has taken it in."""
+def _request(context: Context, command: str, run_dir: str) -> None:
+    deadline = Deadline(context.host.clock, REQUEST_TIMEOUT)
     try:
-        with Connection(agent.host, f"{run}/sentinel.sock", Deadline(agent.host.clock, PATIENCE)) as exchange:
-            exchange.send(f"{verb} {agent.context.instance}\n".encode())
-            exchange.receive(256)
+        with Connection(context.host, f"{run_dir}/sentinel.sock", deadline) as connection:
+            connection.send(f"{command} {context.instance}\n".encode())
+            connection.receive(256)
     except (OcfError, HealthCheckError):
         pass

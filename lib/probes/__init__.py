@@ -1,0 +1,1 @@
+"""Minimal TCP, HTTP, AMQP, MySQL and TLS clients for health checks."""

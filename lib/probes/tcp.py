@@ -1,8 +1,6 @@
-"""One exchange with a service: connect, ask, read, within a deadline. Standard library's C modules only.
+"""TCP, HTTP and AMQP health checks with a deadline, using only modules that are cheap to import.
 
-Each probe raises :class:`HealthCheckError` with what was seen; *refused* tells 'nobody listens' from 'no good
-answer'. What
-cannot be asked at all, for lack of a descriptor or of memory here, is an OcfError.
+A failure of the service raises :class:`HealthCheckError`. A local lack of descriptors, ports or memory raises OcfError.
 """
 
 from __future__ import annotations
@@ -17,26 +15,26 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host, Socket
 
 
-# What this machine lacks says nothing about the service.
-OURS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
+# Local resource shortages, which do not indicate a failure of the service.
+LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
 
 
 class HealthCheckError(Exception):
-    """The service gave no good answer. *refused*: nothing listens. *silent*: it listens but did not answer in time."""
+    """A health check failed. *refused* means that the service is not listening, *timed_out* that it was too slow."""
 
-    def __init__(self, seen: str, *, refused: bool = False, silent: bool = False) -> None:
-        super().__init__(seen)
-        self.detail = seen
+    def __init__(self, detail: str, *, refused: bool = False, timed_out: bool = False) -> None:
+        super().__init__(detail)
+        self.detail = detail
         self.refused = refused
-        self.timed_out = silent
+        self.timed_out = timed_out
 
 
 class TlsVerificationError(HealthCheckError):
-    """The service runs, but not on terms that both sides take: a certificate is missing, expired or another's."""
+    """The service is running but TLS failed, for example because a certificate is missing, expired or untrusted."""
 
 
 class Connection:
-    """A connected socket whose every step is bounded by one deadline."""
+    """A connected socket whose operations share one deadline. They raise HealthCheckError."""
 
     __slots__ = ("_deadline", "_socket", "label")
 
@@ -46,11 +44,13 @@ class Connection:
         try:
             self._socket: Socket = host.connect(address, deadline.at_most(deadline.length))
         except OSError as error:
-            if error.errno in OURS:
-                raise OcfError(ERR_GENERIC, f"{self.label} cannot be asked: {(error.strerror or '').lower()}") from None
-            silent = error.errno in (errno.ETIMEDOUT, errno.EAGAIN)
-            reason = "did not accept the connection in time" if silent else (error.strerror or str(error)).lower()
-            raise HealthCheckError(f"{self.label}: {reason}", refused=not silent, silent=silent) from None
+            if error.errno in LOCAL_ERRORS:
+                raise OcfError(
+                    ERR_GENERIC, f"{self.label} cannot be checked: {(error.strerror or '').lower()}"
+                ) from None
+            timed_out = error.errno in (errno.ETIMEDOUT, errno.EAGAIN)
+            reason = "did not accept the connection in time" if timed_out else (error.strerror or str(error)).lower()
+            raise HealthCheckError(f"{self.label}: {reason}", refused=not timed_out, timed_out=timed_out) from None
 
     def __enter__(self) -> Connection:
         return self
@@ -69,7 +69,7 @@ class Connection:
             raise self._failed(error) from None
 
     def receive(self, size: int) -> bytes:
-        """Up to *size* bytes; an end of the stream is an error."""
+        """Receive up to *size* bytes. End of stream raises HealthCheckError."""
         if self._deadline.passed():
             raise self._failed(TimeoutError())
         try:
@@ -82,6 +82,7 @@ class Connection:
         return data
 
     def exactly(self, size: int) -> bytes:
+        """Receive exactly *size* bytes."""
         data = b""
         while len(data) < size:
             data += self.receive(size - len(data))
@@ -91,24 +92,24 @@ class Connection:
         if isinstance(error, TimeoutError):
             return HealthCheckError(
                 f"{self.label} accepted the connection but did not answer within {self._deadline.length:.1f} s",
-                silent=True,
+                timed_out=True,
             )
         return HealthCheckError(f"{self.label}: {(error.strerror or str(error)).lower()}")
 
 
 def http_status(host: Host, address: tuple[str, int], path: str, deadline: Deadline) -> int:
-    """The status code that a GET of *path* is answered with."""
-    with Connection(host, address, deadline) as exchange:
-        exchange.send(
+    """Send a GET request for *path* and return the status code."""
+    with Connection(host, address, deadline) as connection:
+        connection.send(
             f"GET {path} HTTP/1.0\r\nHost: {address[0]}\r\nUser-Agent: quorate-monitor\r\n"
             "Accept: */*\r\nConnection: close\r\n\r\n".encode()
         )
         line = b""
         while b"\n" not in line and len(line) < 4096:
-            line += exchange.receive(256)
+            line += connection.receive(256)
     fields = line.split(b"\n", 1)[0].split()
     if len(fields) < 2 or not fields[0].startswith(b"HTTP/") or not fields[1].isdigit() or len(fields[1]) != 3:
-        raise HealthCheckError(f"{address[0]}:{address[1]} answers, but not in HTTP")
+        raise HealthCheckError(f"{address[0]}:{address[1]} sent an invalid HTTP response")
     return int(fields[1])
 
 
@@ -117,17 +118,17 @@ METHOD_FRAME, CONNECTION, START = 1, 10, 10
 
 
 def amqp_start(host: Host, address: tuple[str, int], deadline: Deadline) -> None:
-    """Offer AMQP 0-9-1 and read the head of the broker's Connection.Start."""
-    with Connection(host, address, deadline) as exchange:
-        exchange.send(AMQP_HEADER)
-        frame = exchange.exactly(11)
+    """Send the AMQP 0-9-1 protocol header and verify that the broker replies with Connection.Start."""
+    with Connection(host, address, deadline) as connection:
+        connection.send(AMQP_HEADER)
+        frame = connection.exactly(11)
         class_id, method_id = int.from_bytes(frame[7:9], "big"), int.from_bytes(frame[9:11], "big")
         if frame[0] != METHOD_FRAME or (class_id, method_id) != (CONNECTION, START):
-            raise HealthCheckError(f"{address[0]}:{address[1]} answers, but not with AMQP's Connection.Start")
+            raise HealthCheckError(f"{address[0]}:{address[1]} did not reply with AMQP Connection.Start")
 
 
 def tcp_check(host: Host, address: tuple[str, int], timeout: float) -> bool | None:
-    """Whether somebody accepts connections there; None when not even the machine answers that nobody listens."""
+    """Return True if *address* accepts a connection, False if it refuses, and None if it is unreachable."""
     try:
         host.connect(address, timeout).close()
     except OSError as error:
@@ -136,10 +137,10 @@ def tcp_check(host: Host, address: tuple[str, int], timeout: float) -> bool | No
 
 
 def accepts(host: Host, address: tuple[str, int], timeout: float) -> bool:
-    """Whether somebody accepts connections there."""
+    """Return whether *address* accepts a TCP connection."""
     return tcp_check(host, address, timeout) is True
 
 
 def refuses(host: Host, address: tuple[str, int], timeout: float) -> bool:
-    """Whether the machine there answers that nobody listens: the service is dead, and not only out of reach."""
+    """Return whether *address* actively refuses a connection: the host is up, but the service is not."""
     return tcp_check(host, address, timeout) is False

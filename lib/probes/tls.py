@@ -1,6 +1,6 @@
-"""TLS over an exchange that has begun, under the same deadline.
+"""TLS on top of an open Connection, with the same deadline.
 
-Apart from the other probes, since `ssl` alone costs a monitor as much as everything else that it imports.
+This is a separate module because importing ``ssl`` costs as much as all other imports of a monitor together.
 """
 
 from __future__ import annotations
@@ -37,20 +37,20 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
 
 
 class TlsConnection:
-    """What *exchange* carries from now on, encrypted as *context* says. Raises Untrusted where the handshake fails."""
+    """Upgrades *connection* to TLS using *context*. Raises TlsVerificationError if the handshake fails."""
 
-    def __init__(self, exchange: Connection, context: ssl.SSLContext) -> None:
-        self.label = exchange.label
-        self._exchange = exchange
-        self._arriving, self._leaving = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._channel = context.wrap_bio(self._arriving, self._leaving)
+    def __init__(self, connection: Connection, context: ssl.SSLContext) -> None:
+        self.label = connection.label
+        self._connection = connection
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._channel = context.wrap_bio(self._incoming, self._outgoing)
         self._until_done(self._channel.do_handshake)
 
     def send(self, data: bytes) -> None:
         self._until_done(lambda: self._channel.write(data))
 
     def receive(self, size: int) -> bytes:
-        """Up to *size* bytes; an end of the stream is an error."""
+        """Receive up to *size* bytes. End of stream raises HealthCheckError."""
         data = self._until_done(lambda: self._channel.read(size))
         if not data:
             raise HealthCheckError(f"{self.label} closed the connection without an answer")
@@ -62,15 +62,13 @@ class TlsConnection:
                 result = step()
             except ssl.SSLWantReadError:
                 self._flush()
-                self._arriving.write(self._exchange.receive(16384))
+                self._incoming.write(self._connection.receive(16384))
             except ssl.SSLError as error:
-                raise TlsVerificationError(
-                    f"{self.label} does not speak TLS with this node: {error.reason or error}"
-                ) from None
+                raise TlsVerificationError(f"TLS connection to {self.label} failed: {error.reason or error}") from None
             else:
                 self._flush()
                 return result
 
     def _flush(self) -> None:
-        if self._leaving.pending:
-            self._exchange.send(self._leaving.read())
+        if self._outgoing.pending:
+            self._connection.send(self._outgoing.read())

@@ -1,1 +1,1 @@
-"""The sentinel: a daemon per node that tells Pacemaker of a failure when it happens, not at the next poll."""
+"""The sentinel: a per-node daemon that reports service failures to Pacemaker without waiting for the next monitor."""

@@ -1,11 +1,10 @@
-"""The looks, about once a second at each instance, from one thread; what answers slowly gets a thread of its own.
+"""Run a health check on each watched instance about once a second.
 
-One round looks at all, one after the other: a look costs a third of what it costs after a sleep of its own, when the
-processor has forgotten everything. The rounds are scattered, so that those of several nodes do not keep step.
+One shared thread checks all instances back to back, which costs a third of the CPU of waking up for each with cold
+caches. The interval has jitter so that the nodes do not run their checks in step.
 
-The first deadline is short, so that a service that hangs delays the looks at the others by that only. A look that
-needs longer proves nothing; the service is then looked at from a thread of its own, and waited for as long as its own
-monitor would, until it is quick again.
+The shared thread uses a short timeout, so a hung service barely delays the others. Exceeding it is not a failure: the
+instance moves to a dedicated thread that waits as long as its monitor would, until it responds quickly again.
 """
 
 from __future__ import annotations
@@ -18,129 +17,143 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from quorate.lib.sentinel.health_checks import Look, Looker
+    from quorate.lib.sentinel.health_checks import CheckResult, HealthChecker
     from quorate.lib.system.host import Clock
 
-# Seconds: between two rounds, and by what share of that they are scattered; the two deadlines of a look.
-EVERY, JITTER = 1.0, 0.04
-QUICK, WHOLE = 0.2, 1.0
-# A sleep or a look that takes this much longer than it should says that this daemon was not let run.
-LATE = 0.5
-# The longest sleep: within it, a thread that is alive shows it.
-BEAT = 2.0
+# Seconds between rounds of checks, and the random variation as a fraction of that.
+CHECK_INTERVAL, JITTER = 1.0, 0.04
+# Check timeouts in seconds: in the shared thread, and the minimum in a dedicated thread.
+FAST_TIMEOUT, MIN_SLOW_TIMEOUT = 0.2, 1.0
+# A sleep or check that overruns by this many seconds means that the sentinel itself was paused or starved of CPU.
+STALL_THRESHOLD = 0.5
+# Longest sleep of the shared thread, in seconds.
+HEARTBEAT_INTERVAL = 2.0
 
 
-class Rounds:
-    """Looks at whatever it was given, and hands each result to *tell*.
+class CheckScheduler:
+    """Runs health checks in background threads.
 
-    *tell* gets a Look, or None when the looks themselves were late; it is called from the threads of this class.
+    These threads call *on_result* with each CheckResult, or with None when they detect that the sentinel has stalled.
     """
 
-    __slots__ = ("_chance", "_clock", "_lookers", "_queue", "_tell", "_thread", "_together", "beat", "every")
+    __slots__ = (
+        "_checkers",
+        "_clock",
+        "_on_result",
+        "_queue",
+        "_rng",
+        "_shared",
+        "_thread",
+        "heartbeat_at",
+        "interval",
+    )
 
-    def __init__(self, clock: Clock, tell: Callable[[Look | None], object], *, every: float = EVERY) -> None:
+    def __init__(
+        self, clock: Clock, on_result: Callable[[CheckResult | None], object], *, interval: float = CHECK_INTERVAL
+    ) -> None:
         self._clock = clock
-        self._tell = tell
-        # What to look at, by its instance; a looker that *returns* comes back from a thread of its own.
-        self._queue: SimpleQueue[tuple[str, Looker | None, bool]] = SimpleQueue()
-        # Who looks at each instance, and which of these take part in the common round. The common thread's.
-        self._lookers: dict[str, Looker] = {}
-        self._together: dict[str, Looker] = {}
-        self._thread = threading.Thread(target=self._run, name="looks", daemon=True)
-        self.beat = clock.monotonic()
-        self.every = every
-        self._chance = random.Random()
+        self._on_result = on_result
+        # Requests to the shared thread: (instance, its checker or None to remove it, whether it is returning from a
+        # dedicated thread).
+        self._queue: SimpleQueue[tuple[str, HealthChecker | None, bool]] = SimpleQueue()
+        # All checkers by instance, and those run by the shared thread. Only that thread modifies them.
+        self._checkers: dict[str, HealthChecker] = {}
+        self._shared: dict[str, HealthChecker] = {}
+        self._thread = threading.Thread(target=self._run, name="checks", daemon=True)
+        self.heartbeat_at = clock.monotonic()
+        self.interval = interval
+        self._rng = random.Random()
 
     def start(self) -> None:
         self._thread.start()
 
-    def look_at(self, looker: Looker) -> None:
-        """Look at this instance from now on, in this way."""
-        self._queue.put((looker.watched.instance, looker, False))
+    def add(self, checker: HealthChecker) -> None:
+        """Start checking an instance, replacing its previous checker."""
+        self._queue.put((checker.watched.instance, checker, False))
 
-    def leave(self, instance: str) -> None:
-        """Look at it no more."""
+    def remove(self, instance: str) -> None:
+        """Stop checking *instance*."""
         self._queue.put((instance, None, False))
 
-    def going(self, now: float) -> bool:
-        """Whether the looks go on."""
-        return self._thread.is_alive() and now - self.beat < 2 * BEAT + LATE
+    def is_running(self, now: float) -> bool:
+        """Return whether the shared thread is still making progress."""
+        return self._thread.is_alive() and now - self.heartbeat_at < 2 * HEARTBEAT_INTERVAL + STALL_THRESHOLD
 
-    # --- the common thread
+    # --- shared thread
 
     def _run(self) -> None:
-        self.beat = self._clock.monotonic()
-        due = self.beat + self.every * self._chance.random()
+        self.heartbeat_at = self._clock.monotonic()
+        due = self.heartbeat_at + self.interval * self._rng.random()
         while True:
-            wait = max(0.0, due - self._clock.monotonic()) if self._together else BEAT
+            wait = max(0.0, due - self._clock.monotonic()) if self._shared else HEARTBEAT_INTERVAL
             try:
-                told = self._queue.get(timeout=wait)
+                request = self._queue.get(timeout=wait)
             except Empty:
-                told = None
-            self._punctual(wait)
-            if told is not None:
-                self._take(*told)
+                request = None
+            self._heartbeat(wait)
+            if request is not None:
+                self._apply_request(*request)
                 continue
-            now = self.beat
+            now = self.heartbeat_at
             if now >= due:
-                for looker in list(self._together.values()):
-                    self._look(looker)
-                # From when it was due, so that it does not drift; but never twice in quick succession.
-                due = max(self._after(due), now + self.every / 2)
+                for checker in list(self._shared.values()):
+                    self._check(checker)
+                # Count from the due time to avoid drift, but leave at least half an interval between rounds.
+                due = max(self._next_due(due), now + self.interval / 2)
 
-    def _punctual(self, planned: float) -> bool:
-        """Whether no more than *planned* seconds have passed since the last beat; else says so. This is the next beat.
+    def _heartbeat(self, planned: float) -> bool:
+        """Record a heartbeat and return whether it came on time, *planned* seconds after the previous one.
 
-        One stretch begins where the last one ended, so that no moment in which this thread was not let run is missed.
+        A late heartbeat is reported as a stall. The measured intervals are contiguous, so no stall can be missed.
         """
-        before, self.beat = self.beat, self._clock.monotonic()
-        if self.beat - before - planned <= LATE:
+        before, self.heartbeat_at = self.heartbeat_at, self._clock.monotonic()
+        if self.heartbeat_at - before - planned <= STALL_THRESHOLD:
             return True
-        self._tell(None)
+        self._on_result(None)
         return False
 
-    def _take(self, instance: str, looker: Looker | None, returns: bool) -> None:
-        if looker is None:
-            self._lookers.pop(instance, None)
-            self._together.pop(instance, None)
-        elif not returns:
-            self._lookers[instance] = self._together[instance] = looker
-        elif self._lookers.get(instance) is looker:
-            self._together[instance] = looker
+    def _apply_request(self, instance: str, checker: HealthChecker | None, returning: bool) -> None:
+        if checker is None:
+            self._checkers.pop(instance, None)
+            self._shared.pop(instance, None)
+        elif not returning:
+            self._checkers[instance] = self._shared[instance] = checker
+        elif self._checkers.get(instance) is checker:
+            self._shared[instance] = checker
 
-    def _look(self, looker: Looker) -> None:
+    def _check(self, checker: HealthChecker) -> None:
         started = self._clock.monotonic()
-        look = looker.look(QUICK)
-        # Before the look itself is told: one that was interrupted then counts for nothing.
-        punctual = self._punctual(QUICK)
-        if look is not None:
-            # One that was silent for so short a time is remembered, and is no failure yet.
-            self._tell(look)
-        slow = self.beat - started >= QUICK * 0.95
-        if not slow or (not punctual and look is not None and not look.silent):
+        result = checker.check(FAST_TIMEOUT)
+        # Report a stall before the result, so that the state machine discards a check that it interrupted.
+        on_time = self._heartbeat(FAST_TIMEOUT)
+        if result is not None:
+            # A timeout this short makes the instance suspect, but does not count towards a failure.
+            self._on_result(result)
+        slow = self.heartbeat_at - started >= FAST_TIMEOUT * 0.95
+        if not slow or (not on_time and result is not None and not result.timed_out):
             return
-        instance = looker.watched.instance
-        del self._together[instance]
-        threading.Thread(target=self._alone, args=(looker,), name=f"looks at {instance}", daemon=True).start()
+        instance = checker.watched.instance
+        del self._shared[instance]
+        threading.Thread(target=self._run_dedicated, args=(checker,), name=f"checks of {instance}", daemon=True).start()
 
-    def _after(self, moment: float) -> float:
-        return moment + self.every * (1 + JITTER * (2 * self._chance.random() - 1))
+    def _next_due(self, previous: float) -> float:
+        return previous + self.interval * (1 + JITTER * (2 * self._rng.random() - 1))
 
-    # --- a slow one's own thread
+    # --- dedicated thread of a slow instance
 
-    def _alone(self, looker: Looker) -> None:
-        instance = looker.watched.instance
-        while self._lookers.get(instance) is looker:
+    def _run_dedicated(self, checker: HealthChecker) -> None:
+        instance = checker.watched.instance
+        while self._checkers.get(instance) is checker:
             started = self._clock.monotonic()
-            # As long as the agent's own monitor would wait: what answers slowly is no failure, however often.
-            length = max(WHOLE, looker.patience)
-            look = looker.look(length)
-            took = self._clock.monotonic() - started
-            # What took longer than a look can was interrupted: its failure is not the service's.
-            if look is not None and (took < length + LATE or not look.seen):
-                self._tell(look)
-            if took < QUICK / 2:
-                self._queue.put((instance, looker, True))
+            # Wait as long as the agent's monitor would: slow responses are not failures.
+            timeout = max(MIN_SLOW_TIMEOUT, checker.check_timeout)
+            result = checker.check(timeout)
+            duration = self._clock.monotonic() - started
+            # Discard a failure that overran its timeout: the sentinel stalled, so the service may be healthy.
+            if result is not None and (duration < timeout + STALL_THRESHOLD or not result.detail):
+                self._on_result(result)
+            if duration < FAST_TIMEOUT / 2:
+                self._queue.put((instance, checker, True))
                 return
-            # Even what is late already lets others run first.
-            self._clock.sleep(max(0.01, self._after(started) - self._clock.monotonic()))
+            # Yield to other threads even if the next check is overdue.
+            self._clock.sleep(max(0.01, self._next_due(started) - self._clock.monotonic()))

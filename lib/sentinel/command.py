@@ -1,7 +1,7 @@
-"""Running the cluster's own programs with as little as possible between the wish and the exec.
+"""Run Pacemaker's command-line tools with minimal latency.
 
-``subprocess`` would do it too, at some MB of memory and twice the time (measured: 1.6 ms for a command that ends at
-once, 0.8 ms here): output goes to memory files that nobody need read meanwhile, and the end is heard of by pidfd.
+``subprocess`` needs several MB more memory and twice the time (measured for a trivial command: 1.6 ms against 0.8 ms).
+Here, output goes to memfd files, which need no reader while the command runs, and a pidfd signals the exit.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ import time
 
 from quorate.lib.system.host import TIMED_OUT, Result
 
-# Where pidfd_open is missing, the end of a command is looked for this often (seconds).
-POLL = 0.005
+# Seconds between checks for a command's exit if pidfd_open(2) is unavailable.
+POLL_INTERVAL = 0.005
 
 
-class Running:
-    """A command that was started; ``result`` waits for its end."""
+class RunningCommand:
+    """A command running in the background. Call :meth:`result` exactly once to reap it."""
 
     __slots__ = ("_argv", "_deadline", "_err", "_out", "_pid", "_timeout")
 
     def __init__(self, argv: list[str], timeout: float, env: dict[str, str]) -> None:
-        """Start *argv*, found in the path of *env*, to be killed after *timeout* seconds."""
+        """Start *argv*, searching the PATH in *env*. It may run for *timeout* seconds."""
         self._argv = argv
         self._timeout = timeout
         self._deadline = time.monotonic() + timeout
@@ -47,12 +47,12 @@ class Running:
             os.write(self._err, f"{argv[0]}: {(error.strerror or str(error)).lower()}\n".encode())
 
     def result(self) -> Result:
-        """Wait for the end; exit status 124 if it had to be killed, 127 if it could not be started."""
+        """Wait for the command. The exit status is 124 if it timed out and 127 if it could not be started."""
         try:
             status = self._wait() if self._pid else 127
             if status == TIMED_OUT:
-                return Result(TIMED_OUT, "", f"{self._argv[0]} did not end within {self._timeout:.1f} s")
-            return Result(status, _content(self._out), _content(self._err))
+                return Result(TIMED_OUT, "", f"{self._argv[0]} timed out after {self._timeout:.1f} s")
+            return Result(status, _read_output(self._out), _read_output(self._err))
         finally:
             os.close(self._out)
             os.close(self._err)
@@ -82,22 +82,22 @@ class Running:
                 os.kill(self._pid, signal.SIGKILL)
                 os.waitpid(self._pid, 0)
                 return TIMED_OUT
-            time.sleep(POLL)
+            time.sleep(POLL_INTERVAL)
 
 
 def run(argv: list[str], timeout: float, env: dict[str, str]) -> Result:
-    """Run *argv* to its end, or to *timeout* seconds."""
-    return Running(argv, timeout, env).result()
+    """Run *argv* and wait for it, killing it after *timeout* seconds."""
+    return RunningCommand(argv, timeout, env).result()
 
 
 def find(program: str, path: str) -> str:
-    """The first executable of that name in *path*; the bare name (which no exec will find) if there is none."""
-    for folder in path.split(":"):
-        candidate = f"{folder}/{program}"
+    """Search the colon-separated *path* for *program*. Return the bare name if it is not found."""
+    for directory in path.split(":"):
+        candidate = f"{directory}/{program}"
         if os.access(candidate, os.X_OK):
             return candidate
     return program
 
 
-def _content(fd: int) -> str:
+def _read_output(fd: int) -> str:
     return os.pread(fd, os.fstat(fd).st_size, 0).decode("utf-8", "replace")

@@ -1,7 +1,7 @@
-"""The daemon itself: one loop that hears of everything and decides it, and the program's two commands.
+"""The sentinel's event loop and the ``quorate-sentinel`` command.
 
-The looks and the telling have threads of their own, which only bring what they saw; all that is known and decided is
-the main thread's.
+Health checks and failure reports run in worker threads, which post their results to the main thread. Only the main
+thread changes the state machine.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ from collections import deque
 
 from quorate.lib.ocf.log import Log
 from quorate.lib.sentinel import health_lease, records, reporter, server, status
-from quorate.lib.sentinel.check_scheduler import Rounds
-from quorate.lib.sentinel.health_checks import Looker
-from quorate.lib.sentinel.health_lease import Vouching
+from quorate.lib.sentinel.check_scheduler import CheckScheduler
+from quorate.lib.sentinel.health_checks import HealthChecker
+from quorate.lib.sentinel.health_lease import HealthLeases
 from quorate.lib.sentinel.isolation import Isolation
-from quorate.lib.sentinel.lost_nodes import Lost
+from quorate.lib.sentinel.lost_nodes import LostNodeHandler
 from quorate.lib.sentinel.pacemaker import Cluster
-from quorate.lib.sentinel.pid_watch import INTERVAL, Deaths
+from quorate.lib.sentinel.pid_watch import POLL_INTERVAL, PidWatcher
 from quorate.lib.sentinel.pidfiles import main_process
-from quorate.lib.sentinel.records import Refused, Watched, is_valid_name
-from quorate.lib.sentinel.reporter import Outcome, Telling
-from quorate.lib.sentinel.server import Door, Occupied
-from quorate.lib.sentinel.state_machine import ALIVE, Judgement
-from quorate.lib.sentinel.status import Entry
+from quorate.lib.sentinel.records import InvalidRecordError, WatchRecord, is_valid_name
+from quorate.lib.sentinel.reporter import Outcome, Reporter
+from quorate.lib.sentinel.server import Server, SocketInUseError
+from quorate.lib.sentinel.state_machine import ALIVE, StateMachine
+from quorate.lib.sentinel.status import ReportEntry
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import PidRecord, read_recorded_process
@@ -38,15 +38,15 @@ if TYPE_CHECKING:
     from typing import Any, TypedDict
 
     from quorate.lib.ocf.agent import Agent
-    from quorate.lib.sentinel.health_checks import Look
+    from quorate.lib.sentinel.health_checks import CheckResult
     from quorate.lib.sentinel.state_machine import Incident, Key
     from quorate.lib.system.host import Host
 
     class Options(TypedDict):
-        foreign: dict[str, str]
-        metrics: int
+        pid_files: dict[str, str]
+        metrics_port: int
         peers: dict[str, str]
-        isolated: str
+        isolated_ports: str
         instance: str
 
 
@@ -55,22 +55,29 @@ USAGE = (
     f"usage: {NAME} {{daemon [--instance NAME] [--peer NODE=ADDRESS]... [--watch RESOURCE=PIDFILE]... "
     "[--isolated PORT[,PORT]...] [--metrics PORT] | status [--json]}\n"
 )
-RUN = records.SOCKET.rpartition("/")[0]
+RUN_DIR = records.SOCKET.rpartition("/")[0]
 
-# Seconds: between two ticks of the loop, and by how much one may be late before the daemon mistrusts its own eyes.
-TICK, LATE = 1.0, 0.5
-# Seconds between two looks at what has no event: pid files, the records' folder, the socket; and between two readings
-# of the folder even though it looks unchanged.
-ROUND, REREAD = 1.0, 30.0
-# Lateness is mentioned this often at most (seconds).
-MENTION = 60.0
+# Seconds between ticks of the event loop, and the delay of a tick that counts as a stall of the sentinel.
+TICK_INTERVAL, STALL_THRESHOLD = 1.0, 0.5
+# Seconds between scans of the pid files, the record directory and the socket, and between reloads of the records even
+# if the directory appears unchanged.
+SCAN_INTERVAL, RELOAD_INTERVAL = 1.0, 30.0
+# Minimum seconds between log messages about stalls.
+STALL_LOG_INTERVAL = 60.0
 
 
 class Sentinel:
-    """Everything of one daemon.
+    """The daemon. Call :meth:`open`, :meth:`serve` and :meth:`close` in that order.
 
-    *run* is its folder, *path* where the cluster's commands are, *foreign* pid files, *peers* the nodes' addresses,
-    *isolated* the ports that lost ones are kept out of, with commas, and *instance* the resource that it is itself.
+    Args:
+        load: Returns the agent class for an agent name.
+        run_dir: Directory for the control socket, watch records and health leases.
+        path: Search path for Pacemaker's tools.
+        pid_files: Pid file by resource id, for resources that use other OCF providers.
+        metrics_port: Loopback port for Prometheus metrics, or 0 to disable them.
+        peers: Address by node name. Connections to these are closed when the cluster loses the node.
+        isolated_ports: Comma-separated TCP ports on which lost nodes are blocked.
+        instance: The sentinel's own resource id.
     """
 
     def __init__(
@@ -79,427 +86,438 @@ class Sentinel:
         log: Log,
         load: Callable[[str], type[Agent]],
         *,
-        run: str = RUN,
+        run_dir: str = RUN_DIR,
         path: str = ENVIRONMENT["PATH"],
-        foreign: dict[str, str] | None = None,
-        metrics: int = 0,
+        pid_files: dict[str, str] | None = None,
+        metrics_port: int = 0,
         peers: dict[str, str] | None = None,
-        isolated: str = "",
+        isolated_ports: str = "",
         instance: str = "",
     ) -> None:
         self._host = host
         self._log = log
         self._load = load
-        self._run = run
-        self._folder = run + records.FOLDER.removeprefix(RUN)
-        self._socket = run + records.SOCKET.removeprefix(RUN)
-        self._foreign = foreign or {}
-        self._metrics_port = metrics
+        self._run_dir = run_dir
+        self._record_dir = run_dir + records.RECORD_DIR.removeprefix(RUN_DIR)
+        self._socket = run_dir + records.SOCKET.removeprefix(RUN_DIR)
+        self._pid_files = pid_files or {}
+        self._metrics_port = metrics_port
         self._since = host.clock.time()
-        self._judgement = Judgement()
-        self._watched: dict[str, Watched] = {}
-        self._entries: deque[Entry] = deque(maxlen=status.KEPT)
-        # What the threads bring.
-        self._brought: deque[Look | Outcome | None] = deque()
+        self._machine = StateMachine()
+        self._watched: dict[str, WatchRecord] = {}
+        self._entries: deque[ReportEntry] = deque(maxlen=status.MAX_REPORTS)
+        # Messages from the worker threads. None signals a stall.
+        self._inbox: deque[CheckResult | Outcome | None] = deque()
         self._wake_read, self._wake_write = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._poll = select.poll()
         self._poll.register(self._wake_read, select.POLLIN)
-        self._deaths = Deaths(host, self._poll)
+        self._pid_watcher = PidWatcher(host, self._poll)
         self._cluster = Cluster(path)
-        self._rounds = Rounds(host.clock, self._bring_look)
-        self._telling = Telling(
+        self._scheduler = CheckScheduler(host.clock, self._post_check)
+        self._reporter = Reporter(
             self._cluster,
             host.clock,
             log,
-            stands=self._stands,
-            settles=lambda incident: self._is_foreign(incident.key[0]),
-            report=self._bring,
+            is_current=self._is_current,
+            needs_delay=lambda incident: self._uses_pid_file(incident.key[0]),
+            on_outcome=self._post,
         )
-        self._vouching = Vouching(host, run + health_lease.FOLDER.removeprefix(RUN))
+        self._leases = HealthLeases(host, run_dir + health_lease.LEASE_DIR.removeprefix(RUN_DIR))
         self._instance = instance
-        self._lost = (
-            Lost(peers, Isolation(isolated, self._cluster, log), self._cluster, log, instance) if peers else None
+        self._lost_nodes = (
+            LostNodeHandler(peers, Isolation(isolated_ports, self._cluster, log), self._cluster, log, instance)
+            if peers
+            else None
         )
-        self._door: Door | None = None
-        self._metrics: Door | None = None
+        self._control: Server | None = None
+        self._metrics: Server | None = None
         self._socket_id = (0, 0)
-        self._folder_id = (0, 0, 0)
-        self._reread_at = 0.0
-        self._refused: dict[str, str] = {}
-        self._said: set[str] = set()
-        self._mentioned = float("-inf")
-        self._ending = False
+        self._record_dir_id = (0, 0, 0)
+        self._reload_at = 0.0
+        self._rejected: dict[str, str] = {}
+        self._logged_errors: set[str] = set()
+        self._stall_logged_at = float("-inf")
+        self._stopping = False
         self._failed = False
 
-    # --- beginning and end
+    # --- lifecycle
 
     def open(self) -> None:
-        """Make the folder, take the socket. Raises OSError, or Occupied if another sentinel has it."""
-        self._make_folder()
-        self._open_door()
+        """Create the runtime directories and listen. Raises OSError, or SocketInUseError if another sentinel runs."""
+        self._make_directories()
+        self._open_control_socket()
         if self._metrics_port:
             try:
                 listener = server.listen_loopback(self._metrics_port)
             except OSError as error:
-                # Nobody's service depends on figures.
-                self._log.error(f"no metrics: cannot listen at port {self._metrics_port}: {error.strerror}")
+                # Failure detection does not depend on metrics, so keep running.
+                self._log.error(f"Metrics disabled: cannot listen on port {self._metrics_port}: {error.strerror}")
             else:
-                self._metrics = Door(
-                    self._poll, listener, server.whole_head, lambda r: server.http(r, self._metrics_page)
+                self._metrics = Server(
+                    self._poll, listener, server.has_http_headers, lambda r: server.http(r, self._metrics_page)
                 )
 
-    def end(self, *_: object) -> None:
-        """Let ``serve`` return. May be called by a signal's handler."""
-        self._ending = True
+    def request_stop(self, *_: object) -> None:
+        """Make :meth:`serve` return. Safe to use as a signal handler."""
+        self._stopping = True
 
     def serve(self) -> int:
-        """The loop; returns the exit status when it is to end."""
+        """Run the event loop until shutdown and return the exit status."""
         signal.set_wakeup_fd(self._wake_write, warn_on_full_buffer=False)
-        self._telling.start()
-        self._rounds.start()
-        if self._lost is not None:
-            self._lost.start()
+        self._reporter.start()
+        self._scheduler.start()
+        if self._lost_nodes is not None:
+            self._lost_nodes.start()
         clock = self._host.clock
-        self._round(clock.monotonic())
-        # What there is now stays: the collector need not look at it again.
+        self._scan(clock.monotonic())
+        # Objects created during startup are permanent, so exclude them from garbage collection.
         gc.collect()
         gc.freeze()
-        tick = clock.monotonic() + TICK
-        round_at = clock.monotonic() + ROUND
-        while not self._ending:
-            patience = max(0.0, tick - clock.monotonic())
-            doors = [each for each in (self._door, self._metrics) if each is not None and each.busy]
-            # Those at the door have their second, not until the next tick.
-            events = self._poll.poll(min(patience, INTERVAL if doors else TICK) * 1000)
+        tick_at = clock.monotonic() + TICK_INTERVAL
+        scan_at = clock.monotonic() + SCAN_INTERVAL
+        while not self._stopping:
+            timeout = max(0.0, tick_at - clock.monotonic())
+            busy_servers = [each for each in (self._control, self._metrics) if each is not None and each.busy]
+            # Wake up more often while clients are connected, to enforce their timeout.
+            events = self._poll.poll(min(timeout, POLL_INTERVAL if busy_servers else TICK_INTERVAL) * 1000)
             now = clock.monotonic()
             try:
-                if now > tick + LATE:
-                    self._late(now)
+                if now > tick_at + STALL_THRESHOLD:
+                    self._on_stall(now)
                 fds = [fd for fd, _ in events]
-                # Before anything else can close a descriptor and another take its number.
-                for key in self._deaths.ended(fds):
-                    self._died(key, now)
-                self._hand_over()
+                # Handle exits first, before another handler can close a descriptor and reuse its number.
+                for key in self._pid_watcher.exited(fds):
+                    self._on_exit(key, now)
+                self._flush_decisions()
                 for fd in fds:
-                    self._event(fd, now)
-                for each in doors:
+                    self._on_ready(fd, now)
+                for each in busy_servers:
                     each.expire(now)
-                if now >= tick:
+                if now >= tick_at:
                     self._tick(now)
-                    if now >= round_at:
-                        round_at = now + ROUND
-                        self._round(now)
-                self._hand_over()
+                    if now >= scan_at:
+                        scan_at = now + SCAN_INTERVAL
+                        self._scan(now)
+                self._flush_decisions()
             except Exception as error:
                 import traceback
 
-                self._say_once(f"unexpected {type(error).__name__} in the loop\n{traceback.format_exc()}")
-                # Whatever it was may be there again at once.
+                self._log_once(f"Unexpected {type(error).__name__} in the event loop\n{traceback.format_exc()}")
+                # Avoid a busy loop if the error persists.
                 clock.sleep(0.05)
-            if now >= tick:
-                tick = now + (INTERVAL if self._deaths.looking else TICK)
+            if now >= tick_at:
+                tick_at = now + (POLL_INTERVAL if self._pid_watcher.needs_polling else TICK_INTERVAL)
         return 1 if self._failed else 0
 
     def close(self) -> None:
+        """Remove firewall rules, health leases and the control socket."""
         signal.set_wakeup_fd(-1)
-        if self._lost is not None:
-            self._lost.close()
-        self._vouching.close()
+        if self._lost_nodes is not None:
+            self._lost_nodes.close()
+        self._leases.close()
         if self._metrics is not None:
             self._metrics.close()
-        if self._door is not None:
-            self._door.close()
+        if self._control is not None:
+            self._control.close()
             if _identity(self._socket) == self._socket_id:
                 self._host.files.remove(self._socket)
 
-    # --- what happens
+    # --- event handlers
 
-    def _event(self, fd: int, now: float) -> None:
+    def _on_ready(self, fd: int, now: float) -> None:
         if fd == self._wake_read:
             try:
                 while os.read(self._wake_read, 4096):
                     pass
             except BlockingIOError:
                 pass
-            self._take_brought()
-        elif self._door is not None and fd in self._door:
-            self._door.handle(fd, now)
+            self._drain_inbox()
+        elif self._control is not None and fd in self._control:
+            self._control.handle(fd, now)
         elif self._metrics is not None and fd in self._metrics:
             self._metrics.handle(fd, now)
 
     def _tick(self, now: float) -> None:
-        if self._deaths.looking:
-            for key in self._deaths.look():
-                self._died(key, now)
-        self._take_brought()
-        self._judgement.tick(now)
-        for each in (self._door, self._metrics):
+        if self._pid_watcher.needs_polling:
+            for key in self._pid_watcher.poll_exited():
+                self._on_exit(key, now)
+        self._drain_inbox()
+        self._machine.tick(now)
+        for each in (self._control, self._metrics):
             if each is not None:
                 each.expire(now)
 
-    def _round(self, now: float) -> None:
-        """Look at what sends no event."""
-        if self._socket_id != _identity(self._socket) and not self._ending:
-            self._restore()
-        if self._folder_id != _identity_and_time(self._folder) or now >= self._reread_at:
-            self._reread(now)
-        for instance, path in self._foreign.items():
+    def _scan(self, now: float) -> None:
+        """Poll the socket path, the records and the pid files for changes, and renew the sentinel's own lease."""
+        if self._socket_id != _identity(self._socket) and not self._stopping:
+            self._restore_socket()
+        if self._record_dir_id != _identity_and_time(self._record_dir) or now >= self._reload_at:
+            self._reload_records(now)
+        for instance, path in self._pid_files.items():
             known = self._watched.get(instance)
             if known is not None and known.agent:
-                # An agent of ours has registered it: that says more.
+                # A Quorate agent's record takes precedence over the pid file.
                 continue
             process = main_process(self._host, path)
             if process is not None:
-                self._watch(Watched(instance, "", process.pid, process.start, {}), now)
-        if self._instance and self._amiss(now) is None and self._socket_id == _identity(self._socket):
-            self._vouching.vouch(self._instance)
+                self._watch(WatchRecord(instance, "", process.pid, process.start, {}), now)
+        if self._instance and self._worker_problem(now) is None and self._socket_id == _identity(self._socket):
+            self._leases.renew(self._instance)
 
-    def _late(self, now: float) -> None:
-        self._judgement.late(now)
-        if now - self._mentioned > MENTION:
-            self._mentioned = now
-            self._log.info("this daemon was not let run in time: what it saw of services is forgotten")
+    def _on_stall(self, now: float) -> None:
+        self._machine.on_stall(now)
+        if now - self._stall_logged_at > STALL_LOG_INTERVAL:
+            self._stall_logged_at = now
+            self._log.info("The sentinel was paused or starved of CPU; discarding recent failed health checks")
 
-    def _amiss(self, now: float) -> str | None:
-        """What of this daemon does not go on beside its loop."""
-        if not self._rounds.going(now):
-            return "the looks do not go on"
-        return None if self._telling.alive() else "nothing would be told"
+    def _worker_problem(self, now: float) -> str | None:
+        """Describe a worker thread that is dead or hung, or return None if both are working."""
+        if not self._scheduler.is_running(now):
+            return "the health check thread is dead or hung"
+        return None if self._reporter.is_alive() else "the failure reporting thread has exited"
 
-    def _died(self, key: Key, now: float) -> None:
-        self._judgement.died(key, now)
-        self._vouching.doubt(key[0])
-        self._rounds.leave(key[0])
+    def _on_exit(self, key: Key, now: float) -> None:
+        self._machine.on_exit(key, now)
+        self._leases.revoke(key[0])
+        self._scheduler.remove(key[0])
 
-    # --- what the threads bring
+    # --- messages from worker threads
 
-    def _bring(self, what: Look | Outcome | None) -> None:
-        """From another thread: something for the loop to hear now."""
-        self._brought.append(what)
+    def _post(self, item: CheckResult | Outcome | None) -> None:
+        """Queue a message and wake the event loop. Called from worker threads."""
+        self._inbox.append(item)
         self._wake()
 
-    def _bring_look(self, look: Look | None) -> None:
-        """From another thread. What is well and was well can wait for the next tick."""
-        self._brought.append(look)
-        subject = self._judgement.subjects.get(look.key[0]) if look is not None else None
-        if look is None or look.seen or look.gone or subject is None or subject.misses or subject.left:
+    def _post_check(self, result: CheckResult | None) -> None:
+        """Queue a check result from a worker thread. Wake the event loop unless a healthy instance stayed healthy."""
+        self._inbox.append(result)
+        tracked = self._machine.instances.get(result.key[0]) if result is not None else None
+        if (
+            result is None
+            or result.detail
+            or result.gone
+            or tracked is None
+            or tracked.failed_checks
+            or tracked.left_to_monitors
+        ):
             self._wake()
 
     def _wake(self) -> None:
         try:
             os.write(self._wake_write, b"\0")
         except BlockingIOError:
-            # It is full of wakes already.
+            # The pipe is full, so a wakeup is already pending.
             pass
 
-    def _take_brought(self) -> None:
+    def _drain_inbox(self) -> None:
         now = self._host.clock.monotonic()
-        while self._brought:
-            what = self._brought.popleft()
-            if what is None:
-                self._late(now)
-            elif isinstance(what, Outcome):
-                self._outcome(what, now)
-            elif what.gone:
-                known = self._watched.get(what.key[0])
-                if known is not None and known.key == what.key:
-                    self._deaths.drop(what.key)
-                    self._died(what.key, now)
+        while self._inbox:
+            item = self._inbox.popleft()
+            if item is None:
+                self._on_stall(now)
+            elif isinstance(item, Outcome):
+                self._on_outcome(item, now)
+            elif item.gone:
+                known = self._watched.get(item.key[0])
+                if known is not None and known.key == item.key:
+                    self._pid_watcher.drop(item.key)
+                    self._on_exit(item.key, now)
             else:
-                self._judgement.looked(
-                    what.key, what.started, now, what.seen, silent=what.silent, patience=what.patience
+                self._machine.on_check(
+                    item.key, item.started, now, item.detail, timed_out=item.timed_out, check_timeout=item.check_timeout
                 )
-                self._vouch(what, now)
+                self._update_lease(item, now)
 
-    def _vouch(self, look: Look, now: float) -> None:
-        instance, subject = look.key[0], self._judgement.subjects.get(look.key[0])
-        if subject is None or subject.key != look.key:
+    def _update_lease(self, result: CheckResult, now: float) -> None:
+        instance, tracked = result.key[0], self._machine.instances.get(result.key[0])
+        if tracked is None or tracked.key != result.key:
             return
-        if look.well and self._judgement.state(instance, now) == ALIVE:
-            self._vouching.vouch(instance)
+        if result.healthy and self._machine.state(instance, now) == ALIVE:
+            self._leases.renew(instance)
         else:
-            self._vouching.doubt(instance)
+            self._leases.revoke(instance)
 
-    def _outcome(self, outcome: Outcome, now: float) -> None:
+    def _on_outcome(self, outcome: Outcome, now: float) -> None:
         incident, instance = outcome.incident, outcome.incident.key[0]
         entry = next((each for each in self._entries if each.incident is incident), None)
-        said = outcome.what if not outcome.reason else f"{outcome.what}: {outcome.reason}"
-        again = entry is not None and entry.told == said
+        summary = outcome.kind if not outcome.reason else f"{outcome.kind}: {outcome.reason}"
+        repeated = entry is not None and entry.outcome == summary
         if entry is not None:
-            entry.told = said
-        if outcome.what == reporter.TOLD:
-            self._judgement.told(incident, now)
+            entry.outcome = summary
+        if outcome.kind == reporter.REPORTED:
+            self._machine.on_reported(incident, now)
             known = self._watched.get(instance)
             if known is not None and known.key == incident.key:
-                self._rounds.leave(instance)
-            self._log.warning(f"{instance}: {incident.why}; Pacemaker was told {now - incident.at:.3f} s later")
-        elif outcome.what == reporter.DROPPED:
-            self._judgement.dropped(incident)
-        elif outcome.what == reporter.FAILED:
-            self._judgement.untold(incident, now)
-            if not again:
-                self._log.error(f"{instance}: {incident.why}, but telling Pacemaker failed: {outcome.reason}")
+                self._scheduler.remove(instance)
+            self._log.warning(f"{instance}: {incident.reason}; reported to Pacemaker after {now - incident.at:.3f} s")
+        elif outcome.kind == reporter.CANCELLED:
+            self._machine.on_cancelled(incident)
+        elif outcome.kind == reporter.FAILED:
+            self._machine.on_report_failed(incident, now)
+            if not repeated:
+                self._log.error(f"{instance}: {incident.reason}, but reporting to Pacemaker failed: {outcome.reason}")
         else:
-            self._judgement.withheld(incident, now, again=outcome.again)
-            if not again:
-                self._log.info(f"{instance}: {incident.why}; not told to Pacemaker: {outcome.reason}")
+            self._machine.on_suppressed(incident, now, retry=outcome.retry)
+            if not repeated:
+                self._log.info(f"{instance}: {incident.reason}; not reported to Pacemaker: {outcome.reason}")
 
-    def _hand_over(self) -> None:
-        """Give what was decided to the teller and to the log."""
-        judgement = self._judgement
-        while judgement.reports:
-            incident = judgement.reports.pop(0)
-            self._telling.put(incident)
+    def _flush_decisions(self) -> None:
+        """Pass the state machine's pending incidents to the reporter and its notices to the log."""
+        machine = self._machine
+        while machine.reports:
+            incident = machine.reports.pop(0)
+            self._reporter.put(incident)
             if all(entry.incident is not incident for entry in self._entries):
-                self._entries.append(Entry(self._host.clock.time(), incident))
-        while judgement.notices:
-            self._log.warning(judgement.notices.pop(0))
+                self._entries.append(ReportEntry(self._host.clock.time(), incident))
+        while machine.notices:
+            self._log.warning(machine.notices.pop(0))
 
-    def _stands(self, incident: Incident) -> bool:
-        """From the teller's thread: whether the disk still says that this incarnation is meant to run.
+    def _is_current(self, incident: Incident) -> bool:
+        """Return whether the record or pid file still refers to the failed process. Called from the reporter thread.
 
-        And whether it is dead indeed, if that is what would be told.
+        For a process exit, also confirm that the process is really gone.
         """
         instance, pid, start = incident.key
-        if incident.death and read_recorded_process(self._host, PidRecord(pid, start)) is not None:
+        if incident.exited and read_recorded_process(self._host, PidRecord(pid, start)) is not None:
             return False
-        if self._is_foreign(instance):
-            process = main_process(self._host, self._foreign[instance])
+        if self._uses_pid_file(instance):
+            process = main_process(self._host, self._pid_files[instance])
             return process is None or (instance, process.pid, process.start) == incident.key
         try:
-            record = records.read(self._folder, instance)
-        except Refused:
+            record = records.read(self._record_dir, instance)
+        except InvalidRecordError:
             return False
         return record is not None and record.key == incident.key
 
-    def _is_foreign(self, instance: str) -> bool:
+    def _uses_pid_file(self, instance: str) -> bool:
+        """Return whether *instance* is watched only through a pid file, without a Quorate agent."""
         known = self._watched.get(instance)
-        return instance in self._foreign and known is not None and not known.agent
+        return instance in self._pid_files and known is not None and not known.agent
 
-    # --- what is watched
+    # --- watch records
 
-    def _watch(self, record: Watched, now: float) -> None:
+    def _watch(self, record: WatchRecord, now: float) -> None:
         known = self._watched.get(record.instance)
-        if known is not None and known.said == record.said:
+        if known is not None and known.fields == record.fields:
             return
         self._watched[record.instance] = record
-        if self._judgement.watch(record.key, now):
+        if self._machine.watch(record.key, now):
             if known is not None:
-                self._deaths.drop(known.key)
-            self._rounds.leave(record.instance)
-            if not self._deaths.add(record.key):
-                self._judgement.died(record.key, now)
-        subject = self._judgement.subjects[record.instance]
-        if record.agent and not subject.dead and not subject.told:
-            self._rounds.look_at(Looker(self._host, self._log, self._load, record))
+                self._pid_watcher.drop(known.key)
+            self._scheduler.remove(record.instance)
+            if not self._pid_watcher.add(record.key):
+                self._machine.on_exit(record.key, now)
+        tracked = self._machine.instances[record.instance]
+        if record.agent and not tracked.dead and not tracked.reported:
+            self._scheduler.add(HealthChecker(self._host, self._log, self._load, record))
 
     def _forget(self, instance: str) -> None:
         known = self._watched.pop(instance, None)
         if known is not None:
-            self._deaths.drop(known.key)
-            self._rounds.leave(instance)
-        self._judgement.forget(instance)
-        self._vouching.doubt(instance)
+            self._pid_watcher.drop(known.key)
+            self._scheduler.remove(instance)
+        self._machine.forget(instance)
+        self._leases.revoke(instance)
 
-    def _read_one(self, instance: str, now: float) -> None:
+    def _load_record(self, instance: str, now: float) -> None:
         try:
-            record = records.read(self._folder, instance)
-        except Refused as error:
-            self._refuse(instance, error.reason)
+            record = records.read(self._record_dir, instance)
+        except InvalidRecordError as error:
+            self._log_rejected(instance, error.reason)
             record = None
         else:
-            self._refused.pop(instance, None)
+            self._rejected.pop(instance, None)
         if record is not None:
             self._watch(record, now)
-        elif not self._is_foreign(instance):
+        elif not self._uses_pid_file(instance):
             self._forget(instance)
 
-    def _reread(self, now: float) -> None:
-        """Read every record anew: what came, what changed, what is gone."""
-        self._folder_id = _identity_and_time(self._folder)
-        self._reread_at = now + REREAD
+    def _reload_records(self, now: float) -> None:
+        """Reload all records and apply additions, changes and removals."""
+        self._record_dir_id = _identity_and_time(self._record_dir)
+        self._reload_at = now + RELOAD_INTERVAL
         try:
-            found, refused = records.read_all(self._folder)
-        except Refused as error:
-            found, refused = {}, {self._folder: error.reason}
+            found, rejected = records.read_all(self._record_dir)
+        except InvalidRecordError as error:
+            found, rejected = {}, {self._record_dir: error.reason}
         except OSError as error:
-            found, refused = {}, {self._folder: f"cannot be read: {error.strerror}"}
-        for name, reason in refused.items():
-            self._refuse(name, reason)
-        self._refused = refused
-        for instance in [each for each in self._watched if each not in found and not self._is_foreign(each)]:
+            found, rejected = {}, {self._record_dir: f"cannot be read: {error.strerror}"}
+        for name, reason in rejected.items():
+            self._log_rejected(name, reason)
+        self._rejected = rejected
+        for instance in [each for each in self._watched if each not in found and not self._uses_pid_file(each)]:
             self._forget(instance)
         for record in found.values():
             self._watch(record, now)
 
-    def _refuse(self, name: str, reason: str) -> None:
-        if self._refused.get(name) != reason:
-            self._refused[name] = reason
-            self._log.error(f"record {name} {reason}: not watched")
+    def _log_rejected(self, name: str, reason: str) -> None:
+        if self._rejected.get(name) != reason:
+            self._rejected[name] = reason
+            self._log.error(f"Watch record {name} {reason}: ignoring it")
 
-    # --- the folder and the socket
+    # --- runtime directory and control socket
 
-    def _make_folder(self) -> None:
-        self._host.files.make_dir(self._run, 0o700)
-        self._host.files.make_dir(self._folder, 0o700)
-        self._vouching.open()
+    def _make_directories(self) -> None:
+        self._host.files.make_dir(self._run_dir, 0o700)
+        self._host.files.make_dir(self._record_dir, 0o700)
+        self._leases.open()
 
-    def _open_door(self) -> None:
+    def _open_control_socket(self) -> None:
         listener = server.listen_unix(self._socket)
         self._socket_id = _identity(self._socket)
-        self._door = Door(self._poll, listener, server.whole_line, self._answer)
+        self._control = Server(self._poll, listener, server.has_line, self._handle_request)
 
-    def _restore(self) -> None:
-        """Somebody removed the socket, or all of the folder."""
+    def _restore_socket(self) -> None:
+        """Recreate the control socket after it or its directory was deleted. Shut down if another sentinel owns it."""
         try:
-            self._make_folder()
-            door_before = self._door
-            self._open_door()
-            if door_before is not None:
-                door_before.close()
-            self._log.warning(f"{self._socket} was gone and is made anew")
-        except Occupied:
-            self._log.error(f"another sentinel has taken {self._socket}: ending")
-            self._ending = self._failed = True
+            self._make_directories()
+            previous = self._control
+            self._open_control_socket()
+            if previous is not None:
+                previous.close()
+            self._log.warning(f"{self._socket} was deleted and has been recreated")
+        except SocketInUseError:
+            self._log.error(f"Exiting: another sentinel is listening on {self._socket}")
+            self._stopping = self._failed = True
         except OSError as error:
-            self._say_once(f"{self._socket} is gone and cannot be made anew: {error.strerror}")
+            self._log_once(f"{self._socket} was deleted and cannot be recreated: {error.strerror}")
 
-    def _say_once(self, message: str) -> None:
-        if message not in self._said and len(self._said) < 100:
-            self._said.add(message)
+    def _log_once(self, message: str) -> None:
+        if message not in self._logged_errors and len(self._logged_errors) < 100:
+            self._logged_errors.add(message)
             self._log.error(message)
 
-    # --- those who ask
+    # --- control requests
 
-    def _answer(self, request: bytes) -> bytes:
+    def _handle_request(self, request: bytes) -> bytes:
         now = self._host.clock.monotonic()
         try:
-            words = request.split(b"\n", 1)[0].decode("ascii").split(" ")
+            args = request.split(b"\n", 1)[0].decode("ascii").split(" ")
         except UnicodeDecodeError:
-            words = []
-        if words == ["ping"]:
-            # Its threads are part of what makes this daemon alive.
-            amiss = self._amiss(now)
-            return b"pong\n" if amiss is None else f"error: {amiss}\n".encode()
-        if words == ["status"]:
+            args = []
+        if args == ["ping"]:
+            # Fail the ping if a worker thread has failed, so that Pacemaker restarts the sentinel.
+            problem = self._worker_problem(now)
+            return b"pong\n" if problem is None else f"error: {problem}\n".encode()
+        if args == ["status"]:
             import json
 
             return json.dumps(self._document()).encode() + b"\n"
-        if len(words) == 2 and words[0] in ("watch", "forget"):
-            if not is_valid_name(words[1]):
-                return b"error: that is no resource's name\n"
-            if words[0] == "watch":
-                self._read_one(words[1], now)
+        if len(args) == 2 and args[0] in ("watch", "forget"):
+            if not is_valid_name(args[1]):
+                return b"error: invalid resource id\n"
+            if args[0] == "watch":
+                self._load_record(args[1], now)
             else:
-                self._forget(words[1])
+                self._forget(args[1])
             return b"ok\n"
-        return b"error: ping, status, watch INSTANCE or forget INSTANCE\n"
+        return b"error: expected ping, status, watch INSTANCE or forget INSTANCE\n"
 
     def _document(self) -> dict[str, Any]:
-        # What the looks brought and nobody was woken for.
-        self._take_brought()
+        # Include successful checks, which do not wake the event loop.
+        self._drain_inbox()
         return status.document(
-            self._judgement,
+            self._machine,
             {instance: record.agent for instance, record in self._watched.items()},
             self._entries,
             now=self._host.clock.monotonic(),
@@ -509,26 +527,26 @@ class Sentinel:
         )
 
     def _metrics_page(self) -> str:
-        return status.metrics(self._document(), self._judgement.counts)
+        return status.metrics(self._document(), self._machine.counts)
 
 
 def _identity(path: str) -> tuple[int, int]:
     try:
-        what = os.lstat(path)
+        info = os.lstat(path)
     except OSError:
         return (0, 0)
-    return what.st_dev, what.st_ino
+    return info.st_dev, info.st_ino
 
 
 def _identity_and_time(path: str) -> tuple[int, int, int]:
     try:
-        what = os.lstat(path)
+        info = os.lstat(path)
     except OSError:
         return (0, 0, 0)
-    return what.st_dev, what.st_ino, what.st_mtime_ns
+    return info.st_dev, info.st_ino, info.st_mtime_ns
 
 
-# --- the program
+# --- command line
 
 
 def main(
@@ -536,42 +554,42 @@ def main(
     load: Callable[[str], type[Agent]],
     version: str,
     *,
-    run: str = RUN,
+    run_dir: str = RUN_DIR,
     path: str = ENVIRONMENT["PATH"],
 ) -> int:
-    """Run the command in *argv* (without the program's name); returns the exit status. *load* finds agents' classes."""
+    """Run ``quorate-sentinel`` with the arguments *argv* and return its exit status. See :class:`Sentinel`."""
     if argv[:1] == ["status"] and argv[1:] in ([], ["--json"]):
-        return show_status(run + records.SOCKET.removeprefix(RUN), as_json=argv[1:] == ["--json"])
-    options = parse(argv[1:]) if argv[:1] == ["daemon"] else None
+        return show_status(run_dir + records.SOCKET.removeprefix(RUN_DIR), as_json=argv[1:] == ["--json"])
+    options = parse_options(argv[1:]) if argv[:1] == ["daemon"] else None
     if options is None:
         sys.stderr.write(USAGE)
         return 2
     log = Log(NAME, dict(os.environ))
-    sentinel = Sentinel(RealHost(), log, load, run=run, path=path, **options)
-    # Before anybody can hear of this daemon, and so end it.
-    signal.signal(signal.SIGTERM, sentinel.end)
-    signal.signal(signal.SIGINT, sentinel.end)
+    sentinel = Sentinel(RealHost(), log, load, run_dir=run_dir, path=path, **options)
+    # Install the handlers before the socket exists: a stop may follow immediately.
+    signal.signal(signal.SIGTERM, sentinel.request_stop)
+    signal.signal(signal.SIGINT, sentinel.request_stop)
     try:
         sentinel.open()
-    except Occupied as error:
-        sys.stderr.write(f"{NAME}: another sentinel answers at {error}\n")
+    except SocketInUseError as error:
+        sys.stderr.write(f"{NAME}: another sentinel is already listening on {error}\n")
         return 1
     except OSError as error:
-        sys.stderr.write(f"{NAME}: cannot begin: {error.filename or ''}: {error.strerror}\n")
+        sys.stderr.write(f"{NAME}: cannot start: {error.filename or ''}: {error.strerror}\n")
         return 1
-    log.info(f"version {version} begins")
+    log.info(f"Sentinel {version} started")
     try:
         return sentinel.serve()
     finally:
         sentinel.close()
-        log.info("ends")
+        log.info("Sentinel stopped")
 
 
-def parse(arguments: list[str]) -> Options | None:
-    """The daemon's options, as :class:`Sentinel` takes them; None if they are none."""
-    foreign: dict[str, str] = {}
+def parse_options(arguments: list[str]) -> Options | None:
+    """Convert the options of ``daemon`` to keyword arguments for :class:`Sentinel`. Return None if one is invalid."""
+    pid_files: dict[str, str] = {}
     peers: dict[str, str] = {}
-    port, isolated, instance = 0, "", ""
+    port, isolated_ports, instance = 0, "", ""
     rest = list(arguments)
     while rest:
         option = rest.pop(0)
@@ -580,22 +598,28 @@ def parse(arguments: list[str]) -> Options | None:
             resource, _, pid_file = value.partition("=")
             if not is_valid_name(resource) or not pid_file.startswith("/"):
                 return None
-            foreign[resource] = pid_file
+            pid_files[resource] = pid_file
         elif option == "--peer" and all(value.partition("=")):
             node, _, peers[node] = value.partition("=")
         elif option == "--isolated" and value.replace(",", "").isdecimal():
-            isolated = value
+            isolated_ports = value
         elif option == "--metrics" and value.isdecimal() and int(value) < 65536:
             port = int(value)
         elif option == "--instance" and is_valid_name(value):
             instance = value
         else:
             return None
-    return {"foreign": foreign, "metrics": port, "peers": peers, "isolated": isolated, "instance": instance}
+    return {
+        "pid_files": pid_files,
+        "metrics_port": port,
+        "peers": peers,
+        "isolated_ports": isolated_ports,
+        "instance": instance,
+    }
 
 
 def show_status(socket: str, *, as_json: bool) -> int:
-    """Print what the daemon on this node says of itself."""
+    """Print the status of the local sentinel and return the exit status."""
     import json
 
     host = RealHost()
@@ -612,10 +636,10 @@ def show_status(socket: str, *, as_json: bool) -> int:
         document = json.loads(data)
     except OSError as error:
         reason = error.strerror or str(error)
-        sys.stderr.write(f"{NAME}: no sentinel answers on this node ({socket}: {reason.lower()})\n")
+        sys.stderr.write(f"{NAME}: cannot reach the local sentinel ({socket}: {reason.lower()})\n")
         return 1
     except ValueError:
-        sys.stderr.write(f"{NAME}: the sentinel on this node gave no status\n")
+        sys.stderr.write(f"{NAME}: the local sentinel returned invalid JSON\n")
         return 1
     sys.stdout.write(json.dumps(document, indent=2) + "\n" if as_json else status.table(document))
     return 0

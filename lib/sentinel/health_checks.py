@@ -1,4 +1,4 @@
-"""One look at one instance: the state of its main process, then the agent's own shallow exchange."""
+"""The sentinel's health check: the state of the main process, followed by the agent's depth-0 check."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.ocf.log import Log
-    from quorate.lib.sentinel.records import Watched
+    from quorate.lib.sentinel.records import WatchRecord
     from quorate.lib.sentinel.state_machine import Key
     from quorate.lib.system.host import Host
 
-    class Glancing(Protocol):
-        """What a watched agent has beside being an Agent."""
+    class CheckableAgent(Protocol):
+        """The part of :class:`quorate.lib.ocf.daemon.Daemon` that the sentinel uses."""
 
         deadline: Deadline
 
@@ -28,89 +28,104 @@ if TYPE_CHECKING:
         def is_healthy(self) -> bool: ...
 
 
-# For an agent that does not say how long its monitor bears silence (seconds).
-PATIENCE = 5.0
+# Seconds, for agents without a check_timeout parameter.
+DEFAULT_CHECK_TIMEOUT = 5.0
 
 
-class Look:
-    """What one look saw. Times in seconds on the monotonic clock; *gone*: the process is not there any more.
+class CheckResult:
+    """The result of one health check.
 
-    *well*: a monitor would find nothing to say or to do either.
+    Attributes:
+        started, ended: Seconds on the monotonic clock.
+        detail: Why the check failed, or "" if there is nothing to report.
+        gone: The main process has exited.
+        timed_out: The check failed by reaching its deadline.
+        check_timeout: Seconds that the agent's own monitor would wait for a response.
+        healthy: A depth-0 monitor would succeed and have no work to do, so a health lease may be granted.
     """
 
-    __slots__ = ("ended", "gone", "key", "patience", "seen", "silent", "started", "well")
+    __slots__ = ("check_timeout", "detail", "ended", "gone", "healthy", "key", "started", "timed_out")
 
     def __init__(
         self,
         key: Key,
         started: float,
         ended: float,
-        seen: str,
+        detail: str,
         *,
         gone: bool,
-        silent: bool,
-        patience: float,
-        well: bool = False,
+        timed_out: bool,
+        check_timeout: float,
+        healthy: bool = False,
     ) -> None:
         self.key = key
         self.started = started
         self.ended = ended
-        self.seen = seen
+        self.detail = detail
         self.gone = gone
-        self.silent = silent
-        self.patience = patience
-        self.well = well
+        self.timed_out = timed_out
+        self.check_timeout = check_timeout
+        self.healthy = healthy
 
     @property
-    def took(self) -> float:
+    def duration(self) -> float:
         return self.ended - self.started
 
 
-class Looker:
-    """Looks at one incarnation. It is used by one thread at a time.
+class HealthChecker:
+    """Checks one process of one instance. Not thread-safe.
 
-    *load* gives the class of an agent by its name; whatever it or the agent raises is said once, and then counts as
-    nothing: what is wrong with this daemon is no failure of the service.
+    *load* returns the agent class for an agent name. An exception from it or from the agent is logged once and
+    otherwise ignored, because an error in the sentinel is not a failure of the service.
     """
 
-    __slots__ = ("_agent", "_complained", "_host", "_load", "_log", "_record", "patience", "watched")
+    __slots__ = ("_agent", "_error_logged", "_host", "_load", "_log", "_record", "check_timeout", "watched")
 
-    def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]], watched: Watched) -> None:
+    def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]], watched: WatchRecord) -> None:
         self._host = host
         self._log = log
         self._load = load
         self._record = PidRecord(watched.pid, watched.start)
-        self._agent: Glancing | None = None
-        self._complained = False
+        self._agent: CheckableAgent | None = None
+        self._error_logged = False
         self.watched = watched
-        self.patience = PATIENCE
+        self.check_timeout = DEFAULT_CHECK_TIMEOUT
 
-    def look(self, length: float) -> Look | None:
-        """Look once, with *length* seconds for the exchange; None if the look itself came to nothing."""
+    def check(self, timeout: float) -> CheckResult | None:
+        """Run one check with *timeout* in seconds. Return None if the check itself raised an exception."""
         clock = self._host.clock
         started = clock.monotonic()
-        seen, gone, silent, well = "", False, False, False
+        detail, gone, timed_out, healthy = "", False, False, False
         process = processes.read_recorded_process(self._host, self._record)
         if process is None:
             gone = True
         elif process.stopped:
-            seen = f"{process.comm} (pid {process.pid}) is held stopped by a signal"
+            detail = f"{process.comm} (pid {process.pid}) is suspended by SIGSTOP or a debugger"
         else:
             try:
-                agent = self._made()
-                deadline = Deadline(clock, length)
-                # An agent's own deadline is that of its action, and this one's action is the look.
+                agent = self._load_agent()
+                deadline = Deadline(clock, timeout)
+                # The agent object is reused, so its original action deadline has expired.
                 agent.deadline = deadline
-                seen = agent.sentinel_check(deadline)
-                silent = bool(seen) and deadline.remaining() < 0.01
-                well = not seen and agent.is_healthy()
+                detail = agent.sentinel_check(deadline)
+                timed_out = bool(detail) and deadline.remaining() < 0.01
+                healthy = not detail and agent.is_healthy()
             except Exception as error:
-                self._complain(error)
+                self._log_once(error)
                 return None
         ended = clock.monotonic()
-        return Look(self.watched.key, started, ended, seen, gone=gone, silent=silent, patience=self.patience, well=well)
+        return CheckResult(
+            self.watched.key,
+            started,
+            ended,
+            detail,
+            gone=gone,
+            timed_out=timed_out,
+            check_timeout=self.check_timeout,
+            healthy=healthy,
+        )
 
-    def _made(self) -> Glancing:
+    def _load_agent(self) -> CheckableAgent:
         if self._agent is None:
             agent_class = self._load(self.watched.agent)
             context = Context(
@@ -122,20 +137,20 @@ class Looker:
             )
             agent = agent_class(context, Params(agent_class.parameters, self.watched.parameters, lenient=True))
             if any(parameter.name == "check_timeout" for parameter in agent_class.parameters):
-                self.patience = agent.params.seconds("check_timeout")
+                self.check_timeout = agent.params.seconds("check_timeout")
             self._agent = agent  # type: ignore[assignment]
         assert self._agent is not None
         return self._agent
 
-    def _complain(self, error: Exception) -> None:
-        if not self._complained:
-            self._complained = True
+    def _log_once(self, error: Exception) -> None:
+        if not self._error_logged:
+            self._error_logged = True
             where = ""
             trace = error.__traceback__
             while trace is not None:
                 where = f" ({trace.tb_frame.f_code.co_filename}:{trace.tb_lineno})"
                 trace = trace.tb_next
             self._log.error(
-                f"{self.watched.instance}: cannot be looked at, only its process is watched: "
+                f"{self.watched.instance}: cannot run health checks, watching only the process: "
                 f"{type(error).__name__}: {error}{where}"
             )

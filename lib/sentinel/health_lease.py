@@ -1,7 +1,8 @@
-"""The daemon's word for what it has just seen well, where a monitor finds it without starting Python (agents/launcher).
+"""Health leases, which let recurring monitors skip a check that the sentinel has just made.
 
-A recurring shallow monitor would ask what was asked a second ago. The word is worth a few seconds: whatever ends or
-hangs, this daemon included, monitors look for themselves again.
+After a successful check the sentinel writes an expiry time to ``/run/quorate/leases/INSTANCE``. Until then,
+``agents/launcher`` returns OCF_SUCCESS for recurring depth-0 monitors without starting Python. If the service or the
+sentinel dies or hangs, the lease expires within seconds and the real monitor runs again.
 """
 
 from __future__ import annotations
@@ -12,52 +13,54 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-FOLDER = "/run/quorate/leases"
-# Whole seconds that a word lasts at most. It is renewed at every look, about once a second.
-LASTS = 4
+LEASE_DIR = "/run/quorate/leases"
+# Seconds. Renewed by every successful check. agents/launcher rejects leases that are longer than this.
+LEASE_DURATION = 4
 
 
-class Vouching:
-    """One file in *folder* for each instance that is well: the uptime (whole s) until which that may be believed."""
+class HealthLeases:
+    """One file per healthy instance in *directory*, containing the system uptime in seconds at which it expires."""
 
-    __slots__ = ("_folder", "_host", "_well")
+    __slots__ = ("_directory", "_granted", "_host")
 
-    def __init__(self, host: Host, folder: str) -> None:
+    def __init__(self, host: Host, directory: str) -> None:
         self._host = host
-        self._folder = folder
-        self._well: set[str] = set()
+        self._directory = directory
+        self._granted: set[str] = set()
 
     def open(self) -> None:
-        """Make the folder; what an earlier daemon said counts no more. Raises OSError."""
-        self._host.files.make_dir(self._folder, 0o700)
-        for name in self._host.files.listdir(self._folder):
-            self._host.files.remove(f"{self._folder}/{name}")
+        """Create the directory and delete the leases of a previous sentinel. Raises OSError."""
+        self._host.files.make_dir(self._directory, 0o700)
+        for name in self._host.files.listdir(self._directory):
+            self._host.files.remove(f"{self._directory}/{name}")
 
     def close(self) -> None:
-        """Take every word back."""
-        for instance in list(self._well):
-            self.doubt(instance)
+        """Revoke all leases."""
+        for instance in list(self._granted):
+            self.revoke(instance)
 
-    def vouch(self, instance: str) -> None:
-        """*instance* is well now. Without a word, for lack of space or of the folder, its monitors look themselves."""
-        self._well.add(instance)
+    def renew(self, instance: str) -> None:
+        """Grant or extend a lease. Write errors are ignored: without a lease, the real monitor runs."""
+        self._granted.add(instance)
         try:
             now = int(self._host.files.read("/proc/uptime").partition(b".")[0])
-            # In place, and always as long: a reader sees the old moment or the new one.
-            fd = os.open(f"{self._folder}/{instance}", os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+            # Overwrite in place with a fixed width, so that a reader sees either the old or the new value.
+            fd = os.open(
+                f"{self._directory}/{instance}", os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600
+            )
             try:
-                os.write(fd, b"%012d\n" % (now + LASTS))
+                os.write(fd, b"%012d\n" % (now + LEASE_DURATION))
             finally:
                 os.close(fd)
         except OSError:
             pass
 
-    def doubt(self, instance: str) -> None:
-        """Something may be wrong with *instance*, or it is watched no more."""
-        if instance in self._well:
-            self._well.remove(instance)
+    def revoke(self, instance: str) -> None:
+        """Delete the lease of *instance*, if it has one."""
+        if instance in self._granted:
+            self._granted.remove(instance)
             try:
-                self._host.files.remove(f"{self._folder}/{instance}")
+                self._host.files.remove(f"{self._directory}/{instance}")
             except OSError:
-                # It ends by itself.
+                # The lease will expire anyway.
                 pass

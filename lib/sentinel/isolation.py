@@ -1,12 +1,12 @@
-"""A lost node is kept from talking to services of this host that would wait for it, or disagree about who is there.
+"""Block traffic to a node that has left the Corosync membership, until it rejoins.
 
-RabbitMQ's brokers connect anew to one whose connection has ended, and whoever has something for it waits meanwhile: 7 s
-where nobody answers. And where two nodes do not reach each other and the third reaches both, the cluster loses one of
-the two. Whoever cannot reach it finds the broker there gone, hears from the third that it is not, and pauses its own
-"until the entire cluster recovers": with fencing, for as long as the lost node is away. So nobody may reach it any more
-before anybody finds it gone.
+This solves two RabbitMQ problems. First, brokers try to reconnect to a lost peer, and senders block for 7 s if it does
+not respond. Second, in a partial partition, where two nodes cannot reach each other but a third reaches both, Corosync
+drops one of the two. The other's broker sees that peer down, learns from the third that it is up, and pauses "until the
+entire cluster recovers". With fencing, that lasts as long as the lost node is off. All nodes must therefore block the
+lost node before any broker notices the loss.
 
-Packet filter rules do that, on packets that leave this host. They end by themselves, should nobody take them away.
+The iptables rules are in the OUTPUT chain and expire automatically if they are not removed.
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.log import Log
     from quorate.lib.sentinel.pacemaker import Cluster
 
-TIMEOUT = 3.0
-# Seconds within which a lost node has been fenced, or else is left to itself.
-LASTING = 60.0
+COMMAND_TIMEOUT = 3.0
+# Seconds until the rules expire. Fencing should have completed by then.
+RULE_LIFETIME = 60.0
 COMMENT = "quorate:lost"
-PROGRAM = ("iptables", "-w", "2")
-ABSENT = 127
+IPTABLES = ("iptables", "-w", "2")
+COMMAND_NOT_FOUND = 127
 
 
 class Isolation:
-    """Keeps lost nodes out of TCP *ports*, whichever end of a connection has them; none where that is empty."""
+    """Blocks lost nodes on *ports*, a comma-separated list of source or destination TCP ports. Empty disables it."""
 
     __slots__ = ("_cluster", "_log", "_ports")
 
@@ -39,43 +39,43 @@ class Isolation:
         self._cluster = cluster
         self._log = log
 
-    def begin(self, node: str, address: str) -> bool:
-        """From now on *node* gets no answer. False where that cannot be had, which is logged."""
+    def block(self, node: str, address: str) -> bool:
+        """Block *node* and return whether that succeeded. Errors are logged."""
         if not self._ports:
             return False
-        end = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + LASTING))
+        expiry = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + RULE_LIFETIME))
         match = [
             *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", self._ports),
-            *("-m", "time", "--datestop", end, "-m", "comment", "--comment", COMMENT),
+            *("-m", "time", "--datestop", expiry, "-m", "comment", "--comment", COMMENT),
         ]
-        # What this host begins is refused at once; of its connections only their end is still told.
-        for place, rule in (
+        # Reject new outgoing connections immediately. On existing ones, let only RST packets through.
+        for position, rule in (
             ("1", ["--syn", "-j", "REJECT", "--reject-with", "tcp-reset"]),
             ("2", ["--tcp-flags", "RST", "NONE", "-j", "DROP"]),
         ):
-            result = self._cluster.run([*PROGRAM, "-I", "OUTPUT", place, *match, *rule], TIMEOUT)
+            result = self._cluster.run([*IPTABLES, "-I", "OUTPUT", position, *match, *rule], COMMAND_TIMEOUT)
             if result.rc:
-                self._log.info(f"{node}, which was lost, is not kept out of ports {self._ports}: {result.last_line()}")
+                self._log.info(f"Cannot block lost node {node} on ports {self._ports}: {result.last_line()}")
                 return False
         return True
 
-    def kept_out(self) -> set[str]:
-        """The addresses that there are rules against, an earlier sentinel's too. Raises OSError."""
+    def blocked_addresses(self) -> set[str]:
+        """Return the blocked addresses, including those blocked by a previous sentinel. Raises OSError."""
         return {_address(rule) for rule in self._rules()}
 
-    def end(self, addresses: Collection[str]) -> None:
-        """Keep these out no more. Raises OSError."""
+    def unblock(self, addresses: Collection[str]) -> None:
+        """Remove the rules for *addresses*. Raises OSError."""
         for rule in self._rules():
             if _address(rule) in addresses:
-                result = self._cluster.run([*PROGRAM, "-D", *rule], TIMEOUT)
+                result = self._cluster.run([*IPTABLES, "-D", *rule], COMMAND_TIMEOUT)
                 if result.rc:
                     raise OSError(result.last_line())
 
     def _rules(self) -> list[list[str]]:
         if not self._ports:
             return []
-        result = self._cluster.run([*PROGRAM, "-S", "OUTPUT"], TIMEOUT)
-        if result.rc and result.rc != ABSENT:
+        result = self._cluster.run([*IPTABLES, "-S", "OUTPUT"], COMMAND_TIMEOUT)
+        if result.rc and result.rc != COMMAND_NOT_FOUND:
             raise OSError(result.last_line())
         return [shlex.split(line)[1:] for line in result.out.splitlines() if COMMENT in line]
 

@@ -1,7 +1,7 @@
-"""Nodes that the cluster has lost: this host's connections to them are closed.
+"""Close this host's TCP connections to nodes that leave the cluster unexpectedly.
 
-A machine without power never says that its connections have ended. Whoever uses them would wait for the kernel or for a
-heartbeat: a minute, with RabbitMQ's own settings.
+A node that loses power sends no FIN or RST. Its peers would wait for a TCP or heartbeat timeout, which takes a minute
+with RabbitMQ's defaults.
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ import threading
 import time
 from xml.etree import ElementTree
 
-from quorate.lib.sentinel.isolation import LASTING
-from quorate.lib.sentinel.pacemaker import crashed, named_nodes, unmanaged_reason
+from quorate.lib.sentinel.isolation import RULE_LIFETIME
+from quorate.lib.sentinel.pacemaker import node_names, unclean_nodes
+from quorate.lib.system.cib import unmanaged_reason
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,31 +23,31 @@ if TYPE_CHECKING:
     from quorate.lib.sentinel.membership import View
     from quorate.lib.sentinel.pacemaker import Cluster
 
-TIMEOUT = 5.0
-# Seconds within which every other node has been told of a loss too, and keeps the lost one out.
-AGREED = 0.3
-# Seconds until Corosync or the packet filter is asked again after it did not do what it should.
-AGAIN = 10.0
+COMMAND_TIMEOUT = 5.0
+# Seconds to wait before closing connections, so that all other nodes have also blocked the lost node.
+PROPAGATION_DELAY = 0.3
+# Seconds before retrying after an error from Corosync or iptables.
+RETRY_INTERVAL = 10.0
 
 
-class Lost:
-    """Closes the connections to the address of each of *peers* (``{node: address}``) that the cluster has lost.
+class LostNodeHandler:
+    """Follows the Corosync membership and disconnects lost *peers* (``{node: address}``).
 
-    *isolation* keeps it from coming back to some services before it is in the cluster again. Nothing is done while
-    the sentinel's own resource, *instance*, is unmanaged on this node or on the lost one.
+    *isolation* blocks a lost node until it rejoins. Nothing is done while the sentinel's own resource, *instance*, is
+    unmanaged on this node or on the lost one.
     """
 
     __slots__ = (
         "_cluster",
-        "_free",
         "_instance",
         "_isolation",
+        "_last_error",
+        "_last_unblock_error",
         "_lock",
         "_log",
         "_members",
         "_peers",
-        "_said",
-        "_unfiltered",
+        "_unblocked",
     )
 
     def __init__(
@@ -58,102 +59,103 @@ class Lost:
         self._cluster = cluster
         self._log = log
         self._lock = threading.Lock()
-        # As this node saw them when it was last in a quorate cluster.
+        # Node ids in the last quorate membership.
         self._members: frozenset[int] = frozenset()
-        # Those of them that are kept out of nothing.
-        self._free: frozenset[int] = frozenset()
-        self._said = ""
-        self._unfiltered = ""
+        # The members that are known not to be blocked.
+        self._unblocked: frozenset[int] = frozenset()
+        self._last_error = ""
+        self._last_unblock_error = ""
 
     def start(self) -> None:
-        """Begin, in a thread of its own."""
-        threading.Thread(target=self._run, name="lost", daemon=True).start()
+        """Start following the membership in a background thread."""
+        threading.Thread(target=self._run, name="lost-nodes", daemon=True).start()
 
     def _run(self) -> None:
-        # Corosync's library is loaded only where it is needed.
+        # Load ctypes and libquorum only if peers are configured.
         from quorate.lib.sentinel.membership import views
 
         while True:
             self.follow(views)
-            time.sleep(AGAIN)
+            time.sleep(RETRY_INTERVAL)
 
     def follow(self, views: Callable[[], Iterator[View]]) -> None:
-        """Deal with each of *views*, until there are no more."""
+        """Handle each quorate membership from *views*. Return when it ends or after an error, which is logged once."""
         try:
             for view in views():
                 if view.quorate:
                     with self._lock:
-                        self._follow(view.nodes)
-                self._said = ""
+                        self._on_membership(view.nodes)
+                self._last_error = ""
         except (OSError, ElementTree.ParseError) as error:
-            if str(error) != self._said:
-                self._said = str(error)
-                self._log.error(f"lost and returned nodes are not dealt with, and tried again: {error}")
+            if str(error) != self._last_error:
+                self._last_error = str(error)
+                self._log.error(f"Cannot handle membership changes, will retry: {error}")
 
-    def _follow(self, members: frozenset[int]) -> None:
+    def _on_membership(self, members: frozenset[int]) -> None:
         if gone := self._members - members:
-            self._part(gone)
+            self._disconnect(gone)
         self._members = members
-        self._free &= members
-        if members - self._free:
-            self._take_back(members)
+        self._unblocked &= members
+        if members - self._unblocked:
+            self._unblock_members(members)
 
     def close(self) -> None:
-        """Leave nothing behind."""
+        """Remove all firewall rules for lost nodes."""
         try:
-            self._isolation.end(self._isolation.kept_out())
+            self._isolation.unblock(self._isolation.blocked_addresses())
         except OSError as error:
-            self._log.warning(f"lost nodes may be kept out for a while: {error}")
+            self._log.warning(f"Cannot unblock lost nodes; the rules expire within {RULE_LIFETIME:g} s: {error}")
 
-    def _take_back(self, members: frozenset[int], until: float = 0.0) -> None:
-        """Keep nobody out who is in the cluster.
+    def _unblock_members(self, members: frozenset[int], until: float = 0.0) -> None:
+        """Unblock the current members.
 
-        Where the packet filter cannot be used that is tried again, until its rules have ended by themselves: the next
-        loss is not to wait for it.
+        After an error, retry on a timer until the rules have expired, so that handling the next loss is not delayed.
         """
-        until = until or time.monotonic() + LASTING
+        until = until or time.monotonic() + RULE_LIFETIME
         try:
-            if self._isolation.kept_out():
-                names = named_nodes(ElementTree.fromstring(self._cluster.query()), members)
-                self._isolation.end([self._peers[name] for name in names if name in self._peers])
-            self._free = members
-            self._unfiltered = ""
+            if self._isolation.blocked_addresses():
+                names = node_names(ElementTree.fromstring(self._cluster.query()), members)
+                self._isolation.unblock([self._peers[name] for name in names if name in self._peers])
+            self._unblocked = members
+            self._last_unblock_error = ""
         except (OSError, ElementTree.ParseError) as error:
-            if str(error) != self._unfiltered:
-                self._unfiltered = str(error)
-                self._log.warning(f"returned nodes may be kept out for up to {LASTING:g} s: {error}")
+            if str(error) != self._last_unblock_error:
+                self._last_unblock_error = str(error)
+                self._log.warning(
+                    f"Cannot unblock rejoined nodes; the rules expire within {RULE_LIFETIME:g} s: {error}"
+                )
             if time.monotonic() < until:
-                again = threading.Timer(AGAIN, self._try_again, [until])
-                again.daemon = True
-                again.start()
+                timer = threading.Timer(RETRY_INTERVAL, self._retry_unblock, [until])
+                timer.daemon = True
+                timer.start()
 
-    def _try_again(self, until: float) -> None:
+    def _retry_unblock(self, until: float) -> None:
         with self._lock:
-            if self._members - self._free:
-                self._take_back(self._members, until)
+            if self._members - self._unblocked:
+                self._unblock_members(self._members, until)
 
-    def _part(self, gone: frozenset[int]) -> None:
+    def _disconnect(self, gone: frozenset[int]) -> None:
         cib = ElementTree.fromstring(self._cluster.query())
-        lost = [node for node in crashed(cib, gone) if node in self._peers and self._is_managed(cib, node)]
-        if [node for node in lost if self._isolation.begin(node, self._peers[node])]:
-            time.sleep(AGREED)
+        lost = [node for node in unclean_nodes(cib, gone) if node in self._peers and self._is_managed(cib, node)]
+        if [node for node in lost if self._isolation.block(node, self._peers[node])]:
+            time.sleep(PROPAGATION_DELAY)
         for node in lost:
-            self._hang_up(node, self._peers[node])
+            self._close_connections(node, self._peers[node])
 
     def _is_managed(self, cib: ElementTree.Element, lost: str) -> bool:
         for node in (lost, self._cluster.known_node):
             if reason := unmanaged_reason(cib, self._instance, node):
-                self._log.info(f"connections to lost node {lost} stay open: {reason}")
+                self._log.info(f"Not closing connections to lost node {lost}: {reason}")
                 return False
         return True
 
-    def _hang_up(self, node: str, address: str) -> None:
-        look = ["ss", "--tcp", "--no-header"]
-        closed = self._cluster.run([*look, "--kill", "dst", address], TIMEOUT)
-        # What the kernel does not close is left out without a word.
-        left = self._cluster.run([*look, "state", "established", "dst", address], TIMEOUT)
-        if left.rc or left.out:
-            why = left.last_line() if left.rc else "the kernel does not do it (CONFIG_INET_DIAG_DESTROY)"
-            self._log.warning(f"the connections to {node} ({address}), which was lost, are not closed: {why}")
+    def _close_connections(self, node: str, address: str) -> None:
+        ss = ["ss", "--tcp", "--no-header"]
+        closed = self._cluster.run([*ss, "--kill", "dst", address], COMMAND_TIMEOUT)
+        # ss --kill silently skips sockets that the kernel cannot close.
+        remaining = self._cluster.run([*ss, "state", "established", "dst", address], COMMAND_TIMEOUT)
+        if remaining.rc or remaining.out:
+            reason = remaining.last_line() if remaining.rc else "ss --kill needs a kernel with CONFIG_INET_DIAG_DESTROY"
+            self._log.warning(f"Cannot close connections to lost node {node} ({address}): {reason}")
         else:
-            self._log.info(f"{len(closed.out.splitlines())} connections to {node}, which was lost, are closed")
+            self._log.info(f"Closed {len(closed.out.splitlines())} connections to lost node {node}")

@@ -1,7 +1,7 @@
-"""Who is in Corosync's cluster, told when that changes: by its quorum service, through the library that it comes with.
+"""Corosync membership notifications through libquorum.
 
-The library's call waits for the next change, so that knowing costs nothing until then. Names and numbers are those of
-``corosync/quorum.h`` and ``corotypes.h``, unchanged since Corosync 2.
+``quorum_dispatch`` blocks until the next change, so no polling is needed. The constants are from ``corosync/quorum.h``
+and ``corotypes.h``, unchanged since Corosync 2.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 LIBRARY = "libquorum.so.5"
 OK = 1
-# What is tracked: the present members, and every change.
-CURRENT, CHANGES = 1, 2
-DISPATCH_ONE = 1
+# Track the current membership and every later change.
+CS_TRACK_CURRENT, CS_TRACK_CHANGES = 1, 2
+CS_DISPATCH_ONE = 1
 
 _NOTIFY = ctypes.CFUNCTYPE(
     None, ctypes.c_uint64, ctypes.c_uint32, ctypes.c_uint64, ctypes.c_uint32, ctypes.POINTER(ctypes.c_uint32)
@@ -28,7 +28,7 @@ class _Callbacks(ctypes.Structure):
 
 
 class View:
-    """The ids of the *nodes* that this one forms a cluster with, and whether they are *quorate*."""
+    """A membership: the ids of the *nodes* in this partition, and whether it is *quorate*."""
 
     __slots__ = ("nodes", "quorate")
 
@@ -38,26 +38,29 @@ class View:
 
 
 def views() -> Iterator[View]:
-    """The present view, then each new one, waiting for it. Raises OSError when Corosync does not tell (any more)."""
+    """Yield the current membership, then block for each change.
+
+    Raises OSError if Corosync is or becomes unavailable.
+    """
     library = ctypes.CDLL(LIBRARY)
     handle = ctypes.c_uint64()
-    brought: list[View] = []
+    pending: list[View] = []
 
     def notify(_: int, quorate: int, ring: int, count: int, nodes: ctypes._Pointer[ctypes.c_uint32]) -> None:
-        brought.append(View(frozenset(nodes[:count]), quorate=bool(quorate)))
+        pending.append(View(frozenset(nodes[:count]), quorate=bool(quorate)))
 
     callbacks = _Callbacks(_NOTIFY(notify))
     _check(library.quorum_initialize(ctypes.byref(handle), ctypes.byref(callbacks), ctypes.byref(ctypes.c_uint32())))
     try:
-        _check(library.quorum_trackstart(handle, CURRENT | CHANGES))
+        _check(library.quorum_trackstart(handle, CS_TRACK_CURRENT | CS_TRACK_CHANGES))
         while True:
-            _check(library.quorum_dispatch(handle, DISPATCH_ONE))
-            while brought:
-                yield brought.pop(0)
+            _check(library.quorum_dispatch(handle, CS_DISPATCH_ONE))
+            while pending:
+                yield pending.pop(0)
     finally:
         library.quorum_finalize(handle)
 
 
 def _check(result: int) -> None:
     if result != OK:
-        raise OSError(f"Corosync does not tell its members (error {result})")
+        raise OSError(f"cannot get the membership from Corosync (error {result})")

@@ -1,65 +1,61 @@
-"""Whether Pacemaker may be told of a failure, as its own CIB says, and how it is told."""
+"""Decide from the CIB whether a failure may be reported, and report it with ``crm_resource --fail``."""
 
 from __future__ import annotations
 
-from xml.etree import ElementTree
-
-from quorate.lib.sentinel.command import Running, run
+from quorate.lib.sentinel.command import RunningCommand, run
 from quorate.lib.system.attributes import ENVIRONMENT
+from quorate.lib.system.cib import fencing_enabled, primitive_and_parents, unmanaged_reason
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator
+    from collections.abc import Collection
     from xml.etree.ElementTree import Element
 
     from quorate.lib.system.host import Result
 
-QUERY_TIMEOUT, TELL_TIMEOUT, NAME_TIMEOUT = 5.0, 10.0, 5.0
-
-TRUE = ("true", "on", "yes", "y", "1")
-FALSE = ("false", "off", "no", "n", "0")
+QUERY_TIMEOUT, REPORT_TIMEOUT, NAME_TIMEOUT = 5.0, 10.0, 5.0
 
 PENDING_STATUS, CANCELLED_STATUS = "-1", "1"
 PENDING_RC = ("-1", "193")
-GOOD_RC = ("0", "8", "190", "191")
-# After these it does not run there any more.
-STOPS = ("stop", "migrate_to")
-# These say nothing of whether it runs.
-SILENT = ("notify", "meta-data", "delete", "cancel")
+SUCCESS_RC = ("0", "8", "190", "191")
+# After these operations the resource is inactive on the node.
+STOP_OPERATIONS = ("stop", "migrate_to")
+# These operations do not show whether the resource is active.
+IGNORED_OPERATIONS = ("notify", "meta-data", "delete", "cancel")
 
 
-class Permission(str):
-    """Empty: it may be told; else why not. *again*: the reason may pass, so asking later makes sense."""
+class Veto(str):
+    """The reason not to report a failure, or empty if there is none. *retry* is true if the reason may be temporary."""
 
-    again: bool
+    retry: bool
 
-    def __new__(cls, reason: str = "", *, again: bool = False) -> Permission:
+    def __new__(cls, reason: str = "", *, retry: bool = False) -> Veto:
         self = super().__new__(cls, reason)
-        self.again = again
+        self.retry = retry
         return self
 
 
 class Cluster:
-    """This node's cluster, through Pacemaker's commands. *path* is where they are looked for."""
+    """Access to the local cluster through Pacemaker's command-line tools, which are searched for in *path*."""
 
     __slots__ = ("_env", "_node")
 
     def __init__(self, path: str = ENVIRONMENT["PATH"]) -> None:
-        # Not our own environment, see quorate.lib.system.attributes.
+        # Do not inherit the OCF variables: see ENVIRONMENT.
         self._env = {**ENVIRONMENT, "PATH": path}
         self._node = ""
 
     @property
     def known_node(self) -> str:
-        """This node's name if it was learnt already, else empty."""
+        """The cached name of this node, or "" until :meth:`node` has succeeded."""
         return self._node
 
     def run(self, argv: list[str], timeout: float) -> Result:
-        """Run *argv*, with what Pacemaker's commands shall see of the environment, for *timeout* seconds at most."""
+        """Run *argv* in a clean environment for at most *timeout* seconds."""
         return run(argv, timeout, self._env)
 
     def node(self) -> str:
-        """This node's name. Raises OSError while the cluster does not say it."""
+        """Return this node's name, cached after the first success. Raises OSError if ``crm_node`` fails."""
         if not self._node:
             result = self.run(["crm_node", "--name"], NAME_TIMEOUT)
             if result.rc != 0 or not result.out.strip():
@@ -68,166 +64,65 @@ class Cluster:
         return self._node
 
     def query(self) -> str:
-        """The CIB as this node has it. Raises OSError while the cluster does not answer."""
+        """Return the local copy of the CIB as XML. Raises OSError if ``cibadmin`` fails."""
         result = self.run(["cibadmin", "--query", "--local"], QUERY_TIMEOUT)
         if result.rc != 0:
             raise OSError(result.last_line())
         return result.out
 
-    def tell(self, resource: str) -> Running:
-        """Start telling Pacemaker that *resource* has failed on this node."""
-        return Running(["crm_resource", "--fail", "-r", resource, "-N", self.node()], TELL_TIMEOUT, self._env)
+    def report_failure(self, resource: str) -> RunningCommand:
+        """Start ``crm_resource --fail`` for *resource* on this node, without waiting for it."""
+        return RunningCommand(["crm_resource", "--fail", "-r", resource, "-N", self.node()], REPORT_TIMEOUT, self._env)
 
 
-def permission(text: str, resource: str, node: str) -> Permission:
-    """Whether the CIB *text* lets *resource* be called failed on *node*. A CIB that cannot be read forbids it."""
-    try:
-        cib = ElementTree.fromstring(text)
-    except ElementTree.ParseError as error:
-        return Permission(f"the CIB cannot be read: {error}", again=True)
-    return judge(cib, resource, node)
+def report_veto(cib: Element, resource: str, node: str) -> Veto:
+    """Return why a failure of *resource* on *node* must not be reported, or an empty Veto if it may be.
 
-
-def judge(cib: Element, resource: str, node: str) -> Permission:
-    """As ``permission``, for a CIB that was read already."""
+    A report requires that the resource is managed and active there, with no pending operation and no failure that is
+    already awaiting recovery.
+    """
     configuration = cib.find("configuration")
-    lineage = _lineage(configuration, resource) if configuration is not None else []
+    lineage = primitive_and_parents(configuration, resource) if configuration is not None else []
     if configuration is None or not lineage:
-        return Permission(f"{resource} is not in the cluster's configuration")
+        return Veto(f"{resource} is not in the cluster's configuration")
     state = next((each for each in cib.iterfind("status/node_state") if each.get("uname") == node), None)
     nodes = [each for each in configuration.iterfind("nodes/node") if each.get("uname") == node]
     if not nodes or state is None:
-        return Permission(f"node {node} is not in the cluster")
+        return Veto(f"node {node} is not in the cluster")
     if reason := unmanaged_reason(cib, resource, node):
-        return Permission(reason, again=True)
-    return _history(state, resource, node)
+        return Veto(reason, retry=True)
+    return _history_veto(state, resource, node)
 
 
-def unmanaged_reason(cib: Element, resource: str, node: str) -> str:
-    """Why Pacemaker does not manage the primitive *resource* on *node*; empty if it does."""
-    configuration = cib.find("configuration")
-    if configuration is None:
-        return "the CIB has no configuration"
-    if _true(_setting(configuration.iterfind("crm_config/cluster_property_set"), configuration, "maintenance-mode")):
-        return "the cluster is in maintenance mode"
-    entries = (*configuration.iterfind("nodes/node"), *cib.iterfind("status/node_state"))
-    attributes = [each for entry in entries if entry.get("uname") == node for each in entry.iter("instance_attributes")]
-    if any(_true(_setting([each], configuration, "maintenance")) for each in attributes):
-        return f"node {node} is in maintenance"
-    lineage = _lineage(configuration, resource)
-    if _true(_meta(configuration, lineage, "maintenance")):
-        return f"{resource} is in maintenance"
-    if _meta(configuration, lineage, "is-managed").lower() in FALSE:
-        return f"{resource} is not managed"
-    return ""
+def unclean_nodes(cib: Element, nodes: Collection[int]) -> list[str]:
+    """Return the names of the departed *nodes* (Corosync ids) that did not shut down cleanly and so get fenced.
 
-
-def crashed(cib: Element, nodes: Collection[int]) -> list[str]:
-    """Those of *nodes* (ids), which the cluster has lost, that did not leave by plan: they are fenced, or were.
-
-    Who leaves by plan may leave services running, in maintenance. Without fencing it is none of them: they may be back
-    in a moment.
+    A node that leaves cleanly in maintenance mode may keep its services running. With fencing disabled the result is
+    empty, because a lost node may return at any moment.
     """
-    configuration = cib.find("configuration")
-    if configuration is None:
+    if not fencing_enabled(cib):
         return []
-    fencing = _setting(configuration.iterfind("crm_config/cluster_property_set"), configuration, "stonith-enabled")
-    if fencing.lower() in FALSE:
-        return []
-    names = named_nodes(cib, nodes)
+    names = node_names(cib, nodes)
     return [
         name
         for state in cib.iterfind("status/node_state")
-        if (name := state.get("uname")) in names and name and not _left_by_plan(state)
+        if (name := state.get("uname")) in names and name and not _shut_down_cleanly(state)
     ]
 
 
-def named_nodes(cib: Element, nodes: Collection[int]) -> set[str]:
-    """The names of *nodes* (ids)."""
+def node_names(cib: Element, nodes: Collection[int]) -> set[str]:
+    """Return the names of the nodes with these Corosync ids."""
     known = cib.iterfind("configuration/nodes/node")
     return {each.get("uname") or "" for each in known if _number(each, "id") in nodes}
 
 
-def _left_by_plan(state: Element) -> bool:
-    """Pacemaker ends before Corosync does, and is written down as such. So is a fenced node, but without a history."""
+def _shut_down_cleanly(state: Element) -> bool:
+    """Detect a clean shutdown. A fenced node also has expected="down", but its resource history is erased."""
     return state.get("expected") == "down" and state.find("lrm") is not None
 
 
-def _lineage(configuration: Element, resource: str) -> list[Element]:
-    """The primitive, and what encloses it: a group, a clone, a bundle. Empty if there is no such primitive."""
-    resources = configuration.find("resources")
-
-    def search(element: Element) -> list[Element]:
-        for child in element:
-            if child.tag == "primitive":
-                if child.get("id") == resource:
-                    return [child]
-            elif child.tag in ("group", "clone", "master", "bundle") and (found := search(child)):
-                return [*found, child]
-        return []
-
-    return search(resources) if resources is not None else []
-
-
-def _meta(configuration: Element, lineage: list[Element], name: str) -> str:
-    """A meta attribute as Pacemaker inherits it: own, template's, the enclosing ones', the defaults'."""
-    for element in lineage:
-        value = _setting(element.iterfind("meta_attributes"), configuration, name)
-        if value:
-            return value
-        template = element.get("template")
-        if template:
-            for each in configuration.iterfind("resources/template"):
-                if each.get("id") == template:
-                    value = _setting(each.iterfind("meta_attributes"), configuration, name)
-                    if value:
-                        return value
-    return _setting(configuration.iterfind("rsc_defaults/meta_attributes"), configuration, name)
-
-
-def _setting(sets: Iterator[Element] | list[Element], configuration: Element, name: str) -> str:
-    """The value of *name* in attribute sets: the first in the order of their scores.
-
-    Rules are not evaluated: a set that has one counts where it would forbid (and where it would allow, another may
-    forbid); in doubt nothing is told, and the monitors find it.
-    """
-    resolved = [_by_id(configuration, each) for each in sets]
-    for each in sorted(resolved, key=_rank):
-        for pair in each.iterfind("nvpair"):
-            pair = _by_id(configuration, pair)
-            if pair.get("name") == name and pair.get("value"):
-                value = str(pair.get("value"))
-                if each.find("rule") is None or _forbids(name, value):
-                    return value
-    return ""
-
-
-def _forbids(name: str, value: str) -> bool:
-    return value.lower() in (FALSE if name in ("is-managed", "stonith-enabled") else TRUE)
-
-
-def _rank(attributes: Element) -> tuple[bool, float]:
-    """Smaller is first: the cluster's own bootstrap options, then the highest score."""
-    score = attributes.get("score", "0").lower().replace("infinity", "1000000")
-    try:
-        return attributes.get("id") != "cib-bootstrap-options", -int(score)
-    except ValueError:
-        return True, 0.0
-
-
-def _by_id(configuration: Element, element: Element) -> Element:
-    wanted = element.get("id-ref")
-    if not wanted:
-        return element
-    return next((each for each in configuration.iter(element.tag) if each.get("id") == wanted), element)
-
-
-def _true(value: str) -> bool:
-    return value.lower() in TRUE
-
-
-def _history(state: Element, resource: str, node: str) -> Permission:
-    """Whether Pacemaker believes the resource to run there, with nothing being done to it just now."""
+def _history_veto(state: Element, resource: str, node: str) -> Veto:
+    """Veto a report unless the operation history shows the resource as active, idle and not already failed."""
     active = False
     for each in state.iterfind("lrm/lrm_resources/lrm_resource"):
         name, colon, number = (each.get("id") or "").partition(":")
@@ -235,38 +130,38 @@ def _history(state: Element, resource: str, node: str) -> Permission:
             continue
         completed = []
         for operation in each.iterfind("lrm_rsc_op"):
-            what = operation.get("operation")
+            action = operation.get("operation")
             if operation.get("op-status") == PENDING_STATUS or operation.get("rc-code") in PENDING_RC:
-                # A recurring monitor is pending from its scheduling to its first answer: that is no reason to wait.
-                if what == "monitor" and _recurring(operation):
+                # A recurring monitor is pending until its first result, which is no reason to delay a report.
+                if action == "monitor" and _is_recurring(operation):
                     continue
-                return Permission(f"a {what} of {resource} is in flight on {node}", again=True)
-            if what not in SILENT and operation.get("op-status") != CANCELLED_STATUS:
+                return Veto(f"a {action} of {resource} is pending on {node}", retry=True)
+            if action not in IGNORED_OPERATIONS and operation.get("op-status") != CANCELLED_STATUS:
                 completed.append(operation)
-        if any(_outstanding(operation, completed) for operation in completed):
-            return Permission(f"Pacemaker knows of a failure of {resource} on {node} already")
-        if completed and max(completed, key=_order).get("operation") not in STOPS:
+        if any(_is_unresolved_failure(operation, completed) for operation in completed):
+            return Veto(f"a failure of {resource} on {node} is already recorded")
+        if completed and max(completed, key=_order).get("operation") not in STOP_OPERATIONS:
             active = True
-    return Permission() if active else Permission(f"Pacemaker does not believe {resource} to run on {node}")
+    return Veto() if active else Veto(f"{resource} is not active on {node} according to the CIB")
 
 
-def _outstanding(failure: Element, completed: list[Element]) -> bool:
-    """Whether *failure* is one, and nothing came after it: no start, stop or probe, and no good answer to the same.
+def _is_unresolved_failure(failure: Element, completed: list[Element]) -> bool:
+    """Return whether the operation failed and was followed by neither a one-off operation nor its own success.
 
-    A failed recurring monitor is kept beside that monitor's last good answer, under the same call.
+    Pacemaker records a failed recurring monitor next to its last success, with the same call id.
     """
-    if failure.get("rc-code") in GOOD_RC:
+    if failure.get("rc-code") in SUCCESS_RC:
         return False
     for other in completed:
         if other is failure or _order(other) <= _order(failure):
             continue
         same = all(other.get(name) == failure.get(name) for name in ("operation", "interval"))
-        if not _recurring(other) or (same and other.get("rc-code") in GOOD_RC):
+        if not _is_recurring(other) or (same and other.get("rc-code") in SUCCESS_RC):
             return False
     return True
 
 
-def _recurring(operation: Element) -> bool:
+def _is_recurring(operation: Element) -> bool:
     return operation.get("interval", "0") != "0"
 
 

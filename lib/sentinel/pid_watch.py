@@ -1,4 +1,4 @@
-"""Knowing of a process's end when it happens: by pidfd, or by looking at /proc four times a second without it."""
+"""Detect process exits immediately with pidfd_open(2), or by polling ``/proc`` if that is unavailable."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ if TYPE_CHECKING:
     from quorate.lib.sentinel.state_machine import Key
     from quorate.lib.system.host import Host
 
-# Seconds between two looks at a process that no pidfd tells of.
-INTERVAL = 0.25
+# Seconds between checks of a process that has no pidfd.
+POLL_INTERVAL = 0.25
 PIDFD_OPEN: Callable[[int], int] | None = getattr(os, "pidfd_open", None)
 
 
-class Deaths:
-    """The processes whose end is awaited, through descriptors in *poll*; whoever polls brings the events."""
+class PidWatcher:
+    """Registers a pidfd for each watched process in *poll*. The caller passes ready descriptors to :meth:`exited`."""
 
-    __slots__ = ("_by_fd", "_fds", "_host", "_open", "_poll", "_without")
+    __slots__ = ("_by_fd", "_fds", "_host", "_open", "_poll", "_polled")
 
     def __init__(self, host: Host, poll: select.poll, pidfd_open: Callable[[int], int] | None = PIDFD_OPEN) -> None:
         self._host = host
@@ -31,20 +31,20 @@ class Deaths:
         self._open = pidfd_open
         self._fds: dict[Key, int] = {}
         self._by_fd: dict[int, Key] = {}
-        # Those that have no descriptor.
-        self._without: set[Key] = set()
+        # Processes without a pidfd.
+        self._polled: set[Key] = set()
 
     @property
-    def looking(self) -> bool:
-        """Whether ``look`` must be called each INTERVAL."""
-        return bool(self._without)
+    def needs_polling(self) -> bool:
+        """Whether :meth:`poll_exited` must be called every POLL_INTERVAL."""
+        return bool(self._polled)
 
     def __contains__(self, fd: int) -> bool:
         return fd in self._by_fd
 
     def add(self, key: Key) -> bool:
-        """Await the end of *key*'s process; False if that process lives no more."""
-        if key in self._fds or key in self._without:
+        """Watch the process identified by *key*. Return false if it has already exited."""
+        if key in self._fds or key in self._polled:
             return True
         fd = -1
         if self._open is not None:
@@ -53,15 +53,15 @@ class Deaths:
             except ProcessLookupError:
                 return False
             except OSError:
-                # The kernel or a filter refuses, or there are no descriptors left: then the old way.
+                # Old kernel, seccomp filter or descriptor limit: fall back to polling.
                 fd = -1
-        # Only now: the descriptor is that of whoever had the pid when it was opened.
-        if not self._lives(key):
+        # Verify the identity after opening the pidfd, because the pid may have been reused just before.
+        if not self._is_alive(key):
             if fd >= 0:
                 os.close(fd)
             return False
         if fd < 0:
-            self._without.add(key)
+            self._polled.add(key)
             return True
         self._fds[key] = fd
         self._by_fd[fd] = key
@@ -69,31 +69,30 @@ class Deaths:
         return True
 
     def drop(self, key: Key) -> None:
-        """Await it no more."""
-        self._without.discard(key)
+        """Stop watching the process, if it is watched."""
+        self._polled.discard(key)
         fd = self._fds.pop(key, None)
         if fd is not None:
             del self._by_fd[fd]
             self._poll.unregister(fd)
             os.close(fd)
 
-    def ended(self, fds: Iterable[int]) -> list[Key]:
-        """Whose end the events on *fds* tell of; these are awaited no more.
+    def exited(self, fds: Iterable[int]) -> list[Key]:
+        """Return the exited processes among the ready *fds*, and stop watching them.
 
-        The number of a descriptor that was closed may be another's since: an event is believed only if the process
-        that is registered under it is gone indeed.
+        Each exit is confirmed in ``/proc``, because a descriptor number may have been reused since the event.
         """
-        return self._drop_all(key for fd in fds if (key := self._by_fd.get(fd)) is not None and not self._lives(key))
+        return self._drop_all(key for fd in fds if (key := self._by_fd.get(fd)) is not None and not self._is_alive(key))
 
-    def look(self) -> list[Key]:
-        """Which of those without a descriptor have ended; these are awaited no more."""
-        return self._drop_all(key for key in self._without if not self._lives(key))
+    def poll_exited(self) -> list[Key]:
+        """Return the exited processes among those without a pidfd, and stop watching them."""
+        return self._drop_all(key for key in self._polled if not self._is_alive(key))
 
     def _drop_all(self, keys: Iterable[Key]) -> list[Key]:
-        ended = list(keys)
-        for key in ended:
+        exited = list(keys)
+        for key in exited:
             self.drop(key)
-        return ended
+        return exited
 
-    def _lives(self, key: Key) -> bool:
+    def _is_alive(self, key: Key) -> bool:
         return processes.read_recorded_process(self._host, PidRecord(key[1], key[2])) is not None

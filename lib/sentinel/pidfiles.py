@@ -1,4 +1,4 @@
-"""Resources of other providers: their main process by its pid file, which anybody may have written."""
+"""Find the main process of a non-Quorate resource from its pid file, which is untrusted input."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
     from quorate.lib.system.process import Process
 
-LARGEST = 64
+MAX_SIZE = 64
 
 
 def read_pid(path: str) -> int:
-    """The pid that the file says; 0 for no file, and for anything that is not one number."""
+    """Return the pid in the file, or 0 if the file is unreadable or does not contain exactly one number."""
     try:
-        data = RealFiles().head(path, LARGEST + 1)
+        data = RealFiles().head(path, MAX_SIZE + 1)
     except (OSError, ValueError):
         return 0
-    text = data.strip() if len(data) <= LARGEST else b""
+    text = data.strip() if len(data) <= MAX_SIZE else b""
     return int(text) if text.isdigit() and len(text) < 10 else 0
 
 
 def main_process(host: Host, path: str) -> Process | None:
-    """The living process that the pid file names; never init, never this daemon."""
+    """Return the live process named by the pid file, if any. PID 1 and the sentinel itself are ignored."""
     pid = read_pid(path)
     if pid in (0, 1, os.getpid()):
         return None

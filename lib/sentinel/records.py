@@ -1,6 +1,6 @@
-"""What is watched, as the agents write it down: where the records are, their format, and reading them with distrust.
+"""Watch records: JSON files, written by agents, that tell the sentinel which processes to watch.
 
-Importing this module costs nearly nothing: the agents' starts and stops pay for it.
+Every start and stop imports this module, so it must stay cheap to import.
 """
 
 from __future__ import annotations
@@ -9,28 +9,32 @@ import errno
 import os
 import stat
 
-FOLDER = "/run/quorate/sentinel"
+RECORD_DIR = "/run/quorate/sentinel"
 SOCKET = "/run/quorate/sentinel.sock"
 
 VERSION = 1
-# A record has some hundred bytes; whatever is larger is none.
-LARGEST = 65536
-# What an atomic write leaves for a moment (and a full /run for longer) beside the record itself.
-UNFINISHED = ".new"
+# Bytes. A real record has a few hundred.
+MAX_SIZE = 65536
+# Suffix of the temporary file of an atomic write, which may remain if /run is full.
+TEMPORARY_SUFFIX = ".new"
 
 
-class Refused(Exception):
-    """Not a record to act on; *reason* is one sentence for the log."""
+class InvalidRecordError(Exception):
+    """A record is malformed or unsafe. *reason* completes the sentence "record NAME ..."."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
         self.reason = reason
 
 
-class Watched:
-    """One instance to watch: its main process (*start* in clock ticks since boot), and how its agent is asked.
+class WatchRecord:
+    """An instance for the sentinel to watch.
 
-    *instance* is Pacemaker's id of the primitive; *parameters* are the given OCF parameters.
+    Attributes:
+        instance: The id of the primitive.
+        agent: The Quorate agent's name, or "" for a resource that is watched through a pid file.
+        pid, start: The main process and its start time in clock ticks since boot.
+        parameters: The explicitly configured OCF parameters.
     """
 
     __slots__ = ("agent", "instance", "parameters", "pid", "start")
@@ -44,12 +48,12 @@ class Watched:
 
     @property
     def key(self) -> tuple[str, int, int]:
-        """The incarnation: this instance with this very process."""
+        """Instance, pid and start time, which together identify one run of the service."""
         return self.instance, self.pid, self.start
 
     @property
-    def said(self) -> tuple[tuple[str, int, int], str, dict[str, str]]:
-        """All that the record says, to be compared with another's."""
+    def fields(self) -> tuple[tuple[str, int, int], str, dict[str, str]]:
+        """All fields, for comparing records."""
         return self.key, self.agent, self.parameters
 
     def encode(self) -> bytes:
@@ -66,86 +70,86 @@ class Watched:
         return json.dumps(record).encode() + b"\n"
 
     @classmethod
-    def decode(cls, data: bytes, name: str) -> Watched:
-        """The record that was found under the file name *name*. Raises Refused for anything else."""
+    def decode(cls, data: bytes, name: str) -> WatchRecord:
+        """Parse and validate the content of the file called *name*. Raises InvalidRecordError."""
         import json
 
         try:
             record = json.loads(data.decode())
         except (ValueError, RecursionError):
-            raise Refused("is not JSON") from None
+            raise InvalidRecordError("is not JSON") from None
         if not isinstance(record, dict):
-            raise Refused("is not a JSON object")
+            raise InvalidRecordError("is not a JSON object")
         if record.get("version") != VERSION:
-            raise Refused(f"has version {str(record.get('version'))[:20]}, not {VERSION}")
+            raise InvalidRecordError(f"has version {str(record.get('version'))[:20]}, not {VERSION}")
         instance, agent = record.get("instance"), record.get("agent")
         if instance != name or not is_valid_name(name):
-            raise Refused("does not name the instance that the file is called after")
+            raise InvalidRecordError("has an instance that is invalid or differs from the file name")
         if not (isinstance(agent, str) and is_valid_name(agent)):
-            raise Refused("names no agent")
+            raise InvalidRecordError("has an invalid agent name")
         pid, start, parameters = record.get("pid"), record.get("start"), record.get("parameters")
-        # bool is an int, and no pid.
+        # isinstance() would accept a bool as an int.
         if type(pid) is not int or not 1 < pid < 1 << 31 or type(start) is not int or not 0 <= start < 1 << 63:
-            raise Refused("names no process")
+            raise InvalidRecordError("has an invalid pid or start time")
         if not (isinstance(parameters, dict) and all(isinstance(value, str) for value in parameters.values())):
-            raise Refused("has parameters that are not text")
+            raise InvalidRecordError("has parameters that are not strings")
         return cls(name, agent, pid, start, parameters)
 
 
 def is_valid_name(text: str) -> bool:
-    """Whether *text* can be the id of a resource or the name of an agent: a file name, and one word everywhere."""
+    """Return whether *text* is a resource id or agent name that is safe as a file name and as a command argument."""
     return len(text) < 200 and text.replace("-", "_").replace(".", "_").isidentifier() and text[0] not in "-."
 
 
-def read(folder: str, name: str) -> Watched | None:
-    """The record called *name*, None if there is none. Raises Refused for what must not be believed."""
+def read(directory: str, name: str) -> WatchRecord | None:
+    """Return the record called *name*, or None if it does not exist. Raises InvalidRecordError."""
     if not is_valid_name(name):
-        raise Refused("has a name that is no resource's")
+        raise InvalidRecordError("is not named after a valid resource id")
     try:
-        # A FIFO must not hold the reader up, and a link may lead anywhere.
-        fd = os.open(f"{folder}/{name}", os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
+        # Do not block on a FIFO or follow a symbolic link.
+        fd = os.open(f"{directory}/{name}", os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:
         link = error.errno == errno.ELOOP
-        raise Refused("is a link" if link else f"cannot be opened: {error.strerror}") from None
+        raise InvalidRecordError("is a symbolic link" if link else f"cannot be opened: {error.strerror}") from None
     try:
-        what = os.fstat(fd)
-        if not stat.S_ISREG(what.st_mode):
-            raise Refused("is not a regular file")
-        if what.st_uid != os.geteuid():
-            raise Refused(f"belongs to user {what.st_uid}")
-        if what.st_mode & 0o022:
-            raise Refused(f"can be written by others (mode {what.st_mode & 0o7777:04o})")
-        if what.st_size > LARGEST:
-            raise Refused(f"is too large for a record ({what.st_size} bytes)")
-        data = os.read(fd, LARGEST)
+        status = os.fstat(fd)
+        if not stat.S_ISREG(status.st_mode):
+            raise InvalidRecordError("is not a regular file")
+        if status.st_uid != os.geteuid():
+            raise InvalidRecordError(f"belongs to user {status.st_uid}")
+        if status.st_mode & 0o022:
+            raise InvalidRecordError(f"can be written by others (mode {status.st_mode & 0o7777:04o})")
+        if status.st_size > MAX_SIZE:
+            raise InvalidRecordError(f"is too large for a record ({status.st_size} bytes)")
+        data = os.read(fd, MAX_SIZE)
     except OSError as error:
-        raise Refused(f"cannot be read: {error.strerror}") from None
+        raise InvalidRecordError(f"cannot be read: {error.strerror}") from None
     finally:
         os.close(fd)
-    return Watched.decode(data, name)
+    return WatchRecord.decode(data, name)
 
 
-def read_all(folder: str) -> tuple[dict[str, Watched], dict[str, str]]:
-    """Every record in *folder*, and why each other entry was refused, by its name made printable.
+def read_all(directory: str) -> tuple[dict[str, WatchRecord], dict[str, str]]:
+    """Return the valid records and the reasons for rejecting the others, both by file name.
 
-    Raises Refused if the folder itself must not be believed, FileNotFoundError if it is not there.
+    Raises InvalidRecordError if the directory itself is unsafe, and FileNotFoundError if it is missing.
     """
-    what = os.lstat(folder)
-    if not stat.S_ISDIR(what.st_mode) or what.st_uid != os.geteuid() or what.st_mode & 0o022:
-        raise Refused("is not a folder that only the superuser can write to")
-    found: dict[str, Watched] = {}
-    refused: dict[str, str] = {}
-    for name in sorted(os.listdir(folder)):
-        if name.endswith(UNFINISHED) and name.removesuffix(UNFINISHED).rpartition(".")[2].isdecimal():
+    status = os.lstat(directory)
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o022:
+        raise InvalidRecordError("is not a directory that only root can write to")
+    found: dict[str, WatchRecord] = {}
+    rejected: dict[str, str] = {}
+    for name in sorted(os.listdir(directory)):
+        if name.endswith(TEMPORARY_SUFFIX) and name.removesuffix(TEMPORARY_SUFFIX).rpartition(".")[2].isdecimal():
             continue
         try:
-            record = read(folder, name)
-        except Refused as error:
-            # A name that is no text holds surrogates, which no log can take.
-            refused[name.encode("utf-8", "backslashreplace").decode()] = error.reason
+            record = read(directory, name)
+        except InvalidRecordError as error:
+            # A name that is not UTF-8 contains surrogates, which cannot be logged.
+            rejected[name.encode("utf-8", "backslashreplace").decode()] = error.reason
             continue
         if record is not None:
             found[name] = record
-    return found, refused
+    return found, rejected

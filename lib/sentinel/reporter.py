@@ -1,6 +1,6 @@
-"""The thread that tells Pacemaker: it asks whether that is allowed, and then does so, as fast as the commands go.
+"""The worker thread that checks incidents against the CIB and reports them to Pacemaker.
 
-What comes while it is busy is handled together: one question to the CIB for all, and the telling side by side.
+Incidents that arrive while it is busy are batched: they share one CIB query, and are reported in parallel.
 """
 
 from __future__ import annotations
@@ -10,45 +10,58 @@ import traceback
 from queue import Empty, SimpleQueue
 from xml.etree import ElementTree
 
-from quorate.lib.sentinel.pacemaker import judge
+from quorate.lib.sentinel.pacemaker import report_veto
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from quorate.lib.ocf.log import Log
-    from quorate.lib.sentinel.command import Running
+    from quorate.lib.sentinel.command import RunningCommand
     from quorate.lib.sentinel.pacemaker import Cluster
     from quorate.lib.sentinel.state_machine import Incident
     from quorate.lib.system.host import Clock
 
-TOLD, WITHHELD, FAILED, DROPPED = "reported", "suppressed", "failed", "cancelled"
-# The node's name is asked for this often while the cluster does not say it (seconds).
-ASK_NAME = 10.0
-# Nobody announces another provider's planned stop. Pacemaker writes the operation down before it begins, but what this
-# node's CIB shows may be as much older (seconds).
-SETTLE = 0.3
+REPORTED, SUPPRESSED, FAILED, CANCELLED = "reported", "suppressed", "failed", "cancelled"
+# Seconds between attempts to get this node's name.
+NODE_NAME_RETRY_INTERVAL = 10.0
+# Seconds to wait before reading the CIB for a non-Quorate resource, whose agent does not announce a planned stop.
+# Pacemaker records the stop as pending before it begins, but the local CIB can lag by this much.
+CIB_SYNC_DELAY = 0.3
 
 
 class Outcome:
-    """What became of one incident. *again*: what it was withheld for may pass."""
+    """The result of handling an incident. *retry* is true if it was suppressed for a reason that may be temporary."""
 
-    __slots__ = ("again", "incident", "reason", "what")
+    __slots__ = ("incident", "kind", "reason", "retry")
 
-    def __init__(self, incident: Incident, what: str, reason: str = "", *, again: bool = False) -> None:
+    def __init__(self, incident: Incident, kind: str, reason: str = "", *, retry: bool = False) -> None:
         self.incident = incident
-        self.what = what
+        self.kind = kind
         self.reason = reason
-        self.again = again
+        self.retry = retry
 
 
-class Telling:
-    """*stands* is asked last thing before an incident is told: does what is on disk still name that incarnation?
+class Reporter:
+    """Reports incidents from a background thread, which also runs the callbacks.
 
-    *settles* says whether the CIB must be given the time to catch up. *report* gets one Outcome for each incident.
+    Args:
+        is_current: Called just before reporting. Returns whether the failed process is still registered.
+        needs_delay: Returns whether to wait CIB_SYNC_DELAY before handling the incident.
+        on_outcome: Receives exactly one Outcome per incident.
     """
 
-    __slots__ = ("_clock", "_cluster", "_log", "_queue", "_report", "_said", "_settles", "_stands", "_thread")
+    __slots__ = (
+        "_clock",
+        "_cluster",
+        "_is_current",
+        "_last_error",
+        "_log",
+        "_needs_delay",
+        "_on_outcome",
+        "_queue",
+        "_thread",
+    )
 
     def __init__(
         self,
@@ -56,19 +69,19 @@ class Telling:
         clock: Clock,
         log: Log,
         *,
-        stands: Callable[[Incident], bool],
-        settles: Callable[[Incident], bool],
-        report: Callable[[Outcome], object],
+        is_current: Callable[[Incident], bool],
+        needs_delay: Callable[[Incident], bool],
+        on_outcome: Callable[[Outcome], object],
     ) -> None:
         self._cluster = cluster
         self._clock = clock
         self._log = log
-        self._stands = stands
-        self._settles = settles
-        self._report = report
+        self._is_current = is_current
+        self._needs_delay = needs_delay
+        self._on_outcome = on_outcome
         self._queue: SimpleQueue[Incident] = SimpleQueue()
-        self._said = ""
-        self._thread = threading.Thread(target=self._run, name="telling", daemon=True)
+        self._last_error = ""
+        self._thread = threading.Thread(target=self._run, name="reporter", daemon=True)
 
     def start(self) -> None:
         self._thread.start()
@@ -76,105 +89,100 @@ class Telling:
     def put(self, incident: Incident) -> None:
         self._queue.put(incident)
 
-    def alive(self) -> bool:
+    def is_alive(self) -> bool:
         return self._thread.is_alive()
 
-    # --- the thread
-
     def _run(self) -> None:
-        # Asked ahead: an incident would have to wait for it.
-        self._learn_name()
-        settling: list[tuple[float, Incident]] = []
+        # Cache the node name now, so that the first report is not delayed.
+        self._cache_node_name()
+        delayed: list[tuple[float, Incident]] = []
         while True:
             ready = []
-            for incident in self._take(self._patience(settling)):
-                if self._settles(incident):
-                    settling.append((self._clock.monotonic() + SETTLE, incident))
+            for incident in self._next_batch(self._queue_timeout(delayed)):
+                if self._needs_delay(incident):
+                    delayed.append((self._clock.monotonic() + CIB_SYNC_DELAY, incident))
                 else:
                     ready.append(incident)
             now = self._clock.monotonic()
-            ready += [incident for due, incident in settling if due <= now]
-            settling = [each for each in settling if each[0] > now]
+            ready += [incident for due, incident in delayed if due <= now]
+            delayed = [each for each in delayed if each[0] > now]
             if ready:
                 self.handle(ready)
             elif not self._cluster.known_node:
-                self._learn_name()
+                self._cache_node_name()
 
-    def _patience(self, settling: list[tuple[float, Incident]]) -> float | None:
-        """Seconds that the thread may sleep; None: until there is something to do."""
-        if settling:
-            return max(0.0, min(due for due, _ in settling) - self._clock.monotonic())
-        return None if self._cluster.known_node else ASK_NAME
+    def _queue_timeout(self, delayed: list[tuple[float, Incident]]) -> float | None:
+        """Return how many seconds to wait for the next incident, or None to wait indefinitely."""
+        if delayed:
+            return max(0.0, min(due for due, _ in delayed) - self._clock.monotonic())
+        return None if self._cluster.known_node else NODE_NAME_RETRY_INTERVAL
 
-    def _take(self, patience: float | None) -> list[Incident]:
-        """Everything that is in the queue, waiting for the first."""
+    def _next_batch(self, timeout: float | None) -> list[Incident]:
+        """Wait up to *timeout* seconds for an incident, then return all queued ones."""
         batch: list[Incident] = []
         try:
-            batch.append(self._queue.get(timeout=patience))
+            batch.append(self._queue.get(timeout=timeout))
             while True:
                 batch.append(self._queue.get_nowait())
         except Empty:
             return batch
 
-    def _learn_name(self) -> None:
+    def _cache_node_name(self) -> None:
         try:
             self._cluster.node()
         except OSError as error:
-            self._complain(f"the cluster does not say this node's name: {error}")
+            self._log_once(f"Cannot get the local node name: {error}")
 
-    def _complain(self, message: str) -> None:
-        """Say it once, not each time."""
-        if message != self._said:
-            self._said = message
+    def _log_once(self, message: str) -> None:
+        """Log an error unless it repeats the previous one."""
+        if message != self._last_error:
+            self._last_error = message
             self._log.error(message)
 
-    # --- the work
-
     def handle(self, incidents: list[Incident]) -> None:
-        """Deal with *incidents*: each gets its outcome, whatever happens."""
-        left = list(incidents)
+        """Handle a batch. Every incident gets an outcome, even after an unexpected exception."""
+        remaining = list(incidents)
         try:
             for outcome in self._outcomes(incidents):
-                left.remove(outcome.incident)
-                self._report(outcome)
+                remaining.remove(outcome.incident)
+                self._on_outcome(outcome)
         except Exception as error:
-            self._complain(f"telling failed unexpectedly\n{traceback.format_exc()}")
-            for incident in left:
-                self._report(Outcome(incident, FAILED, f"{type(error).__name__}: {error}"))
+            self._log_once(f"Unexpected error while reporting a failure\n{traceback.format_exc()}")
+            for incident in remaining:
+                self._on_outcome(Outcome(incident, FAILED, f"{type(error).__name__}: {error}"))
 
     def _outcomes(self, incidents: list[Incident]) -> Iterator[Outcome]:
-        standing = [incident for incident in incidents if not incident.over]
-        yield from (Outcome(incident, DROPPED) for incident in incidents if incident not in standing)
-        if not standing:
+        active = [incident for incident in incidents if not incident.cancelled]
+        yield from (Outcome(incident, CANCELLED) for incident in incidents if incident not in active)
+        if not active:
             return
         try:
             node = self._cluster.node()
             cib = ElementTree.fromstring(self._cluster.query())
         except (OSError, ElementTree.ParseError) as error:
-            self._complain(f"the cluster cannot be asked, failures are left to its monitors: {error}")
+            self._log_once(f"Cannot query the CIB, leaving failures to Pacemaker's monitors: {error}")
             yield from (
-                Outcome(incident, WITHHELD, f"the cluster cannot be asked: {error}", again=True)
-                for incident in standing
+                Outcome(incident, SUPPRESSED, f"cannot query the CIB: {error}", retry=True) for incident in active
             )
             return
-        self._said = ""
-        running: list[tuple[Incident, Running]] = []
-        for incident in standing:
-            why_not = judge(cib, incident.key[0], node)
-            if why_not:
-                yield Outcome(incident, WITHHELD, why_not, again=why_not.again)
-            elif not self._stands(incident):
-                yield Outcome(incident, WITHHELD, "it is not registered as such any more")
-            elif incident.over:
-                yield Outcome(incident, DROPPED)
+        self._last_error = ""
+        running: list[tuple[Incident, RunningCommand]] = []
+        for incident in active:
+            veto = report_veto(cib, incident.key[0], node)
+            if veto:
+                yield Outcome(incident, SUPPRESSED, veto, retry=veto.retry)
+            elif not self._is_current(incident):
+                yield Outcome(incident, SUPPRESSED, "the process is no longer registered with the sentinel")
+            elif incident.cancelled:
+                yield Outcome(incident, CANCELLED)
             else:
                 try:
-                    running.append((incident, self._cluster.tell(incident.key[0])))
+                    running.append((incident, self._cluster.report_failure(incident.key[0])))
                 except OSError as error:
                     yield Outcome(incident, FAILED, f"crm_resource: {error.strerror}")
         for incident, command in running:
             result = command.result()
             if result.rc == 0:
-                yield Outcome(incident, TOLD)
+                yield Outcome(incident, REPORTED)
             else:
                 yield Outcome(incident, FAILED, result.last_line())

@@ -1,4 +1,4 @@
-"""Those who ask: one request, one answer, and the connection is closed. Nothing here ever waits for a client."""
+"""A non-blocking server for the control socket and the metrics endpoint, with one request per connection."""
 
 from __future__ import annotations
 
@@ -12,50 +12,52 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# Seconds that a client has, and how many may have them at once; further ones queue in the kernel.
-CLIENT_TIME, CLIENTS = 1.0, 16
-# A request longer than this is none.
-LONGEST = 4096
+# Seconds until a client is disconnected, and the limit on concurrent clients. Others wait in the listen backlog.
+CLIENT_TIMEOUT, MAX_CLIENTS = 1.0, 16
+# Bytes.
+MAX_REQUEST_SIZE = 4096
 
 
-class Occupied(Exception):
-    """Somebody answers there already."""
+class SocketInUseError(Exception):
+    """Another process is listening on the socket."""
 
 
 class Client:
-    __slots__ = ("answer", "connection", "request", "until")
+    """A connection with its expiry time, the request received so far and the part of the response not yet sent."""
 
-    def __init__(self, connection: socket.socket, until: float) -> None:
+    __slots__ = ("connection", "expires_at", "request", "response")
+
+    def __init__(self, connection: socket.socket, expires_at: float) -> None:
         self.connection = connection
-        self.until = until
+        self.expires_at = expires_at
         self.request = b""
-        self.answer = b""
+        self.response = b""
 
 
-class Door:
-    """A listening socket in somebody else's poll loop.
+class Server:
+    """A listening socket that is driven by the caller's poll loop.
 
-    *complete* says whether what came is a whole request, *answer* what to say to it. The loop brings the events of
-    descriptors that are ``in`` the door, and calls ``expire`` now and then.
+    *is_complete* returns whether a request has been fully received, and *respond* returns its response. The loop must
+    call :meth:`handle` for each ready descriptor that is ``in`` the server, and :meth:`expire` periodically.
     """
 
-    __slots__ = ("_answer", "_clients", "_complete", "_listener", "_open", "_poll")
+    __slots__ = ("_accepting", "_clients", "_is_complete", "_listener", "_poll", "_respond")
 
     def __init__(
         self,
         poll: select.poll,
         listener: socket.socket,
-        complete: Callable[[bytes], bool],
-        answer: Callable[[bytes], bytes],
+        is_complete: Callable[[bytes], bool],
+        respond: Callable[[bytes], bytes],
     ) -> None:
         self._poll = poll
         self._listener = listener
-        self._complete = complete
-        self._answer = answer
+        self._is_complete = is_complete
+        self._respond = respond
         self._clients: dict[int, Client] = {}
-        self._open = False
+        self._accepting = False
         listener.setblocking(False)
-        self._admit()
+        self._resume_accepting()
 
     def __contains__(self, fd: int) -> bool:
         return fd == self._listener.fileno() or fd in self._clients
@@ -65,7 +67,7 @@ class Door:
         return bool(self._clients)
 
     def handle(self, fd: int, now: float) -> None:
-        """Deal with an event on *fd*; one that is closed by now is none of ours and no error."""
+        """Handle an event on *fd*. A descriptor that has since been closed is ignored."""
         if fd == self._listener.fileno():
             self._accept(now)
         elif fd in self._clients:
@@ -75,78 +77,78 @@ class Door:
             except BlockingIOError:
                 pass
             except OSError:
-                self._dismiss(fd)
+                self._disconnect(fd)
 
     def expire(self, now: float) -> None:
-        """Close those whose time is over."""
+        """Disconnect clients that have timed out, and resume accepting if below the limit."""
         for fd, client in list(self._clients.items()):
-            if client.until <= now:
-                self._dismiss(fd)
-        if len(self._clients) < CLIENTS:
-            self._admit()
+            if client.expires_at <= now:
+                self._disconnect(fd)
+        if len(self._clients) < MAX_CLIENTS:
+            self._resume_accepting()
 
     def close(self) -> None:
         for fd in list(self._clients):
-            self._dismiss(fd)
-        if self._open:
+            self._disconnect(fd)
+        if self._accepting:
             self._poll.unregister(self._listener.fileno())
-            self._open = False
+            self._accepting = False
         self._listener.close()
 
-    def _admit(self) -> None:
-        if not self._open:
+    def _resume_accepting(self) -> None:
+        if not self._accepting:
             self._poll.register(self._listener.fileno(), select.POLLIN)
-            self._open = True
+            self._accepting = True
 
     def _accept(self, now: float) -> None:
-        while len(self._clients) < CLIENTS:
+        while len(self._clients) < MAX_CLIENTS:
             try:
                 connection, _ = self._listener.accept()
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError:
-                # No descriptors left: nobody is let in until the next ``expire``.
+                # Out of descriptors: stop accepting until the next expire().
                 break
             connection.setblocking(False)
             fd = connection.fileno()
-            self._clients[fd] = Client(connection, now + CLIENT_TIME)
+            self._clients[fd] = Client(connection, now + CLIENT_TIMEOUT)
             self._poll.register(fd, select.POLLIN)
         self._poll.unregister(self._listener.fileno())
-        self._open = False
+        self._accepting = False
 
     def _serve(self, fd: int, client: Client) -> None:
-        if not client.answer:
-            data = client.connection.recv(LONGEST)
+        if not client.response:
+            data = client.connection.recv(MAX_REQUEST_SIZE)
             client.request += data
-            if not data or len(client.request) > LONGEST:
-                self._dismiss(fd)
+            if not data or len(client.request) > MAX_REQUEST_SIZE:
+                self._disconnect(fd)
                 return
-            if not self._complete(client.request):
+            if not self._is_complete(client.request):
                 return
-            client.answer = self._answer(client.request)
+            client.response = self._respond(client.request)
             self._poll.modify(fd, select.POLLOUT)
-        client.answer = client.answer[client.connection.send(client.answer) :]
-        if not client.answer:
-            self._dismiss(fd)
+        client.response = client.response[client.connection.send(client.response) :]
+        if not client.response:
+            self._disconnect(fd)
 
-    def _dismiss(self, fd: int) -> None:
+    def _disconnect(self, fd: int) -> None:
         client = self._clients.pop(fd)
         self._poll.unregister(fd)
         client.connection.close()
-        self._admit()
+        self._resume_accepting()
 
 
 def listen_unix(path: str) -> socket.socket:
-    """Listen at *path*, mode 0600. A socket that nobody answers at is replaced. Raises OSError, Occupied."""
+    """Listen on *path* with mode 0600, replacing a stale socket. Raises OSError or SocketInUseError."""
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
-        _clear(path)
-        # Nobody shall be able to connect in the moment before a chmod.
-        before = os.umask(0o177)
+        _remove_stale_socket(path)
+        # A chmod after bind would leave a window in which any user could connect.
+        umask = os.umask(0o177)
         try:
             listener.bind(path)
         finally:
-            os.umask(before)
+            os.umask(umask)
         listener.listen(64)
     except BaseException:
         listener.close()
@@ -154,17 +156,17 @@ def listen_unix(path: str) -> socket.socket:
     return listener
 
 
-def _clear(path: str) -> None:
-    """Remove the socket that a dead daemon left; raises Occupied if one lives there."""
+def _remove_stale_socket(path: str) -> None:
+    """Remove the socket of a dead daemon. Raises SocketInUseError if a process still listens on it."""
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):
-            raise OSError(errno.EEXIST, "there is something that is not a socket", path)
+            raise OSError(errno.EEXIST, "file exists and is not a socket", path)
     except FileNotFoundError:
         return
-    probe = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
-        probe.settimeout(1.0)
-        probe.connect(path)
+        connection.settimeout(1.0)
+        connection.connect(path)
     except (ConnectionRefusedError, FileNotFoundError):
         try:
             os.unlink(path)
@@ -172,11 +174,11 @@ def _clear(path: str) -> None:
             pass
         return
     except OSError:
-        # Its queue is full: it is hung, but it is there.
+        # The backlog is full: the owner is hung but alive.
         pass
     finally:
-        probe.close()
-    raise Occupied(path)
+        connection.close()
+    raise SocketInUseError(path)
 
 
 def listen_loopback(port: int) -> socket.socket:
@@ -192,20 +194,20 @@ def listen_loopback(port: int) -> socket.socket:
     return listener
 
 
-def whole_line(request: bytes) -> bool:
+def has_line(request: bytes) -> bool:
     return b"\n" in request
 
 
-def whole_head(request: bytes) -> bool:
+def has_http_headers(request: bytes) -> bool:
     return b"\r\n\r\n" in request or b"\n\n" in request
 
 
 def http(request: bytes, page: Callable[[], str]) -> bytes:
-    """The answer to an HTTP request: *page* at /metrics, and nothing anywhere else."""
-    words = request.split(b"\n", 1)[0].split()
-    if len(words) < 2 or words[0] not in (b"GET", b"HEAD"):
+    """Return the HTTP response to *request*. The only path served is /metrics, whose body comes from *page*."""
+    fields = request.split(b"\n", 1)[0].split()
+    if len(fields) < 2 or fields[0] not in (b"GET", b"HEAD"):
         status, body = "405 Method Not Allowed", b"only GET\n"
-    elif words[1].partition(b"?")[0] != b"/metrics":
+    elif fields[1].partition(b"?")[0] != b"/metrics":
         status, body = "404 Not Found", b"only /metrics\n"
     else:
         status, body = "200 OK", page().encode()
@@ -213,4 +215,4 @@ def http(request: bytes, page: Callable[[], str]) -> bytes:
         f"HTTP/1.0 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n"
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
     ).encode()
-    return head if words[:1] == [b"HEAD"] else head + body
+    return head if fields[:1] == [b"HEAD"] else head + body

@@ -1,7 +1,13 @@
-"""What counts as a failure, and what may be said of it: values in, decisions out. No clock, no file, no process.
+"""Decide when a watched instance has failed. This module performs no I/O.
 
-Every moment (*now*, *started*) is in seconds on one monotonic clock. A *key* is an incarnation of an instance:
-its name, its process and that process's start time.
+Invariants:
+    1. Each process is reported to Pacemaker at most once, and only while it is registered.
+    2. A report needs a process exit, FAILURE_THRESHOLD errors with no successful check between them, or one check that
+        got no response for the agent's full ``check_timeout``.
+    3. A stall of the sentinel discards failed checks, but never a process exit.
+    4. An instance in a crash loop is left to Pacemaker's monitors.
+
+Times are seconds on one monotonic clock. A *key* is ``(instance, pid, process start time)``.
 """
 
 from __future__ import annotations
@@ -10,300 +16,330 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     Key = tuple[str, int, int]
 
-ALIVE, SUSPECT, FAILED, WITHDRAWN, HELD = "alive", "suspect", "failed", "unwatched", "suppressed"
+ALIVE, SUSPECT, FAILED, UNWATCHED, SUPPRESSED = "alive", "suspect", "failed", "unwatched", "suppressed"
 
-# Consecutive looks that must have seen something wrong; one alone is a moment's trouble.
-MISSES = 3
-# A look's deadline ends it a moment early.
-NEARLY = 0.99
-# What was withheld may be said later, for this long and this often (seconds); then it is the monitors' affair.
-AGAIN, AGAIN_MOST = 2.0, 30.0
-# How often telling is tried when the cluster's command fails, and the seconds between.
-TRIES, RETRY = 3, 1.0
-# More reports than this within so many seconds are a crash loop, which ends after as long without a death.
-LOOP_REPORTS, LOOP_SECONDS = 3, 120.0
+# Consecutive check errors that count as a failure.
+FAILURE_THRESHOLD = 3
+# A check that times out returns slightly early, so this fraction of the timeout counts as all of it.
+TIMEOUT_TOLERANCE = 0.99
+# Seconds between retries of a suppressed report, and until it is left to Pacemaker's monitors.
+SUPPRESSED_RETRY_INTERVAL, SUPPRESSED_RETRY_LIMIT = 2.0, 30.0
+# Attempts if crm_resource fails, and the seconds between them.
+REPORT_ATTEMPTS, REPORT_RETRY_INTERVAL = 3, 1.0
+# More reports than this within the window (seconds) are a crash loop. It ends after a window without an exit.
+CRASH_LOOP_REPORTS, CRASH_LOOP_WINDOW = 3, 120.0
 
-# Each thread notices the same pause, a little apart (seconds).
-ONE_LATENESS = 1.0
+# Stalls detected within this many seconds count as one, because each thread detects the same stall.
+STALL_MERGE_WINDOW = 1.0
 
-ENDED = "its process has ended"
+PROCESS_EXITED = "main process exited"
 
 
 class Incident:
-    """One failure of one incarnation, on its way to Pacemaker.
+    """A failure that is to be reported to Pacemaker.
 
-    *over* is set the moment it must no longer be told; whoever tells looks at it last thing before. *death* is a
-    failure that no good look can take back.
+    Attributes:
+        cancelled: It must no longer be reported. The reporter thread checks this just before reporting.
+        exited: The process has exited, so a later successful check cannot cancel the incident.
+        retry_at: When to submit it again, or 0 if no retry is scheduled.
     """
 
-    __slots__ = ("again", "at", "death", "key", "over", "tries", "why")
+    __slots__ = ("at", "attempts", "cancelled", "exited", "key", "reason", "retry_at")
 
-    def __init__(self, key: Key, why: str, at: float, death: bool) -> None:
+    def __init__(self, key: Key, reason: str, at: float, exited: bool) -> None:
         self.key = key
-        self.why = why
+        self.reason = reason
         self.at = at
-        self.death = death
-        self.over = False
-        self.tries = 0
-        self.again = 0.0
+        self.exited = exited
+        self.cancelled = False
+        self.attempts = 0
+        self.retry_at = 0.0
 
 
-class Subject:
-    """What is known of the incarnation that is watched under an instance's name."""
+class InstanceState:
+    """The state of the current process of one instance."""
 
     __slots__ = (
-        "asked",
+        "checked_at",
         "counts_from",
         "dead",
-        "hard",
+        "detail",
+        "errors",
+        "failed_checks",
+        "in_flight",
         "incident",
         "key",
-        "left",
-        "looked",
-        "misses",
-        "out",
-        "seen",
-        "told",
+        "left_to_monitors",
+        "reported",
+        "suppressed",
     )
 
     def __init__(self, key: Key, now: float) -> None:
         self.key = key
-        # Looks that began earlier than this count for nothing.
+        # Checks that started before this time are ignored.
         self.counts_from = now
-        self.looked: float | None = None
+        self.checked_at: float | None = None
         self.dead = False
-        self.told = False
-        # The failure that stands, and the one that the teller has (which may be over, without its knowing yet).
+        self.reported = False
+        # The open incident, and the one that the reporter is handling, which may have been cancelled since.
         self.incident: Incident | None = None
-        self.out: Incident | None = None
-        # It was not told for long enough, or for good: left to the monitors until a look is good again, or it dies.
-        self.left = False
-        # Whether the present incident was withheld.
-        self.asked = False
-        self.seen = ""
-        self.misses = 0
-        self.hard = 0
+        self.in_flight: Incident | None = None
+        # Reporting was abandoned, until a check succeeds or the process exits.
+        self.left_to_monitors = False
+        # Whether the report of the open incident was suppressed.
+        self.suppressed = False
+        self.detail = ""
+        self.failed_checks = 0
+        # The failed checks that were not timeouts.
+        self.errors = 0
 
-    def forgive(self) -> None:
-        """Forget the misses, and what they had led to if it was not told yet."""
-        self.misses = self.hard = 0
-        if self.incident is not None and not self.incident.death:
-            self.end_incident()
+    def reset_failures(self) -> None:
+        """Reset the failure counters and cancel the open incident, unless it is a process exit."""
+        self.failed_checks = self.errors = 0
+        if self.incident is not None and not self.incident.exited:
+            self.close_incident()
 
-    def end_incident(self) -> None:
+    def close_incident(self) -> None:
         if self.incident is not None:
-            self.incident.over = True
+            self.incident.cancelled = True
         self.incident = None
-        self.asked = False
+        self.suppressed = False
 
 
-class Judgement:
-    """The states of all that is watched. ``reports`` and ``notices`` collect what was decided; the caller takes them.
+class StateMachine:
+    """The states of all watched instances.
 
-    Each incident from ``reports`` must come back exactly once, by ``told``, ``withheld``, ``untold`` or ``dropped``.
+    The caller drains ``reports`` (incidents to report) and ``notices`` (log messages). It must return each incident
+    exactly once, through ``on_reported``, ``on_suppressed``, ``on_report_failed`` or ``on_cancelled``.
     """
 
-    __slots__ = ("_late_at", "_loops", "_told", "counts", "late_count", "notices", "reports", "subjects")
+    __slots__ = (
+        "_crash_loop_until",
+        "_report_times",
+        "_stalled_at",
+        "counts",
+        "instances",
+        "notices",
+        "reports",
+        "stall_count",
+    )
 
     def __init__(self) -> None:
-        self.subjects: dict[str, Subject] = {}
+        self.instances: dict[str, InstanceState] = {}
         self.reports: list[Incident] = []
         self.notices: list[str] = []
         self.counts: dict[str, int] = {}
-        self.late_count = 0
-        self._late_at = float("-inf")
-        # These outlive the incarnations: a crash loop is many of them.
-        self._told: dict[str, list[float]] = {}
-        self._loops: dict[str, float] = {}
+        self.stall_count = 0
+        self._stalled_at = float("-inf")
+        # Keyed by instance and kept across restarts, because a crash loop spans several processes.
+        self._report_times: dict[str, list[float]] = {}
+        self._crash_loop_until: dict[str, float] = {}
 
-    # --- what is watched
+    # --- registration
 
     def watch(self, key: Key, now: float) -> bool:
-        """Watch an incarnation from now on; one that is watched already keeps its state. Whether it is a new one."""
-        subject = self.subjects.get(key[0])
-        if subject is not None:
-            if subject.key == key:
+        """Start watching a process and return whether it is new. A process that is already watched keeps its state."""
+        tracked = self.instances.get(key[0])
+        if tracked is not None:
+            if tracked.key == key:
                 return False
-            subject.end_incident()
-        self.subjects[key[0]] = Subject(key, now)
+            tracked.close_incident()
+        self.instances[key[0]] = InstanceState(key, now)
         return True
 
     def forget(self, instance: str) -> None:
-        """The instance is withdrawn: whatever was to be said of it is over."""
-        subject = self.subjects.pop(instance, None)
-        if subject is not None:
-            subject.end_incident()
+        """Stop watching *instance* and cancel its open incident."""
+        tracked = self.instances.pop(instance, None)
+        if tracked is not None:
+            tracked.close_incident()
 
     def state(self, instance: str, now: float) -> str:
-        subject = self.subjects.get(instance)
-        if subject is None:
-            return WITHDRAWN
-        if subject.told:
+        """Return ALIVE, SUSPECT (checks are failing), FAILED, SUPPRESSED (not being reported) or UNWATCHED."""
+        tracked = self.instances.get(instance)
+        if tracked is None:
+            return UNWATCHED
+        if tracked.reported:
             return FAILED
-        if subject.left or subject.asked or self._looping(instance, now):
-            return HELD
-        if subject.dead or subject.incident is not None:
+        if tracked.left_to_monitors or tracked.suppressed or self._in_crash_loop(instance, now):
+            return SUPPRESSED
+        if tracked.dead or tracked.incident is not None:
             return FAILED
-        return SUSPECT if subject.misses else ALIVE
+        return SUSPECT if tracked.failed_checks else ALIVE
 
-    def _current(self, key: Key) -> Subject | None:
-        subject = self.subjects.get(key[0])
-        return subject if subject is not None and subject.key == key else None
+    def _current(self, key: Key) -> InstanceState | None:
+        tracked = self.instances.get(key[0])
+        return tracked if tracked is not None and tracked.key == key else None
 
-    # --- what was seen
+    # --- observations
 
-    def died(self, key: Key, now: float) -> None:
-        """The incarnation's process has ended."""
-        subject = self._current(key)
-        if subject is None or subject.dead:
+    def on_exit(self, key: Key, now: float) -> None:
+        """Record that the process has exited."""
+        tracked = self._current(key)
+        if tracked is None or tracked.dead:
             return
-        subject.dead = True
-        if subject.told:
+        tracked.dead = True
+        if tracked.reported:
             return
-        if self._looping(key[0], now):
-            self._loops[key[0]] = now + LOOP_SECONDS
-            subject.end_incident()
-            subject.left = True
+        if self._in_crash_loop(key[0], now):
+            self._crash_loop_until[key[0]] = now + CRASH_LOOP_WINDOW
+            tracked.close_incident()
+            tracked.left_to_monitors = True
             return
-        subject.left = False
-        if subject.incident is not None:
-            # Being told, or asked about again: only now nothing can take it back.
-            subject.incident.death = True
-        elif subject.out is not None:
-            # A good look had ended it, and the teller may not know yet: the one failure it has is this one.
-            subject.incident = subject.out
-            subject.incident.over, subject.incident.death = False, True
+        tracked.left_to_monitors = False
+        if tracked.incident is not None:
+            # The incident is in flight or awaiting a retry. From now on a successful check cannot cancel it.
+            tracked.incident.exited = True
+        elif tracked.in_flight is not None:
+            # The reporter still has an incident that was cancelled. Reopen it to avoid reporting twice.
+            tracked.incident = tracked.in_flight
+            tracked.incident.cancelled, tracked.incident.exited = False, True
         else:
-            self._report(subject, ENDED, now, death=True)
+            self._report(tracked, PROCESS_EXITED, now, exited=True)
 
-    def looked(self, key: Key, started: float, now: float, seen: str, *, silent: bool, patience: float) -> None:
-        """A look that began at *started* saw *seen* (empty: nothing wrong).
-
-        *silent*: nothing came within the look's deadline. *patience* is for how many seconds the agent's own monitor
-        would bear that.
-        """
-        subject = self._current(key)
-        if subject is None or started < subject.counts_from or started <= self._late_at:
+    def on_check(
+        self, key: Key, started: float, now: float, detail: str, *, timed_out: bool, check_timeout: float
+    ) -> None:
+        """Record a health check. The arguments are those of ``health_checks.CheckResult``."""
+        tracked = self._current(key)
+        if tracked is None or started < tracked.counts_from or started <= self._stalled_at:
             return
-        subject.looked = now
-        if subject.dead or subject.told:
+        tracked.checked_at = now
+        if tracked.dead or tracked.reported:
             return
-        if not seen:
-            subject.forgive()
-            subject.left = False
-            subject.seen = ""
+        if not detail:
+            tracked.reset_failures()
+            tracked.left_to_monitors = False
+            tracked.detail = ""
             return
-        subject.seen = seen
-        subject.misses += 1
-        if not silent:
-            subject.hard += 1
-        if subject.left or subject.incident is not None or subject.out is not None or self._looping(key[0], now):
+        tracked.detail = detail
+        tracked.failed_checks += 1
+        if not timed_out:
+            tracked.errors += 1
+        if (
+            tracked.left_to_monitors
+            or tracked.incident is not None
+            or tracked.in_flight is not None
+            or self._in_crash_loop(key[0], now)
+        ):
             return
-        # One look that waited as long as the monitor would. Shorter ones prove nothing, however many: an answer may
-        # have been on its way each time.
-        silent_long = silent and now - started >= patience * NEARLY
-        if subject.hard >= MISSES or silent_long:
-            self._report(subject, seen, now, death=False)
+        # Only a check that waited as long as the monitor would proves a hang. Any number of shorter timeouts could come
+        # from a service that is merely slow.
+        hung = timed_out and now - started >= check_timeout * TIMEOUT_TOLERANCE
+        if tracked.errors >= FAILURE_THRESHOLD or hung:
+            self._report(tracked, detail, now, exited=False)
 
-    def late(self, now: float) -> None:
-        """This daemon itself was late: the node was paused or starved, and what it saw of others means nothing."""
-        if now - self._late_at > ONE_LATENESS:
-            self.late_count += 1
-        self._late_at = now
-        for subject in self.subjects.values():
-            subject.forgive()
+    def on_stall(self, now: float) -> None:
+        """Record that the sentinel itself was paused or starved of CPU, which invalidates recent failed checks."""
+        if now - self._stalled_at > STALL_MERGE_WINDOW:
+            self.stall_count += 1
+        self._stalled_at = now
+        for tracked in self.instances.values():
+            tracked.reset_failures()
 
-    # --- what became of a report
+    # --- report outcomes
 
-    def told(self, incident: Incident, now: float) -> None:
-        """Pacemaker knows. It counts even if the incident was over by then: it was said."""
+    def on_reported(self, incident: Incident, now: float) -> None:
+        """Record a successful report. It counts even if the incident was cancelled in the meantime."""
         instance = incident.key[0]
         self.counts[instance] = self.counts.get(instance, 0) + 1
-        self._told.setdefault(instance, []).append(now)
-        subject = self._back(incident)
-        if subject is not None:
-            subject.end_incident()
-            subject.told = True
+        self._report_times.setdefault(instance, []).append(now)
+        tracked = self._clear_in_flight(incident)
+        if tracked is not None:
+            tracked.close_incident()
+            tracked.reported = True
 
-    def withheld(self, incident: Incident, now: float, *, again: bool) -> None:
-        """It may not be told now; *again*: the reason may pass."""
-        subject = self._back(incident)
-        if subject is None or subject.incident is not incident:
+    def on_suppressed(self, incident: Incident, now: float, *, retry: bool) -> None:
+        """Record that a report was vetoed. If *retry* is true, try again until SUPPRESSED_RETRY_LIMIT has passed."""
+        tracked = self._clear_in_flight(incident)
+        if tracked is None or tracked.incident is not incident:
             return
-        subject.asked = True
-        self._later(subject, incident, now + AGAIN if again and now + AGAIN <= incident.at + AGAIN_MOST else 0.0)
+        tracked.suppressed = True
+        self._retry_or_abandon(
+            tracked,
+            incident,
+            now + SUPPRESSED_RETRY_INTERVAL
+            if retry and now + SUPPRESSED_RETRY_INTERVAL <= incident.at + SUPPRESSED_RETRY_LIMIT
+            else 0.0,
+        )
 
-    def untold(self, incident: Incident, now: float) -> None:
-        """The cluster's command failed."""
-        subject = self._back(incident)
-        if subject is None or subject.incident is not incident:
+    def on_report_failed(self, incident: Incident, now: float) -> None:
+        """Record that ``crm_resource`` failed, and schedule a retry if attempts remain."""
+        tracked = self._clear_in_flight(incident)
+        if tracked is None or tracked.incident is not incident:
             return
-        incident.tries += 1
-        self._later(subject, incident, now + RETRY if incident.tries < TRIES else 0.0)
+        incident.attempts += 1
+        self._retry_or_abandon(
+            tracked, incident, now + REPORT_RETRY_INTERVAL if incident.attempts < REPORT_ATTEMPTS else 0.0
+        )
 
-    def dropped(self, incident: Incident) -> None:
-        """The teller found it over. If it stands again since (the process died meanwhile), it is told after all."""
-        subject = self._back(incident)
-        if subject is not None and subject.incident is incident:
-            self._hand_over(subject, incident)
+    def on_cancelled(self, incident: Incident) -> None:
+        """Record that the reporter skipped a cancelled incident.
 
-    def _back(self, incident: Incident) -> Subject | None:
-        subject = self._current(incident.key)
-        if subject is None:
+        Resubmit it if a process exit has since reopened it.
+        """
+        tracked = self._clear_in_flight(incident)
+        if tracked is not None and tracked.incident is incident:
+            self._submit(tracked, incident)
+
+    def _clear_in_flight(self, incident: Incident) -> InstanceState | None:
+        tracked = self._current(incident.key)
+        if tracked is None:
             return None
-        if subject.out is incident:
-            subject.out = None
-        return subject
+        if tracked.in_flight is incident:
+            tracked.in_flight = None
+        return tracked
 
     @staticmethod
-    def _later(subject: Subject, incident: Incident, when: float) -> None:
+    def _retry_or_abandon(tracked: InstanceState, incident: Incident, when: float) -> None:
         if when:
-            incident.again = when
+            incident.retry_at = when
         else:
-            subject.end_incident()
-            subject.left = True
+            tracked.close_incident()
+            tracked.left_to_monitors = True
 
-    # --- time
+    # --- timers
 
     def tick(self, now: float) -> None:
-        """What is due by *now*: asking again, and the end of a crash loop."""
-        for subject in self.subjects.values():
-            incident = subject.incident
-            if incident is not None and incident.again and incident.again <= now and subject.out is None:
-                self._hand_over(subject, incident)
-        for instance, until in list(self._loops.items()):
+        """Resubmit the incidents whose retry is due, and end expired crash loops."""
+        for tracked in self.instances.values():
+            incident = tracked.incident
+            if incident is not None and incident.retry_at and incident.retry_at <= now and tracked.in_flight is None:
+                self._submit(tracked, incident)
+        for instance, until in list(self._crash_loop_until.items()):
             if now >= until:
-                del self._loops[instance]
-                looped = self.subjects.get(instance)
+                del self._crash_loop_until[instance]
+                looped = self.instances.get(instance)
                 if looped is not None and not looped.dead:
-                    # What was seen while nothing was said of it is not said afterwards either.
-                    looped.forgive()
+                    # Discard the checks that failed during the crash loop.
+                    looped.reset_failures()
                     looped.counts_from = now
-                self.notices.append(f"{instance}: no crash loop any more, its failures are told again")
-        for instance, moments in list(self._told.items()):
-            if now - moments[-1] > LOOP_SECONDS:
-                del self._told[instance]
+                self.notices.append(f"{instance}: crash loop has ended, resuming failure reports")
+        for instance, timestamps in list(self._report_times.items()):
+            if now - timestamps[-1] > CRASH_LOOP_WINDOW:
+                del self._report_times[instance]
 
-    # --- the parts they are made of
+    # --- helpers
 
-    def _looping(self, instance: str, now: float) -> bool:
-        return now < self._loops.get(instance, 0.0)
+    def _in_crash_loop(self, instance: str, now: float) -> bool:
+        return now < self._crash_loop_until.get(instance, 0.0)
 
-    def _report(self, subject: Subject, why: str, now: float, *, death: bool) -> None:
-        instance = subject.key[0]
-        recent = [moment for moment in self._told.get(instance, []) if now - moment <= LOOP_SECONDS]
-        if len(recent) >= LOOP_REPORTS:
-            self._loops[instance] = now + LOOP_SECONDS
-            subject.left = subject.dead
+    def _report(self, tracked: InstanceState, reason: str, now: float, *, exited: bool) -> None:
+        instance = tracked.key[0]
+        recent = [
+            timestamp for timestamp in self._report_times.get(instance, []) if now - timestamp <= CRASH_LOOP_WINDOW
+        ]
+        if len(recent) >= CRASH_LOOP_REPORTS:
+            self._crash_loop_until[instance] = now + CRASH_LOOP_WINDOW
+            tracked.left_to_monitors = tracked.dead
             self.notices.append(
-                f"{instance}: {why}, after {len(recent)} failures within {LOOP_SECONDS:.0f} s: a crash loop, "
-                f"left to Pacemaker's own monitors until {LOOP_SECONDS:.0f} s have passed without a death"
+                f"{instance}: {reason}; crash loop detected ({len(recent)} failures in {CRASH_LOOP_WINDOW:.0f} s), "
+                f"leaving it to Pacemaker's monitors until it has not crashed for {CRASH_LOOP_WINDOW:.0f} s"
             )
             return
-        subject.incident = Incident(subject.key, why, now, death)
-        self._hand_over(subject, subject.incident)
+        tracked.incident = Incident(tracked.key, reason, now, exited)
+        self._submit(tracked, tracked.incident)
 
-    def _hand_over(self, subject: Subject, incident: Incident) -> None:
-        incident.again = 0.0
-        subject.out = incident
+    def _submit(self, tracked: InstanceState, incident: Incident) -> None:
+        incident.retry_at = 0.0
+        tracked.in_flight = incident
         self.reports.append(incident)

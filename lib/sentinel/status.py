@@ -1,4 +1,4 @@
-"""What the sentinel says of itself: a JSON document, a table for people, and Prometheus' text. Values in, text out."""
+"""Render the sentinel's status as JSON data, a text table or Prometheus metrics."""
 
 from __future__ import annotations
 
@@ -7,47 +7,51 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
-    from quorate.lib.sentinel.state_machine import Incident, Judgement
+    from quorate.lib.sentinel.state_machine import Incident, StateMachine
 
 VERSION = 1
-# How many reports are kept to be shown.
-KEPT = 20
+# Number of recent reports in the status.
+MAX_REPORTS = 20
 
 
-class Entry:
-    """A report and what became of it; *at* is in seconds of the wall clock."""
+class ReportEntry:
+    """An incident and its latest outcome. *at* is Unix time."""
 
-    __slots__ = ("at", "incident", "told")
+    __slots__ = ("at", "incident", "outcome")
 
     def __init__(self, at: float, incident: Incident) -> None:
         self.at = at
         self.incident = incident
-        self.told = "pending"
+        self.outcome = "pending"
 
 
 def document(
-    judgement: Judgement,
+    machine: StateMachine,
     agents: dict[str, str],
-    entries: Sequence[Entry],
+    entries: Sequence[ReportEntry],
     *,
     now: float,
     pid: int,
     node: str,
     since: float,
 ) -> dict[str, Any]:
-    """The JSON document. *agents* names the agent of each instance, empty for another provider's."""
+    """Return the data for ``status --json``.
+
+    *agents* maps each instance to its agent, or to "" if it is watched through a pid file. *now* is monotonic time, and
+    *since* is the Unix time at which the sentinel started. In the result, ``last_check`` is an age in seconds.
+    """
     watched = []
-    for instance, subject in sorted(judgement.subjects.items()):
+    for instance, tracked in sorted(machine.instances.items()):
         watched.append(
             {
                 "instance": instance,
                 "agent": agents.get(instance, ""),
-                "pid": subject.key[1],
-                "state": judgement.state(instance, now),
-                "failed_checks": subject.misses,
-                "detail": subject.seen,
-                "last_check": None if subject.looked is None else round(max(0.0, now - subject.looked), 3),
-                "reports": judgement.counts.get(instance, 0),
+                "pid": tracked.key[1],
+                "state": machine.state(instance, now),
+                "failed_checks": tracked.failed_checks,
+                "detail": tracked.detail,
+                "last_check": None if tracked.checked_at is None else round(max(0.0, now - tracked.checked_at), 3),
+                "reports": machine.counts.get(instance, 0),
             }
         )
     return {
@@ -55,42 +59,42 @@ def document(
         "pid": pid,
         "node": node,
         "since": round(since, 3),
-        "stalls": judgement.late_count,
+        "stalls": machine.stall_count,
         "watched": watched,
         "reports": [
             {
                 "at": round(entry.at, 3),
                 "instance": entry.incident.key[0],
-                "reason": entry.incident.why,
-                "outcome": entry.told,
+                "reason": entry.incident.reason,
+                "outcome": entry.outcome,
             }
-            for entry in list(entries)[-KEPT:]
+            for entry in list(entries)[-MAX_REPORTS:]
         ],
-        "reported": sum(judgement.counts.values()),
+        "reported": sum(machine.counts.values()),
     }
 
 
 def table(status: dict[str, Any]) -> str:
-    """The document as a person reads it."""
+    """Render the result of :func:`document` as a text table."""
     import time
 
-    def moment(seconds: float) -> str:
+    def format_time(seconds: float) -> str:
         return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(seconds))
 
     lines = [
-        f"sentinel on {status['node'] or 'a node whose name the cluster does not say'}: pid {status['pid']}, since "
-        f"{moment(status['since'])}, {status['reported']} reported, late {status['stalls']} times"
+        f"sentinel on {status['node'] or '(unknown node)'}: pid {status['pid']}, since "
+        f"{format_time(status['since'])}, {status['reported']} failures reported, {status['stalls']} stalls"
     ]
-    rows = [("INSTANCE", "AGENT", "PID", "STATE", "MISSES", "LAST LOOK", "REPORTS", "SEEN")]
+    rows = [("INSTANCE", "AGENT", "PID", "STATE", "FAILED CHECKS", "LAST CHECK", "REPORTS", "DETAIL")]
     for each in status["watched"]:
         ago = "-" if each["last_check"] is None else f"{each['last_check']:.1f} s ago"
-        agent, misses = each["agent"] or "-", str(each["failed_checks"])
+        agent, failed_checks = each["agent"] or "-", str(each["failed_checks"])
         row = (
             each["instance"],
             agent,
             str(each["pid"]),
             each["state"],
-            misses,
+            failed_checks,
             ago,
             str(each["reports"]),
             each["detail"],
@@ -102,18 +106,18 @@ def table(status: dict[str, Any]) -> str:
             "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
         ]
     else:
-        lines.append("nothing is watched")
+        lines.append("no resources are being watched")
     if status["reports"]:
         lines.append("reports:")
         lines += [
-            f"  {moment(each['at'])}  {each['instance']}: {each['reason']} ({each['outcome']})"
+            f"  {format_time(each['at'])}  {each['instance']}: {each['reason']} ({each['outcome']})"
             for each in status["reports"]
         ]
     return "\n".join(lines) + "\n"
 
 
 def metrics(status: dict[str, Any], counts: dict[str, int]) -> str:
-    """The document in Prometheus' text format; *counts* are the reports of each instance ever watched."""
+    """Render *status* in Prometheus text format. *counts* has the reports per instance, including unwatched ones."""
     lines = ["# TYPE quorate_sentinel_watched gauge"]
     for each in status["watched"]:
         lines.append(

@@ -1,7 +1,7 @@
-"""Node attributes and membership, through Pacemaker's own commands.
+"""Node attributes and cluster membership, through Pacemaker's command-line tools.
 
-What a node says of itself is kept *private* in attrd (``attrd_updater --private``): every node sees it, it vanishes
-with the node that set it, and changing it starts no transition.
+Attributes are private (``attrd_updater --private``): all nodes can read them, they disappear when their node leaves,
+and changing them does not trigger a transition.
 """
 
 from __future__ import annotations
@@ -10,16 +10,28 @@ from quorate.lib.rc import ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.system.host import Host, Result
+    from typing import Protocol
+
+    # The parts of host.Result and host.Host that are needed here. That module imports this one.
+    class Result(Protocol):
+        rc: int
+        out: str
+        err: str
+
+        def last_line(self) -> str: ...
+
+    class Host(Protocol):
+        def run(self, argv: list[str], *, timeout: float, env: dict[str, str]) -> Result: ...
+
 
 COMMAND_TIMEOUT = 10.0
-# Not the agent's own environment: attrd_updater takes OCF_RESKEY_CRM_meta_on_node for the node that is asked about,
-# even with --all, and so an agent would see nobody's attributes but its own (seen with Pacemaker 2.1.5).
+# Do not pass on the agent's environment. If OCF_RESKEY_CRM_meta_on_node is set, attrd_updater queries only that node,
+# even with --all (observed with Pacemaker 2.1.5).
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 
 
 class ClusterAttributes:
-    """The attributes of a running cluster. Every call may raise OcfError(ERR_GENERIC) when attrd is away."""
+    """Implements ``host.Attributes`` for a live cluster. Methods raise OcfError(ERR_GENERIC) if a command fails."""
 
     __slots__ = ("_host", "_node")
 
@@ -35,7 +47,7 @@ class ClusterAttributes:
 
     def all(self, name: str) -> dict[str, str]:
         result = self._run(["attrd_updater", "-n", name, "-Q", "-A"])
-        # attrd answers 'no such attribute' (rc 105, ENXIO text) until some node has set it.
+        # The query fails with exit status 105 until some node has set the attribute.
         if result.rc != 0 and "does not exist" in result.err + result.out:
             return {}
         self._check(result)
@@ -49,7 +61,7 @@ class ClusterAttributes:
     def unmanaged_reason(self, resource: str, node: str) -> str:
         from xml.etree import ElementTree
 
-        from quorate.lib.sentinel.pacemaker import unmanaged_reason
+        from quorate.lib.system.cib import unmanaged_reason
 
         result = self._run(["cibadmin", "--query", "--local"])
         self._check(result)
@@ -79,11 +91,11 @@ class ClusterAttributes:
     @staticmethod
     def _check(result: Result) -> None:
         if result.rc != 0:
-            raise OcfError(ERR_GENERIC, f"the cluster does not answer: {result.last_line()}")
+            raise OcfError(ERR_GENERIC, f"Pacemaker command failed: {result.last_line()}")
 
 
 def parse_query(text: str) -> dict[str, str]:
-    """``{node: value}`` of the lines ``name="x" host="n1" value="v"`` that ``attrd_updater -Q -A`` prints."""
+    """Parse the ``name="x" host="n1" value="v"`` lines of ``attrd_updater -Q -A`` to ``{node: value}``."""
     values = {}
     for line in text.splitlines():
         fields = dict(part.split("=", 1) for part in line.split('" ') if "=" in part)

@@ -1,4 +1,4 @@
-"""Deadlines taken from the action's own timeout."""
+"""Deadlines derived from an action's timeout."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Clock
 
-# Pacemaker started its timer before our interpreter ran, and needs an answer before the timer ends:
-# a reason that arrives after the timeout is lost, and the operator reads 'timed out' instead of why.
+# Finish early by this fraction of the timeout, up to MAX_MARGIN seconds. Pacemaker's timer starts before the
+# interpreter does, and if it expires, the operator sees 'timed out' instead of our exit reason.
 MARGIN = 0.08
-MARGIN_MOST = 3.0
+MAX_MARGIN = 3.0
 
 
 class Deadline:
-    """A moment on the monotonic clock by which something must be over; seconds throughout."""
+    """A point on the monotonic clock, *length* seconds after its creation."""
 
     __slots__ = ("clock", "end", "length")
 
@@ -24,8 +24,8 @@ class Deadline:
 
     @classmethod
     def of_action(cls, clock: Clock, timeout: float) -> Deadline:
-        """The deadline of an action whose timeout is *timeout* seconds: a margin earlier than that."""
-        return cls(clock, timeout - min(timeout * MARGIN, MARGIN_MOST))
+        """Return a deadline that expires a safety margin before the action's *timeout* in seconds."""
+        return cls(clock, timeout - min(timeout * MARGIN, MAX_MARGIN))
 
     def remaining(self) -> float:
         """Seconds left, never negative."""
@@ -35,9 +35,9 @@ class Deadline:
         return self.clock.monotonic() >= self.end
 
     def share(self, fraction: float) -> Deadline:
-        """A deadline for a part of what is left."""
+        """Return a deadline that expires after *fraction* of the remaining time."""
         return Deadline(self.clock, self.remaining() * fraction)
 
     def at_most(self, seconds: float) -> float:
-        """*seconds*, or what is left if that is less (but at least 10 ms, so that a socket can be tried)."""
+        """Limit *seconds* to the remaining time, but return at least 10 ms so that a socket call can be attempted."""
         return max(0.01, min(seconds, self.remaining()))

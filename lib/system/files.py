@@ -152,7 +152,7 @@ class RealFiles:
         with resolve(f"{path}/") as directory:
             return _list(directory)
 
-    def newest(self, folder: str) -> float:
+    def newest(self, directory: str) -> float:
         remaining = MAX_ENTRIES
 
         def scan(found: Resolved, depth: int) -> float:
@@ -162,18 +162,18 @@ class RealFiles:
             names = _list(found)
             remaining -= len(names)
             if remaining < 0 or depth > MAX_DEPTH:
-                raise UnsafePathError(folder, "the directory tree is too large")
+                raise UnsafePathError(directory, "the directory tree is too large")
             latest = 0.0
             for name in names:
                 try:
-                    with Resolved(folder, os.open(name, PIN, dir_fd=found.fd), found.controllers) as child:
+                    with Resolved(directory, os.open(name, PIN, dir_fd=found.fd), found.controllers) as child:
                         latest = max(latest, scan(child, depth + 1))
                 except FileNotFoundError:
                     pass
             return latest
 
         try:
-            with resolve(f"{folder}/") as top:
+            with resolve(f"{directory}/") as top:
                 # A user's link to / must not make an action scan the whole host.
                 top.require_access(os.W_OK)
                 return scan(top, 0)

@@ -1,6 +1,6 @@
-"""The agent's only door to the machine. Tests pass a fake; :class:`RealHost` is the machine itself.
+"""The interface through which agents access the host. :class:`RealHost` implements it, and tests use a fake.
 
-Heavy modules (``subprocess``, ``pwd``) are imported inside what needs them: a shallow monitor must not pay for them.
+Heavy modules such as ``subprocess`` and ``pwd`` are imported where they are used, to keep depth-0 monitors cheap.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
         def close(self) -> None: ...
 
     class Clock(Protocol):
-        """Seconds; ``sleep`` is here so that a test's clock can pass the time."""
+        """The subset of the ``time`` module that tests replace with simulated time."""
 
         def monotonic(self) -> float: ...
         def time(self) -> float: ...
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
             """
 
         def remove(self, path: str) -> None:
-            """Remove a file; one that is not there is no error."""
+            """Remove a file if it exists."""
 
         def exists(self, path: str) -> bool:
             """False only if *path* is known to be absent: a refused path exists."""
@@ -64,11 +64,11 @@ if TYPE_CHECKING:
         def mode(self, path: str) -> int: ...
         def listdir(self, path: str) -> list[str]: ...
         def make_dir(self, path: str, mode: int, user: str = "root") -> None:
-            """A folder with its parents, owned by *user*; one that is there keeps what it has."""
+            """Create a directory owned by *user*, and its parents. An existing directory is left unchanged."""
 
         def rename(self, old: str, new: str) -> None: ...
         def link(self, path: str) -> str:
-            """What a symbolic link says; empty if it cannot be read."""
+            """Return the target of a symbolic link, or "" if it cannot be read."""
 
         def give(self, path: str, user: str) -> None:
             """Make *user* and its group the owners of *path*."""
@@ -77,13 +77,13 @@ if TYPE_CHECKING:
             """The last *lines* lines after byte *since*; empty if the file is missing or refused."""
 
         def size(self, path: str) -> int:
-            """Bytes; 0 if there is no such file."""
+            """Return the size in bytes, or 0 if the file is missing."""
 
         def free(self, path: str) -> int:
-            """Bytes that everybody can still write to the file system of *path*."""
+            """Return the bytes available to unprivileged users on the file system of *path*."""
 
-        def newest(self, folder: str) -> float:
-            """When a file in or below *folder* was last written (s since the epoch); 0 if there is none."""
+        def newest(self, directory: str) -> float:
+            """Return the latest modification time (Unix time) of any file below *directory*, or 0 if it has none."""
 
     class Attributes(Protocol):
         """Transient attributes of the cluster's nodes, and the membership that this node sees."""
@@ -91,7 +91,7 @@ if TYPE_CHECKING:
         def set(self, name: str, value: str) -> None: ...
         def clear(self, name: str) -> None: ...
         def all(self, name: str) -> dict[str, str]:
-            """The value on each node that has one."""
+            """Return ``{node: value}`` for the nodes on which the attribute is set."""
 
         def members(self) -> frozenset[str]:
             """Names of the nodes in this node's partition."""
@@ -116,7 +116,7 @@ if TYPE_CHECKING:
         @property
         def attributes(self) -> Attributes: ...
         def alone(self, node: str) -> None:
-            """There is no cluster: *attributes* are from now on those of *node* alone."""
+            """Replace :attr:`attributes` with an in-memory cluster of only *node*, for use without Pacemaker."""
 
         def run(
             self,
@@ -129,10 +129,10 @@ if TYPE_CHECKING:
         ) -> Result: ...
         def spawn(self, argv: Sequence[str], *, user: str, env: Mapping[str, str], log: str, cwd: str) -> int: ...
         def ended(self, pid: int) -> int | None:
-            """The exit status of a child that ended (negative: the signal), None while it runs or is not ours."""
+            """Return a spawned child's exit status (negative for a signal), or None if it is running or unknown."""
 
         def kill(self, pid: int, signal: int) -> None:
-            """Send a signal; a process that is gone is no error."""
+            """Send a signal, ignoring a process that has already exited."""
 
         def user_id(self, user: str) -> int | None:
             """Return the uid that :meth:`spawn` would use for *user*, or None if there is no such account."""
@@ -147,11 +147,11 @@ if TYPE_CHECKING:
             """Call *function* in the main thread. Interrupt it and raise TimeoutError after *seconds*."""
 
         def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
-            """A connected stream socket: a path is a UNIX socket, a pair is IPv4 and port. Raises OSError."""
+            """Connect to a UNIX socket path or an (IPv4 address, port) pair. Raises OSError."""
 
 
 class Result:
-    """What a finished command gave: *rc* is the exit status (124 when it was killed at its deadline)."""
+    """The exit status, stdout and stderr of a command. *rc* is TIMED_OUT if it was killed at its timeout."""
 
     __slots__ = ("err", "out", "rc")
 
@@ -161,7 +161,7 @@ class Result:
         self.err = err
 
     def last_line(self) -> str:
-        """The last line the command said, for a reason: standard error first."""
+        """Return the last line of stderr, or else of stdout, for use in an error message."""
         lines = [line for line in (self.err or self.out).splitlines() if line.strip()]
         return lines[-1].strip() if lines else f"exit status {self.rc} and no message"
 
@@ -213,7 +213,7 @@ class RealHost:
         env: Mapping[str, str] | None = None,
         stdin: bytes = b"",
     ) -> Result:
-        """Run to the end, or kill the command and all it started at *timeout* seconds (rc 124)."""
+        """Run a command and wait for it. After *timeout* seconds, kill its process group and return TIMED_OUT."""
         import signal
         import subprocess
 
@@ -242,7 +242,7 @@ class RealHost:
             except ProcessLookupError:
                 pass
             process.wait()
-            return Result(TIMED_OUT, "", f"{argv[0]} did not end within {timeout:.1f} s")
+            return Result(TIMED_OUT, "", f"{argv[0]} timed out after {timeout:.1f} s")
         except _Interrupted:
             self.kill(-process.pid, signal.SIGKILL)
             raise
@@ -253,7 +253,7 @@ class RealHost:
         return Result(process.returncode, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
     def spawn(self, argv: Sequence[str], *, user: str, env: Mapping[str, str], log: str, cwd: str) -> int:
-        """Start a daemon in a session of its own, its output appended to *log*; returns its pid."""
+        """Start a daemon in a new session, with its output appended to *log*, and return its pid."""
         import subprocess
 
         # Popen changes directory while it is still root.
@@ -336,7 +336,7 @@ class RealHost:
             signal.setitimer(signal.ITIMER_REAL, *timer)
 
     def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
-        # `_socket` is the extension module under `socket`: a sixth of the price of importing `socket`.
+        # Importing the C module `_socket` costs a sixth as much as importing `socket`.
         import _socket
 
         family = _socket.AF_UNIX if isinstance(address, str) else _socket.AF_INET
@@ -352,7 +352,7 @@ class RealHost:
                 sock.connect(address)
         except TimeoutError:
             sock.close()
-            raise OSError(errno.ETIMEDOUT, "no answer to the connection request") from None
+            raise OSError(errno.ETIMEDOUT, "connection timed out") from None
         except (TypeError, ValueError):
             sock.close()
             raise OSError(errno.EINVAL, "invalid address") from None
@@ -363,7 +363,7 @@ class RealHost:
 
 
 def _as_user(user: str) -> _Identity:
-    """The arguments for Popen that drop to *user* with its groups; none for root or the present user."""
+    """Return the Popen arguments that switch to *user* and its groups. Empty for "root" or "". Raises KeyError."""
     if not user or user == "root":
         return {}
     import grp

@@ -1,11 +1,11 @@
-"""Refuses other machines' new connections to a port while the service behind it boots, and while it is stopped.
+"""Reject remote connections to a service's port while it starts or stops, like ``ocf:heartbeat:portblock``.
 
-uWSGI and Apache listen long before the application is loaded. A client that comes in between is accepted by the kernel
-and then waits for the whole boot, where a refusal would have sent it to the next node at once. So the port is closed
-with a packet filter rule (a TCP reset, as if nobody listened) while the service boots; the loopback stays open, which
-is where the agent asks. A planned stop closes it as well, and lets those who are connected have their answers first.
-Rules match only the service's own addresses, because a load balancer may use the same port on another address. They
-are found by the resource name in their comment, so a stop removes them even if the parameters have changed.
+uWSGI and Apache listen long before the application is loaded. A client that connects then waits for the entire startup,
+whereas a TCP reset makes it fail over immediately. The loopback interface stays open for health checks. During a
+planned stop, the block lets open connections drain.
+
+Rules match only the service's own addresses, because a load balancer may use the same port on another address. They are
+found by the resource name in their comment, so a stop removes them even if the parameters have changed.
 """
 
 from __future__ import annotations
@@ -20,18 +20,23 @@ from quorate.lib.system.ownership import open_files
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
+    from typing import Protocol
 
-    from quorate.lib.ocf.log import Log
     from quorate.lib.system.host import Host, Result
 
+    class Log(Protocol):
+        def info(self, message: str) -> None: ...
+        def warning(self, message: str) -> None: ...
+
+
 PROGRAMS = ("iptables", "ip6tables")
-TIMEOUT = 3.0
+COMMAND_TIMEOUT = 3.0
 REMOVAL_ATTEMPTS = 5
-# What iptables ends with when another program holds its tables, and what we say when it did not end.
+# Exit statuses that are worth a retry: another program holds the xtables lock, or iptables timed out.
 BUSY = (4, TIMED_OUT)
-# Taking the rule away gets this long (s) even at the end of an action's time: left behind, it stays for ever.
-OPENING = 6.0
-POLL = 0.05
+# Seconds allowed for removing rules even after the action's deadline, because they never expire.
+MIN_REMOVAL_TIMEOUT = 6.0
+POLL_INTERVAL = 0.05
 TABLES = ("/proc/net/tcp", "/proc/net/tcp6")
 ESTABLISHED = "01"
 
@@ -53,7 +58,7 @@ class PortBlock:
         self._addresses: set[str] = set()
         self._inserted: dict[str, list[list[str]]] = {}
 
-    def close(self, deadline: Deadline, pid: int = 0) -> bool:
+    def apply(self, deadline: Deadline, pid: int = 0) -> bool:
         """Reject new remote connections to the sockets of process *pid*, or else to the configured address.
 
         An address that overlaps with another program's listener is never blocked.
@@ -84,9 +89,9 @@ class PortBlock:
         if result.rc != 0:
             self._log.info(f"Cannot block port {self._port} on {address}: {result.last_line()}")
 
-    def open(self, deadline: Deadline) -> bool:
+    def remove(self, deadline: Deadline) -> bool:
         """Remove all rules of this resource. Return false if one that this action inserted may remain."""
-        until = Deadline(self._host.clock, max(deadline.remaining(), OPENING))
+        until = Deadline(self._host.clock, max(deadline.remaining(), MIN_REMOVAL_TIMEOUT))
         for program in PROGRAMS:
             for _ in range(REMOVAL_ATTEMPTS):
                 if self._remove_rules(program, until):
@@ -106,9 +111,9 @@ class PortBlock:
         return all(result.rc not in BUSY for result in (listing, *results))
 
     def drain(self, deadline: Deadline) -> int:
-        """Wait until nobody is connected to the port any more; how many still are at the deadline."""
+        """Wait for the connections to the blocked addresses to close. Return how many remain at the deadline."""
         while (connected := self._connected()) and not deadline.passed():
-            self._host.clock.sleep(POLL)
+            self._host.clock.sleep(POLL_INTERVAL)
         return connected
 
     def _connected(self) -> int:
@@ -117,13 +122,13 @@ class PortBlock:
             try:
                 lines += self._host.files.read(table).decode("ascii", "replace").splitlines()[1:]
             except OSError:
-                # No IPv6 here.
+                # IPv6 is disabled.
                 continue
         return established(lines, self._port, self._addresses)
 
     def _run(self, program: str, arguments: list[str], deadline: Deadline) -> Result:
         # -w: another program may hold the lock on the tables.
-        return self._host.run([program, "-w", "2", *arguments], timeout=deadline.at_most(TIMEOUT))
+        return self._host.run([program, "-w", "2", *arguments], timeout=deadline.at_most(COMMAND_TIMEOUT))
 
 
 def rules_with_comment(listing: str, comment: str) -> list[list[str]]:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 TAG = "QUORATE_INSTANCE"
 SIGKILL, SIGTERM, SIGCONT = 9, 15, 18
-POLL = 0.1
+POLL_INTERVAL = 0.1
 
 
 class Process:
@@ -37,21 +37,21 @@ class Process:
 
     @property
     def dead(self) -> bool:
-        """Its main thread has ended: it will not serve again."""
+        """Whether the main thread has exited."""
         return self.state in "ZXx"
 
     @property
     def gone(self) -> bool:
-        """Nothing is left of it: no port, no file, no memory.
+        """Whether all threads have exited, so that its sockets, files and memory are released.
 
-        A zombie that still has threads is only ending. A killed database of some size holds its sockets and its files
-        for as long as the kernel needs to take its memory apart: 1 s for 800 MB.
+        A killed database is shown as a zombie but keeps its sockets and files while the kernel frees its memory, which
+        takes about 1 s for 800 MB.
         """
         return self.dead and self.threads <= 1
 
     @property
     def stopped(self) -> bool:
-        """Held by SIGSTOP or a debugger: it cannot serve, whatever its sockets accept."""
+        """Whether it is suspended by SIGSTOP or a debugger. The kernel still accepts connections for it."""
         return self.state in "Tt"
 
 
@@ -69,7 +69,7 @@ class PidRecord:
 
     @classmethod
     def decode(cls, data: bytes) -> PidRecord | None:
-        """None for anything that is not such a record (truncated by a full disk, or another's file)."""
+        """Parse a pid file. Return None if it is malformed, for example truncated by a full disk."""
         fields = data.split()
         if len(fields) != 2 or not all(field.isdigit() and len(field) < 20 for field in fields):
             return None
@@ -77,7 +77,7 @@ class PidRecord:
 
 
 def parse_stat(text: str) -> Process:
-    """Read one ``/proc/PID/stat`` line; the command may itself hold blanks and brackets."""
+    """Parse ``/proc/PID/stat``. The command name may contain spaces and parentheses."""
     head, _, tail = text.rpartition(")")
     pid, _, comm = head.partition(" (")
     fields = tail.split()
@@ -85,16 +85,16 @@ def parse_stat(text: str) -> Process:
 
 
 def read_process(host: Host, pid: int) -> Process | None:
-    """The process now, or None if there is none. Raises OSError if that cannot be told."""
+    """Return the process, or None if it does not exist. Raises OSError if that cannot be determined."""
     try:
         return parse_stat(host.files.read(f"/proc/{pid}/stat").decode("utf-8", "replace"))
     except (FileNotFoundError, ProcessLookupError):
-        # Nothing else: what cannot be read (no descriptor is left) is not known to be gone.
+        # Other errors, such as EMFILE, do not prove that the process has exited.
         return None
 
 
 def read_recorded_process(host: Host, record: PidRecord) -> Process | None:
-    """The recorded process if it still lives: the same pid *and* the same start time."""
+    """Return the live process that matches both the pid and the start time in *record*, if any."""
     process = read_process(host, record.pid)
     if process is None or process.dead or process.start != record.start:
         return None
@@ -112,44 +112,46 @@ def user_ids(host: Host, pid: int) -> set[int]:
 
 
 def describe(processes: list[Process]) -> str:
-    """'beam.smp (pid 17) and 3 more', for a reason."""
+    """Summarise processes for a message, for example 'beam.smp (pid 17) and 3 more'."""
     if not processes:
         return "no process"
     first = f"{processes[0].comm} (pid {processes[0].pid})"
     return first if len(processes) == 1 else f"{first} and {len(processes) - 1} more"
 
 
-def end(host: Host, find: Callable[[], list[Process]], main: int, deadline: Deadline, gentle: float) -> None:
-    """End every process that *find* gives: TERM to the main one (to all if it is gone), then KILL, then proof.
+def terminate(
+    host: Host, find: Callable[[], list[Process]], main: int, deadline: Deadline, graceful_share: float
+) -> None:
+    """Terminate all processes returned by *find*, and wait until they are gone.
 
-    *gentle* is the share of the deadline that the service gets to end by itself. Raises OcfError(ERR_GENERIC) if
-    something is still there at the deadline: only then has a stop failed.
+    SIGTERM goes to the pid *main* first, and to the others once it has exited. SIGKILL follows after the fraction
+    *graceful_share* of the remaining time. Raises OcfError(ERR_GENERIC) if a process remains at the deadline.
     """
-    patience = deadline.share(gentle)
-    left = find()
-    if not left:
+    kill_after = deadline.share(graceful_share)
+    remaining = find()
+    if not remaining:
         return
-    targets = [p for p in left if p.pid == main] or left
+    targets = [p for p in remaining if p.pid == main] or remaining
     for process in targets:
         host.kill(process.pid, SIGTERM)
-    for process in left:
-        # A stopped process takes no TERM until it continues, nor hears its master, who waits for it.
+    for process in remaining:
+        # A suspended process handles neither SIGTERM nor its parent's shutdown request until it is resumed.
         if process in targets or process.stopped:
             host.kill(process.pid, SIGCONT)
-    while left and not patience.passed():
-        host.clock.sleep(POLL)
-        left = find()
-        if left and targets and all(process.pid != main for process in left):
-            # The main process has ended, and what it left behind would wait for ever (Erlang's port mapper).
-            for process in left:
+    while remaining and not kill_after.passed():
+        host.clock.sleep(POLL_INTERVAL)
+        remaining = find()
+        if remaining and targets and all(process.pid != main for process in remaining):
+            # The main process has exited. Leftovers such as epmd would otherwise keep running.
+            for process in remaining:
                 host.kill(process.pid, SIGTERM)
                 host.kill(process.pid, SIGCONT)
             targets = []
-    while left:
-        # Looked up anew each time: a dying parent may still fork.
-        for process in left:
+    while remaining:
+        # Search again after each round, because a dying parent may still fork.
+        for process in remaining:
             host.kill(process.pid, SIGKILL)
-        host.clock.sleep(POLL / 2)
-        left = find()
-        if left and deadline.passed():
-            raise OcfError(ERR_GENERIC, f"{describe(left)} outlived SIGKILL")
+        host.clock.sleep(POLL_INTERVAL / 2)
+        remaining = find()
+        if remaining and deadline.passed():
+            raise OcfError(ERR_GENERIC, f"{describe(remaining)} still running after SIGKILL")

@@ -1,4 +1,4 @@
-"""Files that hold credentials: readable by their owner and group at most."""
+"""Permission check for files that contain credentials."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-WIDEST = 0o640
+ALLOWED_MODE = 0o640
 
 
 def require_private(host: Host, path: str, parameter: str) -> None:
@@ -17,8 +17,8 @@ def require_private(host: Host, path: str, parameter: str) -> None:
         mode = host.files.mode(path)
     except OSError:
         return
-    if mode & ~WIDEST & 0o777:
+    if mode & ~ALLOWED_MODE & 0o777:
         raise OcfError(
             ERR_PERM,
-            f"{path} holds credentials but its mode is {mode:04o}: 0640 is the widest allowed (parameter {parameter})",
+            f"{path} holds credentials but its mode is {mode:04o}: use 0640 or stricter (parameter {parameter})",
         )

@@ -1,25 +1,25 @@
-"""A cluster of one node, where no cluster is: for agents that are called by hand, or by ocf-tester."""
+"""Node attributes without Pacemaker, for agents that are run manually or by ocf-tester."""
 
 from __future__ import annotations
 
 
 class StandaloneAttributes:
-    """What *node* says to itself, while this process lives. It is always in the majority."""
+    """Implements ``host.Attributes`` in memory, as a single-node cluster that always has quorum."""
 
-    __slots__ = ("_node", "_said")
+    __slots__ = ("_node", "_values")
 
     def __init__(self, node: str) -> None:
         self._node = node
-        self._said: dict[str, str] = {}
+        self._values: dict[str, str] = {}
 
     def set(self, name: str, value: str) -> None:
-        self._said[name] = value
+        self._values[name] = value
 
     def clear(self, name: str) -> None:
-        self._said.pop(name, None)
+        self._values.pop(name, None)
 
     def all(self, name: str) -> dict[str, str]:
-        return {self._node: self._said[name]} if name in self._said else {}
+        return {self._node: self._values[name]} if name in self._values else {}
 
     def members(self) -> frozenset[str]:
         return frozenset((self._node,))

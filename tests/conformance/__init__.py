@@ -1,0 +1,1 @@
+"""Tests of the installed agents and their OCF metadata."""

@@ -1,7 +1,6 @@
-"""What ``make install`` lays out: the tree, that it runs with nothing around it, and what a call of it loads.
+"""The output of ``make install``: its files, that it runs standalone, and which modules it imports.
 
-Instances have names that no service on this machine has: the agents know their processes by it, and a machine that
-runs the tests may run the services too.
+Resource names are random, so that the agents never touch a real service on the test machine.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ import pytest
 
 from quorate import __version__
 from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, load
-from quorate.lib.sentinel.health_lease import FOLDER, Vouching
+from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
 from quorate.lib.sentinel.records import SOCKET, read
 from quorate.lib.system.host import RealHost
 
@@ -33,7 +32,7 @@ COMMAND = "usr/sbin/quorate-sentinel"
 COMMANDS = (COMMAND, "usr/sbin/quorate-recover")
 SITE = "usr/lib/python3/dist-packages"
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a"
-# Each of these alone costs a good part of an interpreter's start, or more.
+# Importing any of these costs a significant fraction of the interpreter's startup time, or more.
 HEAVY = {
     "argparse",
     "ast",
@@ -100,14 +99,14 @@ every_agent = pytest.mark.parametrize("name", NAMES)
 def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The root of a node on which ``make install`` was run."""
     root = tmp_path_factory.mktemp("node")
-    done = subprocess.run(
+    result = subprocess.run(
         ["make", "-s", "install", f"DESTDIR={root}", f"PYTHON={PYTHON}"],
         cwd=ROOT,
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
     return root
 
 
@@ -116,12 +115,12 @@ def instance() -> str:
 
 
 def launch(tree: Path, name: str, *argv: str, **environ: str) -> subprocess.CompletedProcess[str]:
-    """The installed agent, run as the kernel runs it, with no environment but *environ*."""
+    """Execute an installed agent with exactly the environment *environ*."""
     agent = tree / "usr/lib/ocf/resource.d/quorate" / name
     return subprocess.run([agent, *argv], env=environ, capture_output=True, text=True, cwd="/", check=False, timeout=60)
 
 
-# --- the lists and the tree
+# --- installed files
 
 
 def test_the_lists_of_agents_agree() -> None:
@@ -130,7 +129,7 @@ def test_the_lists_of_agents_agree() -> None:
     assert sorted(makefile[1].split()) == sorted(CLASSES) == NAMES
     assert len(BY_NAME) == len(AGENTS)
     for name, class_name in CLASSES.items():
-        assert BY_NAME[name].__name__ == class_name
+        assert BY_NAME[name].__name__ == class_name[1]
         assert BY_NAME[name].__module__ == class_name[0]
 
 
@@ -140,16 +139,16 @@ def test_exactly_the_expected_tree(tree: Path) -> None:
     )
     tag = version.stdout.strip()
     sources = {"usr/lib/ocf/lib/quorate/__init__.py"}
-    for folder in (
+    for directory in (
         path.parent.relative_to(ROOT) for top in ("lib", "agents") for path in (ROOT / top).rglob("__init__.py")
     ):
-        if folder.is_relative_to("lib/admin"):
+        if directory.is_relative_to("lib/admin"):
             continue
-        sources |= {f"usr/lib/ocf/lib/quorate/{folder}/{path.name}" for path in (ROOT / folder).glob("*.py")}
+        sources |= {f"usr/lib/ocf/lib/quorate/{directory}/{path.name}" for path in (ROOT / directory).glob("*.py")}
     expected = sources | {f"usr/lib/ocf/resource.d/quorate/{name}" for name in NAMES} | {*COMMANDS}
     for source in sources:
-        folder, _, file = source.rpartition("/")
-        expected.add(f"{folder}/__pycache__/{file.removesuffix('.py')}.{tag}.pyc")
+        directory, _, file = source.rpartition("/")
+        expected.add(f"{directory}/__pycache__/{file.removesuffix('.py')}.{tag}.pyc")
     expected |= {f"{SITE}/{name}" for name in ("quorate_ndb.py", "quorate_ndb-1.dist-info/METADATA")}
     expected.add(f"{SITE}/quorate_ndb-1.dist-info/entry_points.txt")
     found = {str(path.relative_to(tree)) for path in tree.rglob("*") if not path.is_dir()}
@@ -165,34 +164,34 @@ def test_modes(tree: Path) -> None:
 
 
 def test_byte_code_names_the_path_it_runs_from(tree: Path) -> None:
-    path = next((tree / "usr/lib/ocf/lib/quorate/lib/__pycache__").glob("dispatch.*.pyc"))
+    path = next((tree / "usr/lib/ocf/lib/quorate/lib/ocf/__pycache__").glob("dispatch.*.pyc"))
     data = path.read_bytes()
-    assert b"/usr/lib/ocf/lib/quorate/lib/dispatch.py" in data
+    assert b"/usr/lib/ocf/lib/quorate/lib/ocf/dispatch.py" in data
     assert str(tree).encode() not in data
 
 
 def test_the_plugins_for_ndb_are_found_by_their_names(tree: Path) -> None:
-    """By an SQLAlchemy that knows nothing of this checkout, as the one of a service."""
-    look = "from importlib.metadata import distributions; d = next(iter(distributions(path=[{0!r}]))); "
-    look += "print(*[(e.group, e.name, e.value) for e in d.entry_points])"
-    done = subprocess.run(
-        [PYTHON, "-I", "-c", look.format(str(tree / SITE))], capture_output=True, text=True, check=True
+    """A service's SQLAlchemy must find the entry points without this checkout."""
+    script = "from importlib.metadata import distributions; d = next(iter(distributions(path=[{0!r}]))); "
+    script += "print(*[(e.group, e.name, e.value) for e in d.entry_points])"
+    result = subprocess.run(
+        [PYTHON, "-I", "-c", script.format(str(tree / SITE))], capture_output=True, text=True, check=True
     )
-    assert done.stdout.strip() == (
+    assert result.stdout.strip() == (
         "('sqlalchemy.plugins', 'quorate_ndb', 'quorate_ndb:NdbPlugin') "
         "('sqlalchemy.plugins', 'quorate_ndb_durable', 'quorate_ndb:DurableNdbPlugin')"
     )
 
 
-# --- the installed agents, with nothing around them
+# --- installed agents on a host without the services
 
 
 @every_agent
 def test_meta_data_needs_nothing(tree: Path, name: str) -> None:
-    done = launch(tree, name, "meta-data")
-    assert (done.returncode, done.stderr) == (0, "")
-    assert f'<resource-agent name="{name}" version="{__version__}">' in done.stdout
-    assert "<version>1.1</version>" in done.stdout
+    result = launch(tree, name, "meta-data")
+    assert (result.returncode, result.stderr) == (0, "")
+    assert f'<resource-agent name="{name}" version="{__version__}">' in result.stdout
+    assert "<version>1.1</version>" in result.stdout
 
 
 @every_agent
@@ -209,59 +208,59 @@ def test_probe_and_stop_on_a_node_without_the_service(tree: Path, name: str, par
 
 
 @every_agent
-def test_monitor_by_hand_without_any_parameter(tree: Path, name: str) -> None:
-    # Not a probe: what is required is missed.
+def test_manual_monitor_without_parameters(tree: Path, name: str) -> None:
+    # Unlike a probe, this fails if a required parameter is missing.
     required = any(p.required for p in BY_NAME[name].parameters)
-    done = launch(tree, name, "monitor", OCF_RESOURCE_INSTANCE=instance())
-    assert done.returncode == (6 if required else 7)
-    assert bool(done.stderr) == required
+    result = launch(tree, name, "monitor", OCF_RESOURCE_INSTANCE=instance())
+    assert result.returncode == (6 if required else 7)
+    assert bool(result.stderr) == required
 
 
 @every_agent
-def test_wrong_calls(tree: Path, name: str) -> None:
+def test_invalid_arguments_print_usage(tree: Path, name: str) -> None:
     for argv in (["dance"], [], ["start", "now"]):
-        done = launch(tree, name, *argv)
-        assert (done.returncode, done.stdout) == (3, "")
-        assert done.stderr.startswith(f"usage: {name} {{start|stop|monitor")
+        result = launch(tree, name, *argv)
+        assert (result.returncode, result.stdout) == (3, "")
+        assert result.stderr.startswith(f"usage: {name} {{start|stop|monitor")
 
 
 @every_agent
-def test_a_bad_parameter_is_one_line(tree: Path, name: str) -> None:
+def test_invalid_parameter_gives_one_exit_reason(tree: Path, name: str) -> None:
     port = "metrics_port" if name == "sentinel" else "port"
     given = {p.name: "x" for p in BY_NAME[name].parameters if p.required} | {port: "http"}
     environ = {f"OCF_RESKEY_{key}": value for key, value in given.items()}
-    done = launch(tree, name, "validate-all", OCF_RESOURCE_INSTANCE=instance(), **environ)
-    assert done.returncode == 6
-    assert done.stderr == f"ocf-exit-reason:parameter {port} must be an integer, not 'http'\n"
+    result = launch(tree, name, "validate-all", OCF_RESOURCE_INSTANCE=instance(), **environ)
+    assert result.returncode == 6
+    assert result.stderr == f"ocf-exit-reason:parameter {port} must be an integer, not 'http'\n"
 
 
-# --- what a sentinel has seen well
+# --- health leases
 
 
 RECURRING = {"OCF_RESKEY_CRM_meta_interval": "10000", "OCF_RESKEY_CRM_meta_timeout": "20000"}
 
 
 @pytest.fixture
-def vouched(tree: Path, tmp_path: Path) -> tuple[Path, Path]:
-    """A copy of an installed agent whose sentinel speaks in a folder of the test's, and that folder."""
+def leased(tree: Path, tmp_path: Path) -> tuple[Path, Path]:
+    """Return a copy of the installation that reads leases from a temporary directory, and that directory."""
     shutil.copytree(tree / "usr", tmp_path / "usr")
     agent = tmp_path / "usr/lib/ocf/resource.d/quorate/keystone"
     text = agent.read_text()
-    assert FOLDER in text
-    agent.write_text(text.replace(FOLDER, str(tmp_path / "well")))
-    (tmp_path / "well").mkdir()
-    return tmp_path, tmp_path / "well"
+    assert LEASE_DIR in text
+    agent.write_text(text.replace(LEASE_DIR, str(tmp_path / "leases")))
+    (tmp_path / "leases").mkdir()
+    return tmp_path, tmp_path / "leases"
 
 
-def test_what_was_seen_well_a_moment_ago_is_not_looked_at_again(vouched: tuple[Path, Path]) -> None:
-    tree, folder = vouched
+def test_lease_skips_only_the_recurring_depth_0_monitor(leased: tuple[Path, Path]) -> None:
+    tree, directory = leased
     given = {"OCF_RESOURCE_INSTANCE": "k:1", "OCF_RESKEY_database_connection": "x", **RECURRING}
-    # Nothing runs: only a monitor that does not look can say so.
+    # The service is not running, so success proves that the real monitor was skipped.
     assert launch(tree, "keystone", "monitor", **given).returncode == 7
-    vouching = Vouching(RealHost(), str(folder))
-    vouching.vouch("k")
-    done = launch(tree, "keystone", "monitor", **given)
-    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+    leases = HealthLeases(RealHost(), str(directory))
+    leases.renew("k")
+    result = launch(tree, "keystone", "monitor", **given)
+    assert (result.returncode, result.stdout, result.stderr) == (0, "", "")
     for other in (
         {"OCF_CHECK_LEVEL": "10"},
         {"OCF_RESKEY_CRM_meta_interval": "0"},
@@ -269,20 +268,20 @@ def test_what_was_seen_well_a_moment_ago_is_not_looked_at_again(vouched: tuple[P
     ):
         assert launch(tree, "keystone", "monitor", **{**given, **other}).returncode == 7, other
     assert launch(tree, "keystone", "stop", **given).returncode == 0
-    vouching.doubt("k")
+    leases.revoke("k")
     assert launch(tree, "keystone", "monitor", **given).returncode == 7
 
 
-@pytest.mark.parametrize("said", ["", "0\n", "000000000001\n", "999999999999\n", "well\n", "-\n", "9 9\n"])
-def test_an_old_word_or_none_is_not_believed(vouched: tuple[Path, Path], said: str) -> None:
-    tree, folder = vouched
-    (folder / "k").write_text(said)
-    done = launch(tree, "keystone", "monitor", OCF_RESOURCE_INSTANCE="k", **RECURRING)
-    assert done.returncode != 0
-    assert "sh" not in done.stderr
+@pytest.mark.parametrize("content", ["", "0\n", "000000000001\n", "999999999999\n", "text\n", "-\n", "9 9\n"])
+def test_expired_or_malformed_lease_is_ignored(leased: tuple[Path, Path], content: str) -> None:
+    tree, directory = leased
+    (directory / "k").write_text(content)
+    result = launch(tree, "keystone", "monitor", OCF_RESOURCE_INSTANCE="k", **RECURRING)
+    assert result.returncode != 0
+    assert "sh" not in result.stderr
 
 
-# --- what is loaded, and how often is connected
+# --- imports and connections per action
 
 SPY = """
 import sys
@@ -292,7 +291,7 @@ root = path.partition('/resource.d/')[0]
 sys.path.insert(0, root + '/lib')
 if run:
     import quorate.lib.ocf.daemon
-    quorate.lib.ocf.daemon.RUN = run
+    quorate.lib.ocf.daemon.RUN_DIR = run
     if path.endswith('/sentinel'):
         import quorate.lib.sentinel.records
         quorate.lib.sentinel.records.SOCKET = run + '/sentinel.sock'
@@ -323,14 +322,14 @@ def spy(
         check=True,
         timeout=60,
     )
-    said = json.loads(out.read_text())
-    return said["rc"], said["loaded"]
+    content = json.loads(out.read_text())
+    return content["rc"], content["loaded"]
 
 
 def assert_light(tree: Path, loaded: dict[str, str | None]) -> None:
     for module, path in loaded.items():
         if module == "quorate" or module.startswith("quorate."):
-            # Installed, and nothing of the checkout.
+            # It must come from the installation, not from the checkout.
             assert path is not None
             assert path.startswith(f"{tree}/usr/lib/ocf/lib/quorate/")
         else:
@@ -339,8 +338,8 @@ def assert_light(tree: Path, loaded: dict[str, str | None]) -> None:
     assert not HEAVY & {*loaded, *(module.partition(".")[0] for module in loaded)}
 
 
-def test_the_spy_sees_what_is_heavy(tree: Path, tmp_path: Path) -> None:
-    # A stop of galera runs a command of the cluster, for which subprocess is needed.
+def test_spy_detects_heavy_imports(tree: Path, tmp_path: Path) -> None:
+    # Galera's stop runs a Pacemaker tool, which needs subprocess.
     _, loaded = spy(tree, tmp_path, "galera", "stop", OCF_RESOURCE_INSTANCE=instance())
     assert {"subprocess", "quorate.agents.galera.agent"} <= set(loaded)
     with pytest.raises(AssertionError):
@@ -357,7 +356,7 @@ def test_meta_data_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) ->
 
 
 @every_agent
-def test_a_monitor_of_what_does_not_run_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) -> None:
+def test_probe_of_a_stopped_service_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) -> None:
     rc, loaded = spy(
         tree, tmp_path, name, "monitor", OCF_RESOURCE_INSTANCE=instance(), OCF_RESKEY_CRM_meta_interval="0"
     )
@@ -374,9 +373,9 @@ def mysql(peer: socket.socket) -> None:
     peer.sendall(packet(0, b"\x0a10.11.6-MariaDB\0" + b"\1\0\0\0" + b"saltsalt\0" + b"\xff\xf7" + b"\0" * 30))
     peer.recv(4096)
     peer.sendall(packet(2, b"\x00\x00\x00\x02\x00\x00\x00"))
-    asked = peer.recv(4096)
+    request = peer.recv(4096)
     rows: tuple[tuple[bytes, bytes], ...] = ((b"wsrep_cluster_status", b"Primary"), (b"wsrep_ready", b"ON"))
-    if b"Ndb_" in asked:
+    if b"Ndb_" in request:
         rows = ((b"Ndb_number_of_ready_data_nodes", b"3"),)
     parts = [b"\x02", b"\x03def" + b"\0" * 20, b"\x03def" + b"\0" * 20, b"\xfe\0\0\2\0"]
     parts += [b"".join(bytes([len(value)]) + value for value in row) for row in rows]
@@ -405,7 +404,7 @@ def pong(peer: socket.socket) -> None:
         peer.sendall(b"pong\n")
 
 
-TALKS = {
+HANDLERS = {
     "galera": mysql,
     "ndb-data": management,
     "ndb-mgmd": management,
@@ -417,14 +416,14 @@ LOCAL = {"galera": "sql.sock", "ndb-sql": "sql.sock", "sentinel": "run/sentinel.
 
 
 class Listener:
-    """A service that answers well, and counts who comes."""
+    """A fake healthy service that counts its connections."""
 
-    def __init__(self, name: str, folder: Path) -> None:
-        (folder / "run").mkdir()
+    def __init__(self, name: str, directory: Path) -> None:
+        (directory / "run").mkdir()
         self.socket = socket.socket(socket.AF_UNIX if name in LOCAL else socket.AF_INET)
-        self.socket.bind(str(folder / LOCAL[name]) if name in LOCAL else ("127.0.0.1", 0))
+        self.socket.bind(str(directory / LOCAL[name]) if name in LOCAL else ("127.0.0.1", 0))
         self.socket.listen(8)
-        self.talk = TALKS.get(name, http)
+        self.handler = HANDLERS.get(name, http)
         self.connections = 0
         threading.Thread(target=self._serve, daemon=True).start()
 
@@ -437,15 +436,15 @@ class Listener:
             self.connections += 1
             with peer:
                 try:
-                    self.talk(peer)
+                    self.handler(peer)
                 except OSError:
                     pass
 
     def parameters(self) -> dict[str, str]:
-        where = self.socket.getsockname()
-        if isinstance(where, str):
-            return {"OCF_RESKEY_socket": where}
-        port = str(where[1])
+        address = self.socket.getsockname()
+        if isinstance(address, str):
+            return {"OCF_RESKEY_socket": address}
+        port = str(address[1])
         return {"OCF_RESKEY_port": port, "OCF_RESKEY_management_port": port, "OCF_RESKEY_bind": "127.0.0.1"}
 
 
@@ -461,27 +460,28 @@ def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
     tree: Path, tmp_path: Path, service: tuple[str, Listener]
 ) -> None:
     name, listener = service
-    mine = recorded(tmp_path / "run")
+    resource = recorded(tmp_path / "run")
     if name != "sentinel":
-        # What the sentinel reads is there, as it is from the start on.
+        # A start would have written the watch record.
         (tmp_path / "run/sentinel").mkdir()
-        (tmp_path / f"run/sentinel/{mine}").write_text("{}")
-    rc, loaded = monitor(tree, tmp_path, name, mine, listener)
+        (tmp_path / f"run/sentinel/{resource}").write_text("{}")
+    rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
     assert listener.connections == 1
     assert_light(tree, dict(loaded))
     assert "_socket" in loaded
     assert "quorate.lib.ocf.sentinel_client" not in loaded
-    assert ("quorate.lib.sentinel" in loaded) == (name == "sentinel")
+    assert ("quorate.lib.ocf.watch_records" in loaded) == (name == "sentinel")
+    assert "quorate.lib.sentinel" not in loaded
 
 
 def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
     tree: Path, tmp_path: Path, service: tuple[str, Listener]
 ) -> None:
     name, listener = service
-    mine = recorded(tmp_path / "run")
-    path = tmp_path / f"run/sentinel/{mine}"
-    rc, loaded = monitor(tree, tmp_path, name, mine, listener)
+    resource = recorded(tmp_path / "run")
+    path = tmp_path / f"run/sentinel/{resource}"
+    rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
     assert path.exists() == (name != "sentinel")
     if name == "sentinel":
@@ -489,25 +489,25 @@ def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
     assert {"quorate.lib.ocf.sentinel_client", "json"} <= set(loaded)
     assert path.stat().st_mode & 0o777 == 0o600
     assert path.parent.stat().st_mode & 0o777 == 0o700
-    written = read(str(path.parent), mine)
+    written = read(str(path.parent), resource)
     assert written is not None
     assert (written.agent, written.pid) == (name, os.getpid())
     assert set(written.parameters) <= {p.name for p in BY_NAME[name].parameters}
-    rc, loaded = monitor(tree, tmp_path, name, mine, listener)
+    rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
     assert_light(tree, dict(loaded))
     assert listener.connections == 2
 
 
 def recorded(run: Path) -> str:
-    """An instance whose main process is this very one: it lives, and its start is what the kernel says."""
-    mine = instance()
+    """Write a pid file that names the test process, and return the new resource name."""
+    resource = instance()
     start = Path("/proc/self/stat").read_text().rpartition(")")[2].split()[19]
-    (run / f"{mine}.pid").write_text(f"{os.getpid()} {start}\n")
-    return mine
+    (run / f"{resource}.pid").write_text(f"{os.getpid()} {start}\n")
+    return resource
 
 
-def monitor(tree: Path, tmp_path: Path, name: str, mine: str, listener: Listener) -> tuple[int, dict[str, str]]:
+def monitor(tree: Path, tmp_path: Path, name: str, resource: str, listener: Listener) -> tuple[int, dict[str, str]]:
     """A recurring monitor, as Pacemaker calls it."""
     return spy(
         tree,
@@ -515,7 +515,7 @@ def monitor(tree: Path, tmp_path: Path, name: str, mine: str, listener: Listener
         name,
         "monitor",
         str(tmp_path / "run"),
-        OCF_RESOURCE_INSTANCE=mine,
+        OCF_RESOURCE_INSTANCE=resource,
         OCF_RESKEY_CRM_meta_interval="10000",
         OCF_RESKEY_CRM_meta_timeout="20000",
         OCF_RESKEY_peers="n1=127.0.0.1",
@@ -523,41 +523,41 @@ def monitor(tree: Path, tmp_path: Path, name: str, mine: str, listener: Listener
     )
 
 
-# --- the node's own command
+# --- quorate-sentinel
 
 
 def command(tree: Path, *argv: str) -> subprocess.CompletedProcess[str]:
-    """``quorate-sentinel``, run as the kernel runs it, with no environment."""
+    """Execute the installed ``quorate-sentinel`` with an empty environment."""
     return subprocess.run(
         [tree / COMMAND, *argv], env={}, capture_output=True, text=True, cwd="/", check=False, timeout=60
     )
 
 
 @pytest.mark.parametrize("argv", [[], ["dance"], ["status", "--xml"], ["daemon", "--watch"]])
-def test_a_wrong_call_of_the_command_is_one_usage_line(tree: Path, argv: list[str]) -> None:
-    done = command(tree, *argv)
-    assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr.startswith("usage: quorate-sentinel ")
-    assert done.stderr.count("\n") == 1
+def test_sentinel_prints_usage_for_invalid_arguments(tree: Path, argv: list[str]) -> None:
+    result = command(tree, *argv)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr.startswith("usage: quorate-sentinel ")
+    assert result.stderr.count("\n") == 1
 
 
 @pytest.mark.skipif(os.path.exists(SOCKET), reason="a sentinel runs on this machine")
-def test_without_a_daemon_the_command_says_so_in_one_sentence(tree: Path) -> None:
+def test_status_without_a_sentinel_prints_one_error_line(tree: Path) -> None:
     for argv in (["status"], ["status", "--json"]):
-        done = command(tree, *argv)
-        assert (done.returncode, done.stdout) == (1, "")
-        assert done.stderr.count("\n") == 1
-        assert "Traceback" not in done.stderr
+        result = command(tree, *argv)
+        assert (result.returncode, result.stdout) == (1, "")
+        assert result.stderr.count("\n") == 1
+        assert "Traceback" not in result.stderr
 
 
-def test_the_command_loads_what_is_installed_and_no_agent(tree: Path) -> None:
+def test_sentinel_command_imports_no_agent(tree: Path) -> None:
     code = f"import sys; sys.argv = ['x', 'dance']; exec(open({str(tree / COMMAND)!r}).read())"
-    look = "import atexit, sys; atexit.register(lambda: print(*[n for n in sys.modules if n.startswith('quorate.')]))"
-    program = f"__file__ = {str(tree / COMMAND)!r}; {look}; {code}"
-    done = subprocess.run(
+    script = "import atexit, sys; atexit.register(lambda: print(*[n for n in sys.modules if n.startswith('quorate.')]))"
+    program = f"__file__ = {str(tree / COMMAND)!r}; {script}; {code}"
+    result = subprocess.run(
         [PYTHON, "-I", "-S", "-c", program], env={}, capture_output=True, text=True, cwd="/", check=False, timeout=60
     )
-    loaded = set(done.stdout.split())
+    loaded = set(result.stdout.split())
     assert {"quorate.agents.registry", "quorate.lib.sentinel.daemon"} <= loaded
     assert not {CLASSES[n][0] for n in NAMES} & loaded
 

@@ -1,4 +1,4 @@
-"""Every agent's metadata against OCF's own schemas, and against promises of our own."""
+"""Every agent's metadata must satisfy the OCF schemas and this project's conventions."""
 
 from __future__ import annotations
 
@@ -13,9 +13,15 @@ from quorate.cib.secret import objection
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.metadata import render
 
-RNG = Path(__file__).parents[2].parent / "shared/ocf/ra-api-1.1.rng"
+# Debian 12's Pacemaker and resource-agents packages have only the OCF 1.0 DTD. For 1.1, use the schema of a newer
+# Pacemaker or a copy of the official one next to the checkout.
+RNG_CANDIDATES = (
+    Path("/usr/share/pacemaker/api/ocf-ra-1.1.rng"),
+    Path(__file__).parents[3] / "shared/ocf/ra-api-1.1.rng",
+)
+RNG = next((path for path in RNG_CANDIDATES if path.exists()), None)
 DTD = Path("/usr/share/resource-agents/ra-api-1.dtd")
-# What the 1.0 document type knows.
+# The actions allowed by the OCF 1.0 DTD.
 ACTIONS_1_0 = {
     "start",
     "stop",
@@ -45,14 +51,14 @@ def document(agent: type[Agent], api: str) -> etree._Element:
 
 
 @every_agent
-@pytest.mark.skipif(not RNG.parent.is_dir(), reason="OCF's schema is not beside the checkout")
+@pytest.mark.skipif(RNG is None, reason="no OCF 1.1 schema is installed")
 def test_valid_against_the_official_1_1_schema(agent: type[Agent]) -> None:
     schema = etree.RelaxNG(etree.parse(RNG))
     assert schema.validate(document(agent, "1.1")), schema.error_log
 
 
-@pytest.mark.skipif(not RNG.parent.is_dir(), reason="OCF's schema is not beside the checkout")
-def test_the_schema_refuses_what_is_wrong() -> None:
+@pytest.mark.skipif(RNG is None, reason="no OCF 1.1 schema is installed")
+def test_schema_rejects_invalid_metadata() -> None:
     root = document(AGENTS[0], "1.1")
     root.remove(root.find("actions"))  # type: ignore[arg-type]
     assert not etree.RelaxNG(etree.parse(RNG)).validate(root)
@@ -95,7 +101,7 @@ def test_structure_of_the_1_1_form(agent: type[Agent]) -> None:
         assert bool(content.findall("option")) == (content.get("type") == "select")
         assert (parameter.findtext("longdesc") or "").strip()
         assert (parameter.findtext("shortdesc") or "").strip()
-        # A required parameter with a default would never be missed.
+        # A required parameter must not have a default.
         assert (parameter.get("required") == "1") <= (content.get("default") is None)
 
 
@@ -108,7 +114,7 @@ def test_actions(agent: type[Agent]) -> None:
     assert all(a["timeout"].removesuffix("s").isdecimal() and int(a["timeout"].removesuffix("s")) > 0 for a in actions)
     monitors = [a for a in actions if a["name"] == "monitor"]
     assert all("interval" in a and "depth" in a for a in monitors)
-    # Pacemaker knows an operation by its name and interval: two monitors of one interval are one.
+    # Pacemaker identifies an operation by name and interval, so the intervals must differ.
     assert len({a["interval"] for a in monitors}) == len(monitors)
     assert "0" in {a["depth"] for a in monitors}
     assert all("interval" not in a for a in actions if a["name"] != "monitor")
@@ -122,14 +128,17 @@ def test_rendering_is_stable(agent: type[Agent]) -> None:
 
 
 @every_agent
-def test_no_monitor_waits_so_long_for_the_others_that_it_is_lost(agent: type[Agent]) -> None:
-    """Pacemaker runs one operation of a resource at a time, and waits for a first result no longer than the
-    operation's timeout and cluster-delay, by default 60 s. Then it restarts a service that has nothing."""
+def test_queued_monitors_fit_within_cluster_delay(agent: type[Agent]) -> None:
+    """Pacemaker runs one operation per resource at a time.
+
+    It waits for a first result for the operation's timeout plus cluster-delay (60 s by default). A monitor that is
+    queued for longer counts as lost, and the healthy service is restarted.
+    """
     monitors = [action.timeout for action in agent.actions if action.name == "monitor"]
     assert sum(monitors) - min(monitors) <= 60
 
 
 @every_agent
 def test_no_parameter_is_named_like_a_secret(agent: type[Agent]) -> None:
-    """The CIB generator would refuse it, although what our agents take is the path of a file."""
+    """The CIB generator would reject such a parameter, even though its value is only a path."""
     assert [p.name for p in agent.parameters if objection(p.name, "/etc/x") is not None] == []

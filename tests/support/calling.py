@@ -1,4 +1,4 @@
-"""Calling agents in tests: a small daemon agent, a log that keeps what it is told, and one call of one action."""
+"""Helpers for running agent actions in tests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class RecordingLog(Log):
-    """Writes nowhere; *lines* is what was logged."""
+    """A log that collects its messages in *lines*."""
 
     __slots__ = ("lines",)
 
@@ -27,12 +27,12 @@ class RecordingLog(Log):
         super().__init__("test", {})
         self.lines: list[str] = []
 
-    def _write(self, level: int, word: str, message: str) -> None:
-        self.lines.append(f"{word}: {message}")
+    def _write(self, level: int, label: str, message: str) -> None:
+        self.lines.append(f"{label}: {message}")
 
 
 class Service(Daemon):
-    """The least daemon agent: an HTTP service on a port."""
+    """A minimal daemon agent for an HTTP service."""
 
     name = "service"
     shortdesc = "A service"
@@ -40,7 +40,7 @@ class Service(Daemon):
     parameters = (
         Parameter("binary", default="/usr/bin/served", shortdesc="Program"),
         Parameter("port", "integer", "8080", shortdesc="Port", minimum=1, maximum=65535),
-        Parameter("check_timeout", "time", "2s", shortdesc="Patience", minimum=1, maximum=60),
+        Parameter("check_timeout", "time", "2s", shortdesc="Health check timeout", minimum=1, maximum=60),
         Parameter("owner", required=True, shortdesc="A required one"),
     )
     actions = (
@@ -105,7 +105,7 @@ def run_action(
     log: Log | None = None,
     node: str = "",
 ) -> tuple[Rc, str]:
-    """Run one action; its code and the reason. Anything but OcfError is left to fail the test."""
+    """Run an action and return its code and exit reason. Exceptions other than OcfError propagate."""
     called = context(
         host,
         action,

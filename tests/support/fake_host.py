@@ -1,8 +1,6 @@
-"""A fake machine, and a fake cluster of them: files, processes, a clock, sockets and attributes, all in memory.
+"""In-memory implementations of the protocols in ``lib/system/host.py``, for one host or a cluster.
 
-Implements the protocols of ``lib/system/host.py``. What a test does not script is refused as the real machine
-would: no such
-file, connection refused, command not found.
+Anything that a test has not set up fails as on a real host: no such file, connection refused or command not found.
 """
 
 from __future__ import annotations
@@ -19,7 +17,7 @@ SIGKILL, SIGTERM, SIGCONT, SIGSTOP = 9, 15, 18, 19
 
 
 class FakeClock:
-    """Time passes only in ``sleep``; what was scheduled for a moment happens when it is reached."""
+    """Simulated time. Only :meth:`sleep` advances it, running the callbacks scheduled with :meth:`at`."""
 
     def __init__(self) -> None:
         self.now = 1000.0
@@ -31,8 +29,8 @@ class FakeClock:
     def time(self) -> float:
         return 1_700_000_000.0 + self.now
 
-    def at(self, seconds_from_now: float, happen: Callable[[], object]) -> None:
-        self._events.append((self.now + seconds_from_now, len(self._events), happen))
+    def at(self, seconds_from_now: float, callback: Callable[[], object]) -> None:
+        self._events.append((self.now + seconds_from_now, len(self._events), callback))
 
     def sleep(self, seconds: float, /) -> None:
         end = self.now + seconds
@@ -91,7 +89,7 @@ class FakeFiles:
         self.modes: dict[str, int] = {}
         self.owners: dict[str, str] = {}
         self.folders = {"/run"}
-        # When files were last written; only what a test says.
+        # Modification times. Only tests set them; write() does not.
         self.times: dict[str, float] = {}
         self.free_bytes = 10**9
         self.links: dict[str, str] = {}
@@ -177,12 +175,12 @@ class FakeFiles:
     def free(self, path: str) -> int:
         return self.free_bytes
 
-    def newest(self, folder: str) -> float:
-        return max((time for path, time in self.times.items() if path.startswith(f"{folder}/")), default=0.0)
+    def newest(self, directory: str) -> float:
+        return max((time for path, time in self.times.items() if path.startswith(f"{directory}/")), default=0.0)
 
 
 class FakeSocket:
-    """Answers each request with the next of *answers*; with none left, it is silent until its timeout."""
+    """Replies to each request with the next of *answers*, then times out or, with *closes*, signals end of stream."""
 
     def __init__(self, clock: FakeClock, answers: Sequence[bytes], closes: bool = False, greeting: bytes = b"") -> None:
         self._clock = clock
@@ -218,10 +216,10 @@ AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a"
 
 
 class FakeCluster:
-    """Attributes in one total order, seen by each node as far as they were *delivered* to it.
+    """Simulates attrd, with a separate view of the attributes on each node.
 
-    A write is seen everywhere at once unless *delay* says how many seconds each node's view lags behind: attrd
-    acknowledges a write before it has come back from the cluster, even to the node that wrote.
+    A write is visible immediately unless *delay* gives a node's lag in seconds. The real attrd also acknowledges a
+    write before it is visible, even on the writing node.
     """
 
     def __init__(self, names: Sequence[str], clock: FakeClock | None = None) -> None:
@@ -233,7 +231,7 @@ class FakeCluster:
         self.history: list[tuple[str, str, str | None]] = []
 
     def partition(self, *sides: Sequence[str]) -> None:
-        """Split the nodes; what the other side had said is forgotten, as attrd does with lost peers."""
+        """Partition the cluster. Like attrd, each side drops the attributes of the other nodes."""
         self.sides = [frozenset(side) for side in sides]
         for name in self.names:
             view = self.views[name]
@@ -268,7 +266,7 @@ class FakeAttributes:
 
     def _check(self) -> None:
         if self.unavailable:
-            raise OcfError(ERR_GENERIC, "the cluster does not answer: Connection refused")
+            raise OcfError(ERR_GENERIC, "Pacemaker command failed: Connection refused")
 
     def set(self, name: str, value: str) -> None:
         self._check()
@@ -300,7 +298,7 @@ class FakeAttributes:
 
 
 class FakeHost:
-    """One machine. ``behave`` is called with each spawned process, and may end it, ignore signals or open sockets."""
+    """A fake host. ``on_spawn`` is called with each spawned process, so that a test can script its behaviour."""
 
     def __init__(self, name: str = "n1", cluster: FakeCluster | None = None) -> None:
         self.cluster = cluster or FakeCluster([name])
@@ -347,7 +345,7 @@ class FakeHost:
         start: int = 0,
         pid: int = 0,
     ) -> FakeProcess:
-        """A process that this machine has anyway; *session* 0 is a session of its own."""
+        """Add a running process. With *session* 0 it leads its own session."""
         pid = pid or self._next_pid
         self._next_pid = max(self._next_pid, pid) + 1
         process = FakeProcess(pid, comm, session or pid, start or pid * 10, environ or {})

@@ -1,4 +1,4 @@
-"""A node for the sentinel's tests: a folder, fake cluster programs that note their calls, and real children."""
+"""Test harness for the sentinel: a temporary runtime directory, fake Pacemaker tools and real child processes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.probes.tcp import HealthCheckError, http_status
-from quorate.lib.sentinel.records import Watched
+from quorate.lib.sentinel.records import WatchRecord
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
@@ -23,15 +23,15 @@ from quorate.lib.system.process import read_process
 ROOT = Path(__file__).parents[2]
 
 
-class Glanced(Daemon):
-    """What the sentinel asks of an agent: an HTTP exchange, or with port 0 nothing."""
+class HttpAgent(Daemon):
+    """A minimal agent whose sentinel check is an HTTP request. With port 0 the check does nothing."""
 
-    name = "glanced"
+    name = "http-agent"
     parameters = (
         Parameter("port", "integer", "0", shortdesc="Port"),
-        Parameter("check_timeout", "time", "2s", shortdesc="Patience"),
+        Parameter("check_timeout", "time", "2s", shortdesc="Health check timeout"),
         Parameter("raises", "boolean", "false", shortdesc="Whether the agent is broken"),
-        Parameter("excused", "boolean", "false", shortdesc="Whether silence is the backend's fault"),
+        Parameter("ignore_timeout", "boolean", "false", shortdesc="Attribute timeouts to the backend"),
     )
 
     def sentinel_check(self, deadline: Deadline) -> str:
@@ -43,13 +43,13 @@ class Glanced(Daemon):
         try:
             status = http_status(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline)
         except HealthCheckError as error:
-            return "" if error.timed_out and self.params.flag("excused") else error.detail
+            return "" if error.timed_out and self.params.flag("ignore_timeout") else error.detail
         self._healthy = status == 200
         return "" if self._healthy else f"answered {status}"
 
 
 def load(name: str) -> type[Agent]:
-    return {"glanced": Glanced}[name]
+    return {"http-agent": HttpAgent}[name]
 
 
 def operation(name: str, call: int, rc: int = 0, interval: int = 0, status: int = 0, changed: int = 1000) -> str:
@@ -76,22 +76,22 @@ def cib(
     node: str = "",
     transient: str = "",
 ) -> str:
-    """A CIB of two nodes, each of *histories* (resource, operations) an anonymous clone's on n1.
+    """Build a two-node CIB with an anonymous clone on n1 for each (resource, operations) pair in *histories*.
 
-    The other arguments are the inside of the sets of the same meaning, '' for none.
+    The keyword arguments are space-separated ``name=value`` pairs for the corresponding attribute sets.
     """
 
-    def box(tag: str, name: str, inside: str) -> str:
+    def nvset(tag: str, name: str, settings: str) -> str:
         pairs = "".join(
             f'<nvpair id="{name}-{pair.split("=")[0]}" name="{pair.split("=")[0]}" value="{pair.split("=")[1]}"/>'
-            for pair in inside.split()
+            for pair in settings.split()
         )
-        return f'<{tag} id="{name}">{pairs}</{tag}>' if inside else ""
+        return f'<{tag} id="{name}">{pairs}</{tag}>' if settings else ""
 
     clones = "".join(
-        f'<clone id="cl-{name}">{box("meta_attributes", f"cl-{name}-meta", clone_meta)}'
+        f'<clone id="cl-{name}">{nvset("meta_attributes", f"cl-{name}-meta", clone_meta)}'
         f'<primitive id="{name}" class="ocf" provider="quorate" type="keystone">'
-        f"{box('meta_attributes', f'{name}-meta', meta)}"
+        f"{nvset('meta_attributes', f'{name}-meta', meta)}"
         f'<operations><op id="{name}-monitor-10" name="monitor" interval="10s"/></operations></primitive></clone>'
         for name in dict.fromkeys(name.partition(":")[0] for name, _ in histories)
     )
@@ -102,46 +102,46 @@ def cib(
     return (
         '<cib crm_feature_set="3.16.2" validate-with="pacemaker-3.9" epoch="9" num_updates="4" admin_epoch="0" '
         f'have-quorum="1" dc-uuid="1"><configuration><crm_config>'
-        f"{box('cluster_property_set', 'cib-bootstrap-options', 'have-watchdog=false ' + properties)}</crm_config>"
-        f'<nodes><node id="1" uname="n1">{box("instance_attributes", "nodes-1", node)}</node>'
+        f"{nvset('cluster_property_set', 'cib-bootstrap-options', 'have-watchdog=false ' + properties)}</crm_config>"
+        f'<nodes><node id="1" uname="n1">{nvset("instance_attributes", "nodes-1", node)}</node>'
         f'<node id="2" uname="n2"/></nodes><resources>{clones}</resources><constraints/>'
-        f"<rsc_defaults>{box('meta_attributes', 'rsc-options', defaults)}</rsc_defaults></configuration><status>"
+        f"<rsc_defaults>{nvset('meta_attributes', 'rsc-options', defaults)}</rsc_defaults></configuration><status>"
         '<node_state id="2" uname="n2" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="2">'
         f'<lrm_resources/></lrm></node_state><node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" '
         f'expected="member"><lrm id="1"><lrm_resources>{history}</lrm_resources></lrm>'
-        f"<transient_attributes id='1'>{box('instance_attributes', 'status-1', transient)}</transient_attributes>"
+        f"<transient_attributes id='1'>{nvset('instance_attributes', 'status-1', transient)}</transient_attributes>"
         "</node_state></status></cib>"
     )
 
 
-def until(true: Callable[[], object], seconds: float = 10.0, what: str = "") -> None:
-    """Wait for *true*; raises AssertionError at the deadline."""
+def until(condition: Callable[[], object], seconds: float = 10.0, what: str = "") -> None:
+    """Wait until *condition* is true. Raises AssertionError, mentioning *what*, on timeout."""
     end = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < end, f"not within {seconds} s: {what or true}"
+    while not condition():
+        assert time.monotonic() < end, f"not within {seconds} s: {what or condition}"
         time.sleep(0.005)
 
 
 class Node:
-    """The daemon's surroundings. ``close`` ends whatever was started."""
+    """A simulated cluster node that can run a sentinel. :meth:`close` kills all processes started through it."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        self.run = folder / "run"
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.run = directory / "run"
         self.records = self.run / "sentinel"
         self.socket = self.run / "sentinel.sock"
-        self.well = self.run / "well"
-        self.bin = folder / "bin"
+        self.leases = self.run / "leases"
+        self.bin = directory / "bin"
         self.bin.mkdir()
-        self.told_file = folder / "told"
-        self.asked_file = folder / "asked"
-        self.log = folder / "log"
-        self.cib_file = folder / "cib.xml"
-        for path in (self.told_file, self.asked_file, self.log):
+        self.reported_file = directory / "reported"
+        self.queries_file = directory / "queries"
+        self.log = directory / "log"
+        self.cib_file = directory / "cib.xml"
+        for path in (self.reported_file, self.queries_file, self.log):
             path.touch()
         self.program("crm_node", "echo n1")
-        self.program("cibadmin", f"echo >> {self.asked_file}; exec /bin/cat {self.cib_file}")
-        self.program("crm_resource", f'read up rest < /proc/uptime; echo "$up $*" >> {self.told_file}')
+        self.program("cibadmin", f"echo >> {self.queries_file}; exec /bin/cat {self.cib_file}")
+        self.program("crm_resource", f'read up rest < /proc/uptime; echo "$up $*" >> {self.reported_file}')
         self.children: list[subprocess.Popen[bytes]] = []
         self.daemon: subprocess.Popen[bytes] | None = None
         self.host = RealHost()
@@ -151,23 +151,23 @@ class Node:
         new = path.with_suffix(".new")
         new.write_text(f"#!/bin/sh\n{script}\n")
         new.chmod(0o755)
-        # Never written in place: somebody may be executing it.
+        # Replace it atomically, because the daemon may be executing it.
         new.rename(path)
 
     def cluster(self, *names: str, operations: str = STARTED, **settings: str) -> None:
-        """What the CIB says from now on: each of *names* runs here."""
+        """Replace the CIB with one in which each of *names* has the history *operations* on this node."""
         new = self.cib_file.with_suffix(".new")
         new.write_text(cib(*[(name, operations) for name in names], **settings))
         new.rename(self.cib_file)
 
     def start(self, *options: str, wait: bool = True) -> subprocess.Popen[bytes]:
         code = (
-            f"import sys; sys.path[:0] = [{str(ROOT / '.src')!r}, {str(ROOT / 'tests' / 'unit')!r}]\n"
+            f"import sys; sys.path[:0] = [{str(ROOT / '.src')!r}, {str(ROOT)!r}]\n"
             "from quorate.lib.sentinel.daemon import main\n"
             "def load(name):\n"
-            "    from sentinel_node import load\n"
+            "    from tests.support.sentinel_node import load\n"
             "    return load(name)\n"
-            f"sys.exit(main(sys.argv[1:], load, '1.0', run={str(self.run)!r}, path={str(self.bin)!r}))\n"
+            f"sys.exit(main(sys.argv[1:], load, '1.0', run_dir={str(self.run)!r}, path={str(self.bin)!r}))\n"
         )
         daemon = subprocess.Popen(
             [sys.executable, "-IS", "-c", code, "daemon", *options],
@@ -176,7 +176,7 @@ class Node:
         self.children.append(daemon)
         self.daemon = daemon
         if wait:
-            until(lambda: daemon.poll() is not None or self.ask("ping") == "pong\n", what="the daemon's pong")
+            until(lambda: daemon.poll() is not None or self.request("ping") == "pong\n", what="the daemon's pong")
         return daemon
 
     def child(self, *argv: str) -> subprocess.Popen[bytes]:
@@ -189,22 +189,22 @@ class Node:
         assert process is not None
         return instance, pid, process.start
 
-    def register(self, instance: str, pid: int, *, tell: bool = True, start: int = 0, **parameters: str) -> None:
-        """What an agent does after a start."""
+    def register(self, instance: str, pid: int, *, notify: bool = True, start: int = 0, **parameters: str) -> None:
+        """Write a watch record, as an agent does after a start."""
         self.records.mkdir(parents=True, exist_ok=True)
-        for folder in (self.run, self.records):
-            folder.chmod(0o700)
-        record = Watched(instance, "glanced", pid, start or self.key(instance, pid)[2], parameters)
+        for directory in (self.run, self.records):
+            directory.chmod(0o700)
+        record = WatchRecord(instance, "http-agent", pid, start or self.key(instance, pid)[2], parameters)
         self.host.files.write(f"{self.records}/{instance}", record.encode())
-        if tell:
-            assert self.ask(f"watch {instance}") == "ok\n"
+        if notify:
+            assert self.request(f"watch {instance}") == "ok\n"
 
-    def withdraw(self, instance: str) -> None:
+    def unregister(self, instance: str) -> None:
         self.host.files.remove(f"{self.records}/{instance}")
-        assert self.ask(f"forget {instance}") == "ok\n"
+        assert self.request(f"forget {instance}") == "ok\n"
 
-    def ask(self, request: str) -> str:
-        """What the daemon answers; empty if it does not."""
+    def request(self, request: str) -> str:
+        """Send a control request and return the response, or "" on error."""
         try:
             with socket.socket(socket.AF_UNIX) as connection:
                 connection.settimeout(3)
@@ -218,20 +218,20 @@ class Node:
             return ""
 
     def status(self) -> dict:  # type: ignore[type-arg]
-        document = json.loads(self.ask("status"))
+        document = json.loads(self.request("status"))
         assert isinstance(document, dict)
         return document
 
     def state(self, instance: str) -> str:
         return next((each["state"] for each in self.status()["watched"] if each["instance"] == instance), "unwatched")
 
-    def told(self) -> list[str]:
-        """What crm_resource was called with, one entry for each call."""
-        return [line.partition(" ")[2] for line in self.told_file.read_text().splitlines()]
+    def reported(self) -> list[str]:
+        """Return the arguments of each call to crm_resource."""
+        return [line.partition(" ")[2] for line in self.reported_file.read_text().splitlines()]
 
-    def asked(self) -> int:
-        """How often the CIB was asked for."""
-        return len(self.asked_file.read_text().splitlines())
+    def cib_queries(self) -> int:
+        """Return how many times the CIB was queried."""
+        return len(self.queries_file.read_text().splitlines())
 
     def logged(self, text: str) -> list[str]:
         return [line for line in self.log.read_text().splitlines() if text in line]

@@ -1,4 +1,4 @@
-"""The other end of a connection over TLS, and certificates for both."""
+"""An in-memory TLS server and test certificates."""
 
 from __future__ import annotations
 
@@ -7,25 +7,35 @@ import subprocess
 from pathlib import Path
 
 
-def issue(folder: Path, name: str) -> str:
-    """A certificate that signed itself and its key: the path of both without ``-cert`` and ``-private-key``."""
-    made = [
+def issue(directory: Path, name: str) -> str:
+    """Create a self-signed certificate. Return the path prefix of its ``-cert`` and ``-private-key`` files."""
+    options = [
         "-keyout",
-        f"{folder}/{name}-private-key",
+        f"{directory}/{name}-private-key",
         "-out",
-        f"{folder}/{name}-cert",
+        f"{directory}/{name}-cert",
         "-days",
         "2",
         "-subj",
         f"/CN={name}",
     ]
-    new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", *made]
-    subprocess.run(new, check=True, capture_output=True)
-    return f"{folder}/{name}"
+    command = [
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:prime256v1",
+        "-nodes",
+        *options,
+    ]
+    subprocess.run(command, check=True, capture_output=True)
+    return f"{directory}/{name}"
 
 
 def server(certificate: str, *, clients: str = "") -> ssl.SSLContext:
-    """A server with *certificate*; it takes only those with *clients*' one, if that is given."""
+    """Return a server context for *certificate*. If *clients* is given, require that client certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(f"{certificate}-cert", f"{certificate}-private-key")
     if clients:
@@ -35,18 +45,18 @@ def server(certificate: str, *, clients: str = "") -> ssl.SSLContext:
 
 
 class TlsSocket:
-    """The other end speaks TLS and, to whatever it is then sent, answers *answer*, or ends if that is empty.
+    """A fake socket whose TLS peer replies with *answer* to every message, or closes if that is empty.
 
-    Before that it gives the answers of *clear*, one to each message.
+    Before the handshake, it sends one plaintext reply from *clear* per message.
     """
 
     def __init__(self, context: ssl.SSLContext, answer: bytes, clear: tuple[bytes, ...] = ()) -> None:
-        self.arriving, self.leaving = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self.channel = context.wrap_bio(self.arriving, self.leaving, server_side=True)
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.channel = context.wrap_bio(self.incoming, self.outgoing, server_side=True)
         self.answer = answer
         self.clear = list(clear)
         self.received: list[bytes] = []
-        self.shaken = False
+        self.handshake_done = False
 
     def settimeout(self, value: float | None, /) -> None:
         pass
@@ -54,25 +64,25 @@ class TlsSocket:
     def sendall(self, data: bytes, /) -> None:
         if self.clear:
             self.received.append(data)
-            self.leaving.write(self.clear.pop(0))
+            self.outgoing.write(self.clear.pop(0))
             return
-        self.arriving.write(data)
+        self.incoming.write(data)
         try:
-            if not self.shaken:
+            if not self.handshake_done:
                 self.channel.do_handshake()
-                self.shaken = True
-            if heard := self.channel.read(100):
-                self.received.append(heard)
+                self.handshake_done = True
+            if message := self.channel.read(100):
+                self.received.append(message)
                 if self.answer:
                     self.channel.write(self.answer)
                 else:
                     self.channel.unwrap()
         except ssl.SSLError:
-            # It wants more, or has said in the connection what it does not like.
+            # More input is needed, or a TLS alert has been queued for the client.
             pass
 
     def recv(self, size: int, /) -> bytes:
-        return self.leaving.read(size)
+        return self.outgoing.read(size)
 
     def close(self) -> None:
         pass

@@ -1,0 +1,1 @@
+"""Tests that need no lab, in the same layout as the source."""

@@ -1,4 +1,4 @@
-"""``quorate agent``: what it prints, and one sentence for each way to call it wrongly."""
+"""The output and error messages of ``quorate agent``."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ def quorate(capsys: Captured, *argv: str) -> tuple[int, str, str]:
     return int(ended.value.code or 0), out, err
 
 
-def nobody() -> str:
-    """An instance that no service on this machine belongs to."""
+def unused_instance() -> str:
+    """Return an --instance option that matches no real service on this host."""
     return f"--instance=test-{uuid.uuid4().hex}"
 
 
@@ -58,13 +58,13 @@ def test_show(capsys: Captured, name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("argv", "words"),
+    ("argv", "expected"),
     [
         (["show", "nginx"], "there is no agent 'nginx': the agents are galera, ndb-mgmd"),
         (["run", "nginx", "monitor"], "there is no agent 'nginx'"),
         (
             ["run", "keystone", "dance"],
-            "agent keystone has no action 'dance': it has monitor, reload-agent, start, stop",
+            "agent keystone has no action 'dance': choose from monitor, reload-agent, start, stop",
         ),
         (["run", "keystone", "meta-data"], "agent keystone has no action 'meta-data'"),
         (["run", "keystone", "monitor", "--colour", "red"], "agent keystone has no parameter '--colour'"),
@@ -72,10 +72,10 @@ def test_show(capsys: Captured, name: str) -> None:
         (["run", "keystone", "monitor", "--port"], "parameter --port needs a value"),
     ],
 )
-def test_bad_input_is_one_sentence(capsys: Captured, argv: list[str], words: str) -> None:
+def test_invalid_input_prints_one_error_line(capsys: Captured, argv: list[str], expected: str) -> None:
     rc, out, err = quorate(capsys, *argv)
     assert (rc, out) == (2, "")
-    assert err.startswith(f"quorate: {words}")
+    assert err.startswith(f"quorate: {expected}")
     assert err.count("\n") == 1
 
 
@@ -98,31 +98,35 @@ def test_bad_options_are_exit_code_2(capsys: Captured, argv: list[str]) -> None:
 
 
 def test_run_prints_the_code_by_name(capsys: Captured) -> None:
-    assert quorate(capsys, "run", "keystone", "monitor", nobody()) == (7, "OCF_NOT_RUNNING (7)\n", "")
-    assert quorate(capsys, "run", "dashboard", "stop", nobody(), "--timeout", "10") == (0, "OCF_SUCCESS (0)\n", "")
+    assert quorate(capsys, "run", "keystone", "monitor", unused_instance()) == (7, "OCF_NOT_RUNNING (7)\n", "")
+    assert quorate(capsys, "run", "dashboard", "stop", unused_instance(), "--timeout", "10") == (
+        0,
+        "OCF_SUCCESS (0)\n",
+        "",
+    )
 
 
 @pytest.mark.parametrize("flags", [["--port", "http"], ["--port=http"]])
-def test_run_says_what_is_wrong_with_a_value(capsys: Captured, flags: list[str]) -> None:
-    rc, out, err = quorate(capsys, "run", "keystone", "validate-all", nobody(), *flags)
+def test_run_explains_an_invalid_value(capsys: Captured, flags: list[str]) -> None:
+    rc, out, err = quorate(capsys, "run", "keystone", "validate-all", unused_instance(), *flags)
     assert (rc, err) == (6, "")
     assert out == "OCF_ERR_CONFIGURED (6): parameter port must be an integer, not 'http'\n"
 
 
 def test_run_takes_dashes_and_underscores(capsys: Captured) -> None:
-    for flag in ("--probe-timeout", "--check_timeout"):
-        rc, out, _ = quorate(capsys, "run", "keystone", "monitor", nobody(), flag, "soon")
+    for flag in ("--check-timeout", "--check_timeout"):
+        rc, out, _ = quorate(capsys, "run", "keystone", "monitor", unused_instance(), flag, "soon")
         assert rc == 6
         assert "parameter check_timeout must be a time" in out
 
 
-def test_run_as_a_probe_misses_no_parameter(capsys: Captured) -> None:
-    assert quorate(capsys, "run", "galera", "monitor", nobody())[0] == 6
-    assert quorate(capsys, "run", "galera", "monitor", nobody(), "--probe")[0] == 7
+def test_probe_does_not_need_required_parameters(capsys: Captured) -> None:
+    assert quorate(capsys, "run", "galera", "monitor", unused_instance())[0] == 6
+    assert quorate(capsys, "run", "galera", "monitor", unused_instance(), "--probe")[0] == 7
 
 
 def test_run_as_json(capsys: Captured) -> None:
-    rc, out, _ = quorate(capsys, "run", "keystone", "validate-all", nobody(), "--json", "--binary", "/none")
+    rc, out, _ = quorate(capsys, "run", "keystone", "validate-all", unused_instance(), "--json", "--binary", "/none")
     assert rc == 5
     assert json.loads(out) == {
         "agent": "keystone",
@@ -133,16 +137,16 @@ def test_run_as_json(capsys: Captured) -> None:
     }
 
 
-def test_the_caller_s_own_variables_do_not_count(capsys: Captured, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_inherited_ocf_variables_are_ignored(capsys: Captured, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OCF_RESKEY_port", "http")
     monkeypatch.setenv("OCF_CHECK_LEVEL", "deep")
-    assert quorate(capsys, "run", "keystone", "monitor", nobody())[0] == 7
+    assert quorate(capsys, "run", "keystone", "monitor", unused_instance())[0] == 7
 
 
-def test_the_command_itself() -> None:
+def test_entry_point_in_a_subprocess() -> None:
     code = "from quorate.cli.main import main; main()"
     done = subprocess.run(
-        [sys.executable, "-c", code, "agent", "run", "keystone", "monitor", nobody()],
+        [sys.executable, "-c", code, "agent", "run", "keystone", "monitor", unused_instance()],
         capture_output=True,
         text=True,
         check=False,

@@ -1,4 +1,4 @@
-"""Commands that are imported when they are asked for: each is where its group says, and starting costs no library."""
+"""Lazy loading of commands, and error handling in the entry point."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ GROUPS = [main.quorate_command, generate.cib, cluster.lab]
 
 
 @pytest.mark.parametrize("group", GROUPS, ids=lambda group: group.name)
-def test_every_command_is_where_its_group_says_and_has_its_name(group: LazyGroup) -> None:
+def test_every_lazy_command_can_be_loaded(group: LazyGroup) -> None:
     context = click.Context(group)
     names = group.list_commands(context)
     assert names == sorted(set(names))
@@ -30,11 +30,11 @@ def test_every_command_is_where_its_group_says_and_has_its_name(group: LazyGroup
         assert command.get_short_help_str()
 
 
-def test_what_is_not_there_is_none() -> None:
+def test_unknown_command_is_none() -> None:
     assert main.quorate_command.get_command(click.Context(main.quorate_command), "nothing") is None
 
 
-def test_the_topology_s_commands_start_without_the_lab_s_libraries() -> None:
+def test_cib_init_does_not_import_lab_libraries() -> None:
     code = (
         "import sys; from quorate.cli.main import quorate_command as q;"
         "q.main(['cib', 'init'], standalone_mode=False);"
@@ -49,7 +49,7 @@ def test_the_topology_s_commands_start_without_the_lab_s_libraries() -> None:
     [docker.errors.DockerException("gone"), requests.exceptions.ConnectionError("gone")],
     ids=lambda error: type(error).__name__,
 )
-def test_an_engine_that_goes_away_is_one_sentence(
+def test_docker_error_prints_one_line(
     error: Exception, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def fail(*_args: object, **_kwargs: object) -> None:
@@ -59,10 +59,10 @@ def test_an_engine_that_goes_away_is_one_sentence(
     with pytest.raises(SystemExit) as ended:
         main.main([])
     assert ended.value.code == 3
-    assert capsys.readouterr().err == "quorate: the Docker engine: gone\n"
+    assert capsys.readouterr().err == "quorate: Docker request failed: gone\n"
 
 
-def test_any_other_error_is_a_mistake_of_ours_and_shown_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unexpected_error_propagates(monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_args: object, **_kwargs: object) -> None:
         raise ZeroDivisionError
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.lib.ocf.daemon import LOGS, RUN_DIR
+from quorate.lib.ocf.daemon import LOG_DIR, RUN_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.process import TAG
 from tests.support.calling import RecordingLog, Service, run_action
@@ -20,10 +20,10 @@ RECORD = f"{RUN_DIR}/r1.pid"
 @pytest.fixture
 def host() -> FakeHost:
     """A machine where the service is installed and would answer half a second after its start."""
-    made = FakeHost()
-    made.files.put("/usr/bin/served", mode=0o755)
-    made.on_spawn = lambda process: made.clock.at(0.5, lambda: made.serve(PORT, HTTP_OK))
-    return made
+    created = FakeHost()
+    created.files.put("/usr/bin/served", mode=0o755)
+    created.on_spawn = lambda process: created.clock.at(0.5, lambda: created.serve(PORT, HTTP_OK))
+    return created
 
 
 def started(host: FakeHost) -> FakeProcess:
@@ -41,7 +41,7 @@ def test_start_returns_when_the_service_answers(host: FakeHost) -> None:
     assert 0.5 <= host.clock.now - began < 1
     assert host.files.content[RECORD] == f"{process.pid} {process.start}\n".encode()
     assert process.environ[TAG] == "r1"
-    assert {RUN_DIR, LOGS} <= host.files.folders
+    assert {RUN_DIR, LOG_DIR} <= host.files.folders
 
 
 def test_start_of_a_running_service_starts_nothing(host: FakeHost) -> None:
@@ -50,55 +50,55 @@ def test_start_of_a_running_service_starts_nothing(host: FakeHost) -> None:
     assert len(host.spawned) == 1
 
 
-def test_start_ends_what_an_earlier_instance_left(host: FakeHost) -> None:
+def test_start_terminates_leftover_processes(host: FakeHost) -> None:
     orphan = host.add("served", {TAG: "r1"})
     log = RecordingLog()
     assert run_action(Service, host, "start", log=log) == (SUCCESS, "")
     assert orphan.signals[0] == SIGTERM
-    assert any("ending what an earlier instance left: served" in line for line in log.lines)
+    assert any("terminating leftover processes: served" in line for line in log.lines)
 
 
-def test_a_stranger_on_the_port_is_named_before_anything_is_spawned(host: FakeHost) -> None:
+def test_port_in_use_fails_the_start_before_spawning(host: FakeHost) -> None:
     host.serve(PORT, HTTP_OK)
     rc, reason = run_action(Service, host, "start")
     assert rc == ERR_GENERIC
-    assert reason == "port 8080 on 127.0.0.1 is already served by a process that is not this resource's"
+    assert reason == "port 8080 on 127.0.0.1 is already in use by another process"
     assert host.spawned == []
     assert RECORD not in host.files.content
 
 
 def dies(host: FakeHost, status: int) -> Callable[[FakeProcess], object]:
-    def behave(process: FakeProcess) -> None:
-        host.files.put(f"{LOGS}/r1.out", "one\ntwo\nthree\ncannot bind\n")
+    def on_spawn(process: FakeProcess) -> None:
+        host.files.put(f"{LOG_DIR}/r1.out", "one\ntwo\nthree\ncannot bind\n")
         host.files.put("/var/log/served.log", "own log's last line\n")
         host.clock.at(0.3, lambda: process.end(status))
 
-    return behave
+    return on_spawn
 
 
-@pytest.mark.parametrize(("status", "words"), [(3, "with status 3"), (-11, "on signal 11"), (0, "with status 0")])
-def test_a_start_that_dies_says_how_and_its_last_words(host: FakeHost, status: int, words: str) -> None:
+@pytest.mark.parametrize(("status", "expected"), [(3, "with status 3"), (-11, "on signal 11"), (0, "with status 0")])
+def test_exit_during_startup_reports_status_and_last_log_line(host: FakeHost, status: int, expected: str) -> None:
     host.on_spawn = dies(host, status)
     began = host.clock.now
     log = RecordingLog()
     rc, reason = run_action(Service, host, "start", log=log)
     assert rc == ERR_GENERIC
-    assert reason == f"the service ended while starting {words}; last log line: own log's last line"
-    # crm_mon shows the beginning of a reason; the log has more.
+    assert reason == f"the service exited during startup {expected}; last log line: own log's last line"
+    # The agent's log has more lines than the exit reason.
     assert any("cannot bind\nown log's last line" in line for line in log.lines)
     assert host.clock.now - began < 2
 
 
-def test_a_start_that_never_answers_says_what_was_awaited_and_seen(host: FakeHost) -> None:
-    host.on_spawn = lambda process: host.files.put(f"{LOGS}/r1.out", "still loading\n")
+def test_start_timeout_reports_the_last_check_error(host: FakeHost) -> None:
+    host.on_spawn = lambda process: host.files.put(f"{LOG_DIR}/r1.out", "still loading\n")
     began = host.clock.now
     rc, reason = run_action(Service, host, "start", timeout=50)
     assert rc == ERR_GENERIC
-    assert reason == ("waited 47 s for an answer, but 127.0.0.1:8080: connection refused; last log line: still loading")
+    assert reason == ("service not ready after 47 s: 127.0.0.1:8080: connection refused; last log line: still loading")
     assert 47 <= host.clock.now - began < 50
 
 
-def test_a_start_that_hangs_ends_before_pacemaker_s_timer(host: FakeHost) -> None:
+def test_hung_start_fails_before_the_action_timeout(host: FakeHost) -> None:
     host.on_spawn = lambda process: host.clock.at(0.1, lambda: host.serve(PORT))
     began = host.clock.now
     rc, reason = run_action(Service, host, "start", timeout=20)
@@ -133,7 +133,7 @@ def test_start_without_the_user(host: FakeHost) -> None:
 # --- stop
 
 
-def test_stop_ends_the_service_and_forgets_it(host: FakeHost) -> None:
+def test_stop_terminates_the_service_and_removes_the_pid_file(host: FakeHost) -> None:
     process = started(host)
     assert run_action(Service, host, "stop") == (SUCCESS, "")
     assert process.gone
@@ -147,14 +147,14 @@ def test_stop_ends_the_service_and_forgets_it(host: FakeHost) -> None:
     [{}, {"port": "http", "check_timeout": "soon"}, {"binary": "/no/such", "port": "0"}, {"owner": ""}],
     ids=["none", "invalid", "wrong", "empty"],
 )
-def test_stop_needs_no_binary_and_no_good_parameter(host: FakeHost, given: dict[str, str]) -> None:
+def test_stop_works_without_binary_or_valid_parameters(host: FakeHost, given: dict[str, str]) -> None:
     process = started(host)
     del host.files.content["/usr/bin/served"]
     assert run_action(Service, host, "stop", given) == (SUCCESS, "")
     assert process.gone
 
 
-def test_stop_of_what_ignores_term_kills_in_time(host: FakeHost) -> None:
+def test_stop_escalates_to_sigkill_in_time(host: FakeHost) -> None:
     process = started(host)
     process.ignores = {SIGTERM}
     began = host.clock.now
@@ -171,13 +171,13 @@ def test_stop_of_a_stopped_process(host: FakeHost) -> None:
     assert host.clock.now - began < 1
 
 
-def test_stop_that_cannot_prove_the_end_fails(host: FakeHost) -> None:
+def test_stop_fails_if_a_process_survives(host: FakeHost) -> None:
     process = started(host)
     process.signalled = lambda signal: None  # type: ignore[method-assign]
     rc, reason = run_action(Service, host, "stop", timeout=10)
     assert rc == ERR_GENERIC
-    assert reason == f"served (pid {process.pid}) outlived SIGKILL"
-    # The record stays: the next stop must still know what to look for.
+    assert reason == f"served (pid {process.pid}) still running after SIGKILL"
+    # The next stop needs the pid file.
     assert RECORD in host.files.content
 
 
@@ -196,12 +196,11 @@ def test_stop_leaves_other_instances_alone(host: FakeHost) -> None:
 
 
 def test_a_reused_pid_is_not_stopped(host: FakeHost) -> None:
-    # see test_process.py.
     process = started(host)
     process.end(-9)
-    stranger = host.add("sshd", pid=process.pid, start=process.start + 500)
+    foreign = host.add("sshd", pid=process.pid, start=process.start + 500)
     assert run_action(Service, host, "stop") == (SUCCESS, "")
-    assert stranger.signals == []
+    assert foreign.signals == []
 
 
 # --- monitor
@@ -227,7 +226,6 @@ def test_monitor_with_a_garbage_record(host: FakeHost, garbage: str) -> None:
 
 
 def test_monitor_does_not_take_a_reused_pid_for_ours(host: FakeHost) -> None:
-    # see test_process.py.
     process = started(host)
     process.end(-9)
     host.add("sshd", pid=process.pid, start=process.start + 500)
@@ -239,7 +237,7 @@ def test_monitor_with_the_main_process_gone_and_workers_left(host: FakeHost) -> 
     worker = host.add("worker", {TAG: "r1"}, session=process.pid)
     process.end(-9)
     rc, reason = run_action(Service, host, "monitor")
-    assert (rc, reason) == (ERR_GENERIC, f"the main process is gone, but worker (pid {worker.pid}) is left")
+    assert (rc, reason) == (ERR_GENERIC, f"the main process has exited, leaving orphans: worker (pid {worker.pid})")
 
 
 def test_helpers_alone_are_not_the_service(host: FakeHost) -> None:
@@ -251,12 +249,12 @@ def test_helpers_alone_are_not_the_service(host: FakeHost) -> None:
     assert helper.gone
 
 
-def test_monitor_of_a_stopped_process_asks_nothing(host: FakeHost) -> None:
+def test_monitor_of_a_suspended_process_fails_without_connecting(host: FakeHost) -> None:
     process = started(host)
     process.signalled(SIGSTOP)
     host.connections.clear()
     rc, reason = run_action(Service, host, "monitor")
-    assert (rc, reason) == (ERR_GENERIC, f"served (pid {process.pid}) is held stopped by a signal")
+    assert (rc, reason) == (ERR_GENERIC, f"served (pid {process.pid}) is suspended by SIGSTOP or a debugger")
     assert host.connections == []
 
 
@@ -270,7 +268,7 @@ def test_monitor_of_a_hung_service(host: FakeHost) -> None:
     assert host.clock.now - began == pytest.approx(2, abs=0.1)
 
 
-def test_a_probe_s_patience_never_outlives_the_action(host: FakeHost) -> None:
+def test_check_timeout_is_limited_by_the_action_timeout(host: FakeHost) -> None:
     started(host)
     host.serve(PORT)
     began = host.clock.now
@@ -278,13 +276,13 @@ def test_a_probe_s_patience_never_outlives_the_action(host: FakeHost) -> None:
     assert host.clock.now - began < 10
 
 
-def test_monitor_of_a_service_that_listens_no_more(host: FakeHost) -> None:
+def test_monitor_fails_on_refused_connection(host: FakeHost) -> None:
     started(host)
     host.sockets.clear()
     assert run_action(Service, host, "monitor") == (ERR_GENERIC, "127.0.0.1:8080: connection refused")
 
 
-def test_a_service_whose_record_was_lost_is_taken_up_again(host: FakeHost) -> None:
+def test_service_is_adopted_after_losing_its_pid_file(host: FakeHost) -> None:
     process = started(host)
     worker = host.add("worker", {TAG: "r1"}, session=process.pid)
     del host.files.content[RECORD]
@@ -294,9 +292,7 @@ def test_a_service_whose_record_was_lost_is_taken_up_again(host: FakeHost) -> No
     assert worker.gone
 
 
-def test_a_service_whose_record_cannot_be_written_again_is_no_failed_one(
-    host: FakeHost, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_adoption_succeeds_if_the_pid_file_cannot_be_written(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
     started(host)
     del host.files.content[RECORD]
 
@@ -307,13 +303,13 @@ def test_a_service_whose_record_cannot_be_written_again_is_no_failed_one(
     assert run_action(Service, host, "monitor") == (SUCCESS, "")
 
 
-def test_the_oldest_leader_is_taken_up_not_a_helper_of_it(host: FakeHost) -> None:
-    # /proc is listed in no order that says who started whom.
+def test_oldest_session_leader_is_adopted(host: FakeHost) -> None:
+    # The order of /proc does not show which process came first.
     child = host.add("child", {TAG: "r1"}, pid=50, start=9000)
     main = host.add("served", {TAG: "r1"}, pid=60, start=1000)
     host.serve(PORT, HTTP_OK)
     assert run_action(Service, host, "monitor") == (SUCCESS, "")
-    assert host.files.content[RECORD] == f"{main.pid} {main.start}\n".encode(), f"took up pid {child.pid}"
+    assert host.files.content[RECORD] == f"{main.pid} {main.start}\n".encode(), f"adopted pid {child.pid}"
 
 
 def test_a_bad_parameter_fails_a_recurring_monitor_but_no_probe(host: FakeHost) -> None:

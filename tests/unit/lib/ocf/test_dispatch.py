@@ -1,4 +1,4 @@
-"""From the words and the environment that an agent is called with to its exit code and its one reason."""
+"""Dispatch of OCF actions, from arguments and environment to exit code and exit reason."""
 
 from __future__ import annotations
 
@@ -19,15 +19,14 @@ from tests.support.fake_host import FakeHost
 PROBE = {"OCF_RESKEY_CRM_meta_interval": "0"}
 
 
-class Told(Agent):
-    """Does what its *trouble* parameter says, and remembers what was called."""
+class RecordingAgent(Agent):
+    """Records which handlers were called, and raises *error* if it is set."""
 
-    name = "told"
-    shortdesc = longdesc = "told"
+    name = "recording"
+    shortdesc = longdesc = "recording"
     parameters = (
-        Parameter("trouble", default="", shortdesc="t"),
         Parameter("must", required=True, shortdesc="m"),
-        Parameter("patience", default="5s", type="time", reloadable=True, shortdesc="p"),
+        Parameter("check_timeout", default="5s", type="time", reloadable=True, shortdesc="p"),
         Parameter("port", default="80", type="integer", shortdesc="p"),
     )
     actions = (
@@ -43,19 +42,19 @@ class Told(Agent):
     called: list[str] = []
     error: Exception | None = None
 
-    def _say(self, word: str) -> None:
-        self.called.append(word)
-        if self.error is not None and word == self.context.action:
+    def _record(self, handler: str) -> None:
+        self.called.append(handler)
+        if self.error is not None and handler == self.context.action:
             raise self.error
 
     def start(self) -> None:
-        self._say("start")
+        self._record("start")
 
     def stop(self) -> None:
-        self._say("stop")
+        self._record("stop")
 
     def monitor(self, depth: int) -> Rc:
-        self._say("monitor")
+        self._record("monitor")
         self.called.append(f"depth {depth}")
         return NOT_RUNNING
 
@@ -63,33 +62,33 @@ class Told(Agent):
         self.called.append("validate")
 
     def reload(self) -> None:
-        self._say("reload")
+        self._record("reload")
 
     def notify(self, event: str, nodes: tuple[str, ...]) -> None:
-        self._say(f"notify {event} {' and '.join(nodes)}")
+        self._record(f"notify {event} {' and '.join(nodes)}")
 
 
 @pytest.fixture(autouse=True)
-def _forget() -> None:
-    Told.called = []
-    Told.error = None
+def _reset_agent() -> None:
+    RecordingAgent.called = []
+    RecordingAgent.error = None
 
 
 GOOD = {"OCF_RESKEY_must": "x"}
 
 
 @pytest.mark.parametrize("argv", [["dance"], [], ["start", "stop"], [""], ["START"], ["promote"]])
-def test_a_wrong_call_is_answered_with_usage(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(Told, argv, dict(GOOD), FakeHost(), "1") == 3
+def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(RecordingAgent, argv, dict(GOOD), FakeHost(), "1") == 3
     out, err = capsys.readouterr()
     assert out == ""
-    assert err == "usage: told {start|stop|monitor|notify|reload-agent|validate-all|meta-data}\n"
-    assert Told.called == []
+    assert err == "usage: recording {start|stop|monitor|notify|reload-agent|validate-all|meta-data}\n"
+    assert RecordingAgent.called == []
 
 
 def test_help_prints_usage(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(Told, ["usage"], {}, FakeHost(), "1") == 0
-    assert capsys.readouterr().out == usage(Told) + "\n"
+    assert main(RecordingAgent, ["usage"], {}, FakeHost(), "1") == 0
+    assert capsys.readouterr().out == usage(RecordingAgent) + "\n"
 
 
 @pytest.mark.parametrize(
@@ -103,7 +102,7 @@ def test_help_prints_usage(capsys: pytest.CaptureFixture[str]) -> None:
         ("reload-agent", GOOD, ["reload"]),
         ("validate-all", GOOD, ["validate"]),
         ("validate-all", {**GOOD, "OCF_CHECK_LEVEL": "10"}, ["validate"]),
-        # OCF 1.1: at level 0 only the parameters are judged, on any host.
+        # OCF 1.1: level 0 runs only host-independent checks.
         ("validate-all", {**GOOD, "OCF_CHECK_LEVEL": "0"}, []),
         (
             "notify",
@@ -118,34 +117,34 @@ def test_help_prints_usage(capsys: pytest.CaptureFixture[str]) -> None:
     ],
 )
 def test_each_action_reaches_its_handler(action: str, environ: dict[str, str], called: list[str]) -> None:
-    call(Told, action, dict(environ), FakeHost())
-    assert Told.called == called
+    call(RecordingAgent, action, dict(environ), FakeHost())
+    assert RecordingAgent.called == called
 
 
 @pytest.mark.parametrize("action", ["start", "validate-all", "reload-agent", "monitor"])
 def test_a_missing_required_parameter_is_err_configured(action: str) -> None:
-    rc, reason = call(Told, action, {}, FakeHost())
+    rc, reason = call(RecordingAgent, action, {}, FakeHost())
     assert (rc, reason) == (ERR_CONFIGURED, "parameter must is required and has no value")
-    assert Told.called == []
+    assert RecordingAgent.called == []
 
 
 @pytest.mark.parametrize("action", ["start", "monitor", "reload-agent"])
-def test_a_bad_value_of_what_can_be_changed_in_place_stops_no_service(action: str) -> None:
-    """Pacemaker takes ERR_CONFIGURED for final: it stops the service on every node."""
+def test_invalid_reloadable_parameter_does_not_fail_the_action(action: str) -> None:
+    """ERR_CONFIGURED is fatal: Pacemaker stops the resource on every node."""
     host = FakeHost()
-    assert call(Told, action, {**GOOD, "OCF_RESKEY_patience": "soon"}, host)[0] in (SUCCESS, NOT_RUNNING)
-    assert {"reload-agent": "reload"}.get(action, action) in Told.called
-    assert call(Told, action, {**GOOD, "OCF_RESKEY_port": "http"}, host)[0] == ERR_CONFIGURED
-    assert call(Told, "validate-all", {**GOOD, "OCF_RESKEY_patience": "soon"}, host)[0] == ERR_CONFIGURED
+    assert call(RecordingAgent, action, {**GOOD, "OCF_RESKEY_check_timeout": "soon"}, host)[0] in (SUCCESS, NOT_RUNNING)
+    assert {"reload-agent": "reload"}.get(action, action) in RecordingAgent.called
+    assert call(RecordingAgent, action, {**GOOD, "OCF_RESKEY_port": "http"}, host)[0] == ERR_CONFIGURED
+    assert call(RecordingAgent, "validate-all", {**GOOD, "OCF_RESKEY_check_timeout": "soon"}, host)[0] == ERR_CONFIGURED
 
 
-def test_level_0_validation_judges_parameters() -> None:
-    assert call(Told, "validate-all", {"OCF_CHECK_LEVEL": "0"}, FakeHost())[0] == ERR_CONFIGURED
+def test_level_0_validation_checks_parameters() -> None:
+    assert call(RecordingAgent, "validate-all", {"OCF_CHECK_LEVEL": "0"}, FakeHost())[0] == ERR_CONFIGURED
 
 
-def test_a_missing_required_parameter_stops_no_stop_and_no_probe() -> None:
-    assert call(Told, "stop", {}, FakeHost()) == (SUCCESS, "")
-    assert call(Told, "monitor", dict(PROBE), FakeHost()) == (NOT_RUNNING, "")
+def test_stop_and_probe_work_without_required_parameters() -> None:
+    assert call(RecordingAgent, "stop", {}, FakeHost()) == (SUCCESS, "")
+    assert call(RecordingAgent, "monitor", dict(PROBE), FakeHost()) == (NOT_RUNNING, "")
 
 
 @pytest.mark.parametrize("agent", AGENTS, ids=lambda a: a.name)
@@ -163,14 +162,14 @@ def test_real_agents_on_a_bare_machine(agent: type[Agent]) -> None:
 
 
 @pytest.mark.parametrize("level", ["deep", "-1", "1.5", "²"])
-def test_a_check_level_that_is_no_number(level: str) -> None:
-    rc, reason = call(Told, "monitor", {**GOOD, "OCF_CHECK_LEVEL": level}, FakeHost())
+def test_non_numeric_check_level_is_rejected(level: str) -> None:
+    rc, reason = call(RecordingAgent, "monitor", {**GOOD, "OCF_CHECK_LEVEL": level}, FakeHost())
     assert (rc, reason) == (ERR_ARGS, f"OCF_CHECK_LEVEL must be a number, not '{level}'")
 
 
-def test_a_check_level_that_is_no_number_fails_no_stop() -> None:
-    # a stop has no check level, and a failed stop is a fenced node.
-    assert call(Told, "stop", {"OCF_CHECK_LEVEL": "deep"}, FakeHost()) == (SUCCESS, "")
+def test_stop_ignores_an_invalid_check_level() -> None:
+    # A failed stop would get the node fenced.
+    assert call(RecordingAgent, "stop", {"OCF_CHECK_LEVEL": "deep"}, FakeHost()) == (SUCCESS, "")
 
 
 def test_an_unexpected_exception_is_one_line_and_its_traceback_is_in_the_log(
@@ -178,8 +177,8 @@ def test_an_unexpected_exception_is_one_line_and_its_traceback_is_in_the_log(
 ) -> None:
     log = tmp_path / "ha.log"
     log.touch()
-    Told.error = ZeroDivisionError("a\nb")
-    assert main(Told, ["start"], {**GOOD, "HA_logfile": str(log)}, FakeHost(), "1") == 1
+    RecordingAgent.error = ZeroDivisionError("a\nb")
+    assert main(RecordingAgent, ["start"], {**GOOD, "HA_logfile": str(log)}, FakeHost(), "1") == 1
     out, err = capfd.readouterr()
     assert out == ""
     assert err.startswith("ocf-exit-reason:internal error in start: ZeroDivisionError: a b")
@@ -187,17 +186,17 @@ def test_an_unexpected_exception_is_one_line_and_its_traceback_is_in_the_log(
     assert "Traceback" not in err
     text = log.read_text()
     assert "Traceback (most recent call last)" in text
-    assert "in _say" in text
+    assert "in _record" in text
 
 
 def test_a_reason_is_one_line_on_stderr_and_nothing_on_stdout(capsys: pytest.CaptureFixture[str]) -> None:
-    Told.error = OcfError(ERR_GENERIC, "first\nsecond\t third")
-    assert main(Told, ["stop"], {}, FakeHost(), "1") == 1
+    RecordingAgent.error = OcfError(ERR_GENERIC, "first\nsecond\t third")
+    assert main(RecordingAgent, ["stop"], {}, FakeHost(), "1") == 1
     assert capsys.readouterr() == ("", "ocf-exit-reason:first second third\n")
 
 
-def test_success_says_nothing(capfd: pytest.CaptureFixture[str]) -> None:
-    assert main(Told, ["start"], dict(GOOD), FakeHost(), "1") == 0
+def test_success_prints_nothing(capfd: pytest.CaptureFixture[str]) -> None:
+    assert main(RecordingAgent, ["start"], dict(GOOD), FakeHost(), "1") == 0
     assert capfd.readouterr() == ("", "")
 
 
@@ -205,11 +204,11 @@ def test_degraded_is_a_warning_and_failed_an_error(tmp_path: Path) -> None:
     log = tmp_path / "ha.log"
     log.touch()
     for rc in (DEGRADED, ERR_GENERIC):
-        Told.error = OcfError(rc, "so it is")
-        assert call(Told, "monitor", {**GOOD, "HA_logfile": str(log)}, FakeHost()) == (rc, "so it is")
+        RecordingAgent.error = OcfError(rc, "the reason")
+        assert call(RecordingAgent, "monitor", {**GOOD, "HA_logfile": str(log)}, FakeHost()) == (rc, "the reason")
     first, second = log.read_text().splitlines()
-    assert "WARNING: monitor: so it is" in first
-    assert "ERROR: monitor: so it is" in second
+    assert "WARNING: monitor: the reason" in first
+    assert "ERROR: monitor: the reason" in second
 
 
 @pytest.mark.parametrize(
@@ -223,7 +222,7 @@ def test_degraded_is_a_warning_and_failed_an_error(tmp_path: Path) -> None:
         ({"OCF_RESKEY_CRM_meta_timeout": "20000", "OCF_RA_VERSION_MINOR": "1"}, "1.1"),
     ],
 )
-def test_which_api_is_spoken(environ: dict[str, str], version: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_api_version_detection(environ: dict[str, str], version: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert api_version(environ) == version
     assert main(Service, ["meta-data"], environ, FakeHost(), "1") == 0
     out, err = capsys.readouterr()
@@ -238,31 +237,31 @@ def test_the_context() -> None:
         "OCF_RESKEY_CRM_meta_interval": "0",
         "OCF_RESKEY_CRM_meta_on_node": "n2",
     }
-    made = context_from(Told, "monitor", environ, FakeHost())
-    # A clone's instance number says nothing on its node: 'x:0' here may be 'x:1' after a restart.
-    assert (made.instance, made.timeout, made.probe, made.node) == ("x", 90, True, "n2")
-    assert not context_from(Told, "stop", environ, FakeHost()).probe
-    bare = context_from(Told, "start", {}, FakeHost())
-    assert (bare.instance, bare.timeout, bare.probe) == ("told", 33, False)
+    context = context_from(RecordingAgent, "monitor", environ, FakeHost())
+    # The clone suffix is dropped, because 'x:0' may become 'x:1' after a restart.
+    assert (context.instance, context.timeout, context.probe, context.node) == ("x", 90, True, "n2")
+    assert not context_from(RecordingAgent, "stop", environ, FakeHost()).probe
+    bare = context_from(RecordingAgent, "start", {}, FakeHost())
+    assert (bare.instance, bare.timeout, bare.probe) == ("recording", 33, False)
 
 
 @pytest.mark.parametrize(("depth", "timeout"), [("0", 20), ("10", 44), ("7", 20)])
-def test_without_a_timeout_the_declaration_s_holds(depth: str, timeout: float) -> None:
-    for said in ({}, {"OCF_RESKEY_CRM_meta_timeout": "soon"}, {"OCF_RESKEY_CRM_meta_timeout": "0"}):
-        made = context_from(Told, "monitor", {"OCF_CHECK_LEVEL": depth, **said}, FakeHost())
-        assert made.timeout == timeout
+def test_declared_timeout_is_the_fallback(depth: str, timeout: float) -> None:
+    for extra in ({}, {"OCF_RESKEY_CRM_meta_timeout": "soon"}, {"OCF_RESKEY_CRM_meta_timeout": "0"}):
+        context = context_from(RecordingAgent, "monitor", {"OCF_CHECK_LEVEL": depth, **extra}, FakeHost())
+        assert context.timeout == timeout
 
 
 def test_an_action_s_deadline_is_its_timeout_less_a_margin() -> None:
-    made = context_from(Told, "start", {"OCF_RESKEY_CRM_meta_timeout": "10000"}, FakeHost())
-    assert Told(made, Params((), {})).deadline.remaining() == pytest.approx(9.2)
+    context = context_from(RecordingAgent, "start", {"OCF_RESKEY_CRM_meta_timeout": "10000"}, FakeHost())
+    assert RecordingAgent(context, Params((), {})).deadline.remaining() == pytest.approx(9.2)
 
 
 def test_a_refused_path_is_reported_without_a_traceback(tmp_path: Path) -> None:
     log = tmp_path / "ha.log"
     log.touch()
-    Told.error = UnsafePathError("/srv/state", "not a regular file")
-    rc, reason = call(Told, "start", {**GOOD, "HA_logfile": str(log)}, FakeHost())
+    RecordingAgent.error = UnsafePathError("/srv/state", "not a regular file")
+    rc, reason = call(RecordingAgent, "start", {**GOOD, "HA_logfile": str(log)}, FakeHost())
     assert rc == ERR_GENERIC
     assert "/srv/state" in reason
     assert "Traceback" not in log.read_text()

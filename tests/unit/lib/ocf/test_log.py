@@ -1,4 +1,4 @@
-"""The cluster's log file is appended to where it is, and never made."""
+"""Logging to the cluster's log file."""
 
 from __future__ import annotations
 
@@ -25,22 +25,22 @@ def test_ha_logfile_is_appended_to(tmp_path: Path) -> None:
 def test_the_log_file_under_each_of_its_names(tmp_path: Path, name: str) -> None:
     path = tmp_path / "ha.log"
     path.touch()
-    Log("a", {name: str(path)}).error("words")
-    assert path.read_text().count("ERROR: words") == 1
+    Log("a", {name: str(path)}).error("message")
+    assert path.read_text().count("ERROR: message") == 1
 
 
 def test_ha_logfile_is_not_created(tmp_path: Path) -> None:
     path = tmp_path / "ha.log"
-    Log("a", {"HA_logfile": str(path)}).error("words")
+    Log("a", {"HA_logfile": str(path)}).error("message")
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize("path", ["none", "", "/nowhere/at/all", "/", "/dev/full"])
-def test_a_log_file_that_cannot_be_written_is_no_error(path: str) -> None:
-    Log("a", {"HA_logfile": path}).error("words")
+def test_unwritable_log_file_is_ignored(path: str) -> None:
+    Log("a", {"HA_logfile": path}).error("message")
 
 
-def test_what_is_no_text_is_written_as_what_it_is(tmp_path: Path) -> None:
+def test_surrogates_are_escaped(tmp_path: Path) -> None:
     log = tmp_path / "ha.log"
     log.touch()
     Log("a", {"HA_logfile": str(log)}).error("a record of version \ud800")

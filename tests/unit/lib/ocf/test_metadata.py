@@ -1,4 +1,4 @@
-"""The XML of an awkward declaration survives a parser, in both forms."""
+"""Metadata rendering and XML escaping for OCF 1.0 and 1.1."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def parsed(api: str) -> etree._Element:
 
 
 @pytest.mark.parametrize("api", ["1.0", "1.1"])
-def test_awkward_texts_come_back_as_they_were(api: str) -> None:
+def test_special_characters_round_trip(api: str) -> None:
     root = parsed(api)
     assert root.get("name") == "awk&ward"
     assert root.get("version") == '1.0"<'
@@ -81,5 +81,5 @@ def test_ampersands_are_escaped_once() -> None:
 
 @pytest.mark.parametrize("api", ["1.0", "1.1"])
 def test_a_decoded_text_can_be_parsed(api: str) -> None:
-    # crmsh hands lxml the text, and lxml refuses a text that names an encoding.
+    # crmsh passes a str to lxml, which rejects one with an encoding declaration.
     assert etree.fromstring(render(Awkward, "1", api)).tag == "resource-agent"

@@ -1,4 +1,4 @@
-"""Typed parameters: what is taken, what is refused and in which words."""
+"""Parsing and validation of resource parameters."""
 
 from __future__ import annotations
 
@@ -41,20 +41,20 @@ def read(**given_values: str) -> Params:
         ("0", 0),
     ],
 )
-def test_times_that_are_understood(text: str, seconds: float) -> None:
+def test_valid_durations(text: str, seconds: float) -> None:
     assert parse_time(text) == pytest.approx(seconds)
 
 
 @pytest.mark.parametrize(
     "text", ["", "s", "-5s", "+5s", "1e3", "nan", "inf", "1_0", "5 parsecs", "1s2m", "1.2.3", ".", "0x10", "5d"]
 )
-def test_what_is_no_time_is_refused(text: str) -> None:
+def test_invalid_durations(text: str) -> None:
     with pytest.raises(ValueError, match=r"^"):
         parse_time(text)
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "sentence"),
+    ("name", "value", "message"),
     [
         ("port", "http", "parameter port must be an integer, not 'http'"),
         ("port", "5000.0", "parameter port must be an integer, not '5000.0'"),
@@ -75,11 +75,11 @@ def test_what_is_no_time_is_refused(text: str) -> None:
         ("name", "", "parameter name is required and has no value"),
     ],
 )
-def test_a_bad_value_is_refused_in_one_sentence_that_names_it(name: str, value: str, sentence: str) -> None:
+def test_error_names_the_invalid_parameter(name: str, value: str, message: str) -> None:
     with pytest.raises(OcfError) as refused:
         read(**{name: value})
     assert refused.value.rc == ERR_CONFIGURED
-    assert refused.value.reason == sentence
+    assert refused.value.reason == message
 
 
 def test_good_values_are_typed() -> None:
@@ -89,12 +89,12 @@ def test_good_values_are_typed() -> None:
 
 
 @pytest.mark.parametrize("text", ["true", "TRUE", "yes", "on", "1", "y"])
-def test_words_for_true(text: str) -> None:
+def test_true_values(text: str) -> None:
     assert read(flag=text).flag("flag")
 
 
 @pytest.mark.parametrize("text", ["false", "No", "off", "0", "n"])
-def test_words_for_false(text: str) -> None:
+def test_false_values(text: str) -> None:
     assert not read(flag=text).flag("flag")
 
 
@@ -129,7 +129,7 @@ def test_a_value_is_either_typed_or_refused_by_name(parameter: Parameter, text: 
         assert parameter.minimum <= params.seconds(parameter.name) <= parameter.maximum  # type: ignore[operator]
 
 
-def test_a_number_of_any_length_is_refused_and_never_stops_a_stop() -> None:
+def test_huge_integer_is_invalid_but_does_not_fail_a_stop() -> None:
     # int() refuses more than 4300 digits with a ValueError.
     digits = "9" * 5000
     assert problem_with(PORT, digits)
@@ -150,12 +150,12 @@ def test_peers_keep_their_order() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "words"),
+    ("text", "expected"),
     [("n1", "'n1'"), ("n1=", "'n1='"), ("=10.0.0.1", "'=10.0.0.1'"), ("n1=a n1=b", "names n1 twice")],
 )
-def test_bad_peers_are_refused(text: str, words: str) -> None:
+def test_bad_peers_are_refused(text: str, expected: str) -> None:
     with pytest.raises(OcfError) as refused:
         parse_peers(text)
     assert refused.value.rc == ERR_CONFIGURED
     assert refused.value.reason.startswith("parameter peers ")
-    assert words in refused.value.reason
+    assert expected in refused.value.reason

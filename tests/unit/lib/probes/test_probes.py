@@ -1,4 +1,4 @@
-"""Probes against real servers on real sockets: the good answer, and every bad one, within the deadline."""
+"""Health check clients against scripted servers on real sockets."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from quorate.lib.probes.tcp import AMQP_HEADER, HealthCheckError, accepts, amqp_
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 
-Talk = Callable[[socket.socket], object]
-PATIENCE = 0.5
+Handler = Callable[[socket.socket], object]
+TIMEOUT = 0.5
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a\x00\x09"
 
 
 class Server:
-    """Talks as told on every connection, one thread each, until the test ends."""
+    """Runs *handler* for each connection in a separate thread."""
 
     def __init__(self, address: tuple[str, int] | str) -> None:
         family = socket.AF_UNIX if isinstance(address, str) else socket.AF_INET
@@ -30,9 +30,9 @@ class Server:
         self.socket.bind(address)
         self.socket.listen(8)
         self.address = self.socket.getsockname()
-        self.talk: Talk = lambda peer: None
+        self.handler: Handler = lambda peer: None
         self.connections = 0
-        self.over = threading.Event()
+        self.closed = threading.Event()
         threading.Thread(target=self._accept, daemon=True).start()
 
     def _accept(self) -> None:
@@ -42,72 +42,72 @@ class Server:
             except OSError:
                 return
             self.connections += 1
-            threading.Thread(target=self._talk, args=(peer,), daemon=True).start()
+            threading.Thread(target=self._handle, args=(peer,), daemon=True).start()
 
-    def _talk(self, peer: socket.socket) -> None:
+    def _handle(self, peer: socket.socket) -> None:
         with peer:
             try:
-                self.talk(peer)
+                self.handler(peer)
             except OSError:
                 pass
 
     def close(self) -> None:
-        self.over.set()
-        # Wakes the accept; a close alone would leave it.
+        self.closed.set()
+        # close() alone would not interrupt accept().
         try:
             self.socket.shutdown(socket.SHUT_RDWR)
         except OSError:
             return
         self.socket.close()
 
-    def silent(self, peer: socket.socket) -> None:
-        self.over.wait(10)
+    def hang(self, peer: socket.socket) -> None:
+        self.closed.wait(10)
 
-    def says(self, data: bytes) -> Talk:
-        def talk(peer: socket.socket) -> None:
+    def replies(self, data: bytes) -> Handler:
+        def handler(peer: socket.socket) -> None:
             peer.recv(4096)
             peer.sendall(data)
-            self.over.wait(10)
+            self.closed.wait(10)
 
-        return talk
+        return handler
 
-    def drips(self, data: bytes, every: float) -> Talk:
-        def talk(peer: socket.socket) -> None:
+    def drips(self, data: bytes, every: float) -> Handler:
+        def handler(peer: socket.socket) -> None:
             for at in range(len(data)):
-                if self.over.wait(every):
+                if self.closed.wait(every):
                     return
                 peer.sendall(data[at : at + 1])
 
-        return talk
+        return handler
 
 
 @pytest.fixture
 def server() -> Iterator[Server]:
-    made = Server(("127.0.0.1", 0))
-    yield made
-    made.close()
+    created = Server(("127.0.0.1", 0))
+    yield created
+    created.close()
 
 
 @pytest.fixture
 def database(tmp_path: Path) -> Iterator[Server]:
-    made = Server(str(tmp_path / "sql.sock"))
-    yield made
-    made.close()
+    created = Server(str(tmp_path / "sql.sock"))
+    yield created
+    created.close()
 
 
-def status(server: Server, patience: float = PATIENCE) -> int:
-    return http_status(RealHost(), server.address, "/v3", Deadline(time, patience))
+def status(server: Server, timeout: float = TIMEOUT) -> int:
+    return http_status(RealHost(), server.address, "/v3", Deadline(time, timeout))
 
 
-def greet(server: Server, patience: float = PATIENCE) -> None:
-    amqp_start(RealHost(), server.address, Deadline(time, patience))
+def handshake(server: Server, timeout: float = TIMEOUT) -> None:
+    amqp_start(RealHost(), server.address, Deadline(time, timeout))
 
 
-def ask(server: Server, patience: float = PATIENCE) -> list[list[str]]:
-    return mysql.query(RealHost(), server.address, "root", "SELECT 1", Deadline(time, patience))
+def query(server: Server, timeout: float = TIMEOUT) -> list[list[str]]:
+    return mysql.query(RealHost(), server.address, "root", "SELECT 1", Deadline(time, timeout))
 
 
-PROBES = [pytest.param(status, id="http"), pytest.param(greet, id="amqp")]
+PROBES = [pytest.param(status, id="http"), pytest.param(handshake, id="amqp")]
 
 
 def failure(probe: Callable[[Server], object], server: Server) -> HealthCheckError:
@@ -116,15 +116,15 @@ def failure(probe: Callable[[Server], object], server: Server) -> HealthCheckErr
     return failed.value
 
 
-# --- what every probe promises
+# --- behaviour common to all protocols
 
 
 @pytest.mark.parametrize("probe", PROBES)
-def test_a_silent_server_costs_its_deadline_and_no_more(server: Server, probe: Callable[[Server], object]) -> None:
-    server.talk = server.silent
+def test_hung_server_times_out_at_the_deadline(server: Server, probe: Callable[[Server], object]) -> None:
+    server.handler = server.hang
     began = time.monotonic()
     error = failure(probe, server)
-    assert PATIENCE - 0.05 <= time.monotonic() - began < PATIENCE + 3
+    assert TIMEOUT - 0.05 <= time.monotonic() - began < TIMEOUT + 3
     assert error.timed_out
     assert not error.refused
     assert error.detail.endswith("accepted the connection but did not answer within 0.5 s")
@@ -132,7 +132,7 @@ def test_a_silent_server_costs_its_deadline_and_no_more(server: Server, probe: C
 
 @pytest.mark.parametrize("probe", PROBES)
 def test_a_server_that_closes(server: Server, probe: Callable[[Server], object]) -> None:
-    server.talk = lambda peer: peer.recv(4096)
+    server.handler = lambda peer: peer.recv(4096)
     error = failure(probe, server)
     assert not error.refused
     assert not error.timed_out
@@ -140,22 +140,22 @@ def test_a_server_that_closes(server: Server, probe: Callable[[Server], object])
 
 
 @pytest.mark.parametrize("probe", PROBES)
-def test_nobody_listens(server: Server, probe: Callable[[Server], object]) -> None:
+def test_connection_refused(server: Server, probe: Callable[[Server], object]) -> None:
     server.close()
     error = failure(probe, server)
     assert error.refused
     assert error.detail == f"127.0.0.1:{server.address[1]}: connection refused"
 
 
-@pytest.mark.parametrize(("probe", "every"), [(status, 0.1), (status, 0.001), (greet, 0.1)])
+@pytest.mark.parametrize(("probe", "every"), [(status, 0.1), (status, 0.001), (handshake, 0.1)])
 def test_a_slow_drip_does_not_extend_the_deadline(
     server: Server, probe: Callable[[Server], object], every: float
 ) -> None:
-    # past the deadline each read still waits 10 ms.
-    server.talk = server.drips(b"\x01" * 4000, every)
+    # Each read gets at least 10 ms, so the deadline must also be checked between reads.
+    server.handler = server.drips(b"\x01" * 4000, every)
     began = time.monotonic()
     error = failure(probe, server)
-    assert time.monotonic() - began < PATIENCE + 3
+    assert time.monotonic() - began < TIMEOUT + 3
     assert error.timed_out
 
 
@@ -164,67 +164,67 @@ def test_a_slow_drip_does_not_extend_the_deadline(
 
 @pytest.mark.parametrize("code", [200, 204, 300, 404, 500, 503])
 def test_the_status_of_an_answer(server: Server, code: int) -> None:
-    server.talk = server.says(b"HTTP/1.1 %d Words of it\r\nA: b\r\n\r\n" % code)
+    server.handler = server.replies(b"HTTP/1.1 %d Words of it\r\nA: b\r\n\r\n" % code)
     assert status(server) == code
     assert server.connections == 1
 
 
-def test_a_status_line_without_words_and_in_pieces(server: Server) -> None:
-    server.talk = server.drips(b"HTTP/1.0 204\n", 0.005)
+def test_fragmented_status_line_without_a_reason_phrase(server: Server) -> None:
+    server.handler = server.drips(b"HTTP/1.0 204\n", 0.005)
     assert status(server, 5) == 204
 
 
-def test_what_is_asked(server: Server) -> None:
-    asked: list[bytes] = []
+def test_http_request_format(server: Server) -> None:
+    requests: list[bytes] = []
 
-    def talk(peer: socket.socket) -> None:
-        asked.append(peer.recv(4096))
+    def handler(peer: socket.socket) -> None:
+        requests.append(peer.recv(4096))
         peer.sendall(b"HTTP/1.0 200 OK\r\n\r\n")
 
-    server.talk = talk
+    server.handler = handler
     status(server)
-    lines = asked[0].split(b"\r\n")
+    lines = requests[0].split(b"\r\n")
     assert lines[0] == b"GET /v3 HTTP/1.0"
     assert b"Host: 127.0.0.1" in lines
-    assert asked[0].endswith(b"\r\n\r\n")
+    assert requests[0].endswith(b"\r\n\r\n")
 
 
 @pytest.mark.parametrize(
     "answer",
     [b"SSH-2.0-OpenSSH_9.2\r\n", b"\n", b"HTTP/1.0\r\n", b"HTTP/1.0 OK\r\n", b"\x00" * 5000, b"200 OK HTTP/1.0\r\n"],
 )
-def test_what_is_not_http(server: Server, answer: bytes) -> None:
-    server.talk = server.says(answer)
+def test_invalid_http_response(server: Server, answer: bytes) -> None:
+    server.handler = server.replies(answer)
     error = failure(status, server)
-    assert error.detail == f"127.0.0.1:{server.address[1]} answers, but not in HTTP"
+    assert error.detail == f"127.0.0.1:{server.address[1]} sent an invalid HTTP response"
     assert not error.refused
 
 
 # --- AMQP
 
 
-def test_a_broker_s_greeting(server: Server) -> None:
-    asked: list[bytes] = []
+def test_amqp_handshake(server: Server) -> None:
+    requests: list[bytes] = []
 
-    def talk(peer: socket.socket) -> None:
-        asked.append(peer.recv(4096))
+    def handler(peer: socket.socket) -> None:
+        requests.append(peer.recv(4096))
         peer.sendall(AMQP_START + b"more of it")
 
-    server.talk = talk
-    greet(server)
-    assert asked == [AMQP_HEADER]
+    server.handler = handler
+    handshake(server)
+    assert requests == [AMQP_HEADER]
     assert server.connections == 1
 
 
-def test_a_greeting_in_pieces(server: Server) -> None:
-    server.talk = server.drips(AMQP_START, 0.01)
-    greet(server, 5)
+def test_fragmented_amqp_handshake(server: Server) -> None:
+    server.handler = server.drips(AMQP_START, 0.01)
+    handshake(server, 5)
 
 
 @pytest.mark.parametrize(
     "answer",
     [
-        # The version the broker would rather speak.
+        # The broker proposes another protocol version.
         b"AMQP\x01\x01\x00\x09" + b"\0" * 3,
         b"HTTP/1.1 400 Bad Request\r\n",
         # Connection.Close, and another frame type.
@@ -232,18 +232,18 @@ def test_a_greeting_in_pieces(server: Server) -> None:
         b"\x08\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a",
     ],
 )
-def test_what_is_not_a_broker(server: Server, answer: bytes) -> None:
-    server.talk = server.says(answer)
-    assert failure(greet, server).detail.endswith("answers, but not with AMQP's Connection.Start")
+def test_invalid_amqp_handshake(server: Server, answer: bytes) -> None:
+    server.handler = server.replies(answer)
+    assert failure(handshake, server).detail.endswith("did not reply with AMQP Connection.Start")
 
 
-def test_whether_somebody_accepts(server: Server) -> None:
+def test_accepts(server: Server) -> None:
     assert accepts(RealHost(), server.address, 1)
     server.close()
     assert not accepts(RealHost(), server.address, 1)
 
 
-def test_a_full_backlog_is_silence_not_refusal(tmp_path: Path) -> None:
+def test_full_backlog_is_a_timeout_not_a_refusal(tmp_path: Path) -> None:
     path = str(tmp_path / "full.sock")
     with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as first:
         listener.bind(path)
@@ -272,7 +272,7 @@ def text(value: bytes | None) -> bytes:
     return b"\xfd" + len(value).to_bytes(3, "little") + value
 
 
-GREETING = packet(0, b"\x0a10.11.6-MariaDB\0" + b"\1\0\0\0" + b"saltsalt\0" + b"\xff\xf7" + b"\0" * 30)
+HANDSHAKE = packet(0, b"\x0a10.11.6-MariaDB\0" + b"\1\0\0\0" + b"saltsalt\0" + b"\xff\xf7" + b"\0" * 30)
 OK = b"\x00\x00\x00\x02\x00\x00\x00"
 END = b"\xfe\x00\x00\x02\x00"
 SWITCH = b"\xfeunix_socket\0"
@@ -283,23 +283,23 @@ def sql_error(code: int, message: bytes) -> bytes:
 
 
 class Script:
-    """A server's side of the talk: its greeting, an answer to the log-in, more to each word after it, the result."""
+    """A scripted MySQL server that sends its handshake, one of *logins* per authentication packet, then *result*."""
 
     def __init__(self, logins: list[bytes], result: list[bytes]) -> None:
         self.logins = logins
         self.result = result
-        self.heard: list[bytes] = []
+        self.received: list[bytes] = []
 
     def __call__(self, peer: socket.socket) -> None:
-        peer.sendall(GREETING)
+        peer.sendall(HANDSHAKE)
         sequence = 2
         for answer in self.logins:
-            self.heard.append(peer.recv(65536))
+            self.received.append(peer.recv(65536))
             peer.sendall(packet(sequence, answer))
             sequence += 2
-        self.heard.append(peer.recv(65536))
+        self.received.append(peer.recv(65536))
         peer.sendall(b"".join(packet(n + 1, part) for n, part in enumerate(self.result)))
-        self.heard.append(peer.recv(65536))
+        self.received.append(peer.recv(65536))
 
 
 def table(*rows: tuple[bytes | None, ...]) -> list[bytes]:
@@ -309,41 +309,41 @@ def table(*rows: tuple[bytes | None, ...]) -> list[bytes]:
 
 
 def test_rows(database: Server) -> None:
-    database.talk = script = Script([OK], table((b"wsrep_ready", b"ON"), (b"wsrep_cluster_status", b"Primary")))
-    assert ask(database) == [["wsrep_ready", "ON"], ["wsrep_cluster_status", "Primary"]]
-    assert b"root\0\0mysql_native_password\0" in script.heard[0]
-    assert script.heard[0][3] == 1
-    assert script.heard[1] == packet(0, b"\x03SELECT 1")
+    database.handler = script = Script([OK], table((b"wsrep_ready", b"ON"), (b"wsrep_cluster_status", b"Primary")))
+    assert query(database) == [["wsrep_ready", "ON"], ["wsrep_cluster_status", "Primary"]]
+    assert b"root\0\0mysql_native_password\0" in script.received[0]
+    assert script.received[0][3] == 1
+    assert script.received[1] == packet(0, b"\x03SELECT 1")
     assert database.connections == 1
     until = time.monotonic() + 5
-    while len(script.heard) < 3 and time.monotonic() < until:
+    while len(script.received) < 3 and time.monotonic() < until:
         time.sleep(0.01)
-    assert script.heard[2] == packet(0, b"\x01")
+    assert script.received[2] == packet(0, b"\x01")
 
 
-def test_a_switch_of_the_way_in_is_answered_with_nothing(database: Server) -> None:
-    database.talk = script = Script([SWITCH, SWITCH, OK], table((b"1",)))
-    assert ask(database) == [["1"]]
-    assert script.heard[1] == packet(3, b"")
-    assert script.heard[2] == packet(5, b"")
+def test_auth_switch_gets_an_empty_response(database: Server) -> None:
+    database.handler = script = Script([SWITCH, SWITCH, OK], table((b"1",)))
+    assert query(database) == [["1"]]
+    assert script.received[1] == packet(3, b"")
+    assert script.received[2] == packet(5, b"")
 
 
-def test_a_server_that_switches_for_ever(database: Server) -> None:
-    database.talk = Script([SWITCH] * 20, [])
-    assert failure(ask, database).detail == "the server does not let root in over its socket"
+def test_auth_switches_are_limited(database: Server) -> None:
+    database.handler = Script([SWITCH] * 20, [])
+    assert failure(query, database).detail == "socket authentication failed for database user root"
 
 
 def test_nulls_and_long_values(database: Server) -> None:
     long, longer = b"x" * 300, b"y" * 70000
-    database.talk = Script([OK], table((None, b"", long), (longer, None, "é".encode())))
-    assert ask(database, 5) == [["", "", long.decode()], [longer.decode(), "", "é"]]
+    database.handler = Script([OK], table((None, b"", long), (longer, None, "é".encode())))
+    assert query(database, 5) == [["", "", long.decode()], [longer.decode(), "", "é"]]
 
 
 def test_no_rows_and_no_result(database: Server) -> None:
-    database.talk = Script([OK], table())
-    assert ask(database) == []
-    database.talk = Script([OK], [OK])
-    assert ask(database) == []
+    database.handler = Script([OK], table())
+    assert query(database) == []
+    database.handler = Script([OK], [OK])
+    assert query(database) == []
 
 
 @pytest.mark.parametrize(
@@ -356,34 +356,34 @@ def test_no_rows_and_no_result(database: Server) -> None:
     ids=["log-in", "query", "rows"],
 )
 def test_an_error_packet(database: Server, logins: list[bytes], result: list[bytes]) -> None:
-    database.talk = Script(logins, result)
-    error = failure(ask, database)
+    database.handler = Script(logins, result)
+    error = failure(query, database)
     assert isinstance(error, mysql.SqlError)
     assert (error.code, error.detail) == (1045, "error 1045: Access denied")
 
 
 def test_a_greeting_that_is_an_error(database: Server) -> None:
-    database.talk = lambda peer: peer.sendall(packet(0, b"\xff\x10\x04Too many connections"))
-    error = failure(ask, database)
+    database.handler = lambda peer: peer.sendall(packet(0, b"\xff\x10\x04Too many connections"))
+    error = failure(query, database)
     assert isinstance(error, mysql.SqlError)
     assert error.detail == "error 1040: Too many connections"
 
 
 @pytest.mark.parametrize("greeting", [b"\x05\0\0\0HTTP/", b"\0\0\0\0", b"\1\0\0\0\x09"])
-def test_what_is_not_mysql(database: Server, greeting: bytes) -> None:
-    def talk(peer: socket.socket) -> None:
+def test_invalid_mysql_handshake(database: Server, greeting: bytes) -> None:
+    def handler(peer: socket.socket) -> None:
         peer.sendall(greeting)
-        database.over.wait(10)
+        database.closed.wait(10)
 
-    database.talk = talk
-    assert failure(ask, database).detail.endswith("answers, but not in the MySQL protocol")
+    database.handler = handler
+    assert failure(query, database).detail.endswith("sent an invalid MySQL handshake")
 
 
-def test_a_silent_database(database: Server) -> None:
-    database.talk = database.silent
+def test_hung_database_times_out(database: Server) -> None:
+    database.handler = database.hang
     began = time.monotonic()
-    assert failure(ask, database).timed_out
-    assert time.monotonic() - began < PATIENCE + 3
+    assert failure(query, database).timed_out
+    assert time.monotonic() - began < TIMEOUT + 3
 
 
 def test_no_socket_at_all(tmp_path: Path) -> None:
@@ -396,17 +396,16 @@ def test_no_socket_at_all(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("every", [0.1, 0.001])
 def test_a_dripping_database_does_not_extend_the_deadline(database: Server, every: float) -> None:
-    # past the deadline each read still waits 10 ms.
-    database.talk = database.drips(b"\xff\xff\xff\x00" + b"\x0a" * 2000, every)
+    database.handler = database.drips(b"\xff\xff\xff\x00" + b"\x0a" * 2000, every)
     began = time.monotonic()
-    assert failure(ask, database).timed_out
-    assert time.monotonic() - began < PATIENCE + 3
+    assert failure(query, database).timed_out
+    assert time.monotonic() - began < TIMEOUT + 3
 
 
 @pytest.mark.parametrize("row", [b"\x05ab", b"\xff", b"\x01a", b"\xfc\x01"])
-def test_a_row_that_is_cut_short_is_a_failed_probe_and_no_crash(database: Server, row: bytes) -> None:
-    # IndexError or KeyError, which reaches the operator as an internal error.
+def test_truncated_row_raises_health_check_error(database: Server, row: bytes) -> None:
+    # An IndexError or KeyError would reach the operator as an internal error.
     result = table((b"1", b"2"))
     result[-2] = row
-    database.talk = Script([OK], result)
-    assert failure(ask, database).detail
+    database.handler = Script([OK], result)
+    assert failure(query, database).detail

@@ -1,4 +1,4 @@
-"""The sentinel end to end: a real daemon, real children that die, fake programs of the cluster."""
+"""End-to-end tests of a real sentinel process, with real child processes and fake Pacemaker tools."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ from pathlib import Path
 import pytest
 
 from quorate.lib.ocf.agent import Agent
-from quorate.lib.sentinel.daemon import USAGE, main, parse
-from quorate.lib.sentinel.health_lease import LASTS
+from quorate.lib.sentinel.daemon import USAGE, main, parse_options
+from quorate.lib.sentinel.health_lease import LEASE_DURATION
 from tests.support.sentinel_node import STARTED, Node, operation, until
 
 
-def unloaded(name: str) -> type[Agent]:
+def fail_on_load(name: str) -> type[Agent]:
     raise AssertionError(f"{name} was loaded")
 
 
-TELL_A = "--fail -r a -N n1"
+FAIL_A = "--fail -r a -N n1"
 
 
 @pytest.fixture
@@ -39,17 +39,17 @@ def node(tmp_path: Path) -> Iterator[Node]:
 
 
 class Service:
-    """An HTTP server whose manners can be changed."""
+    """An HTTP server that can be made to return errors or hang."""
 
     def __init__(self) -> None:
         service = self
         self.status = 200
         self.hangs = threading.Event()
-        self.asked = 0
+        self.request_count = 0
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self) -> None:
-                service.asked += 1
+                service.request_count += 1
                 while service.hangs.is_set():
                     time.sleep(0.02)
                 self.send_response(service.status)
@@ -78,120 +78,120 @@ def service() -> Iterator[Service]:
         service.close()
 
 
-def quiet(node: Node, seconds: float = 1.0) -> None:
-    """Nothing is told for so long."""
-    before = node.told()
+def assert_no_new_reports(node: Node, seconds: float = 1.0) -> None:
+    """Wait for *seconds* and assert that nothing was reported meanwhile."""
+    before = node.reported()
     time.sleep(seconds)
-    assert node.told() == before
+    assert node.reported() == before
 
 
-def test_a_death_is_told_once_and_at_once(node: Node) -> None:
+def test_process_exit_is_reported_once(node: Node) -> None:
     node.cluster("a")
     node.start()
     child = node.child()
     node.register("a", child.pid)
     assert node.state("a") == "alive"
     child.kill()
-    until(node.told)
+    until(node.reported)
     until(lambda: node.state("a") == "failed")
-    assert node.told() == [TELL_A]
+    assert node.reported() == [FAIL_A]
     status = node.status()
     assert status["reported"] == 1
     assert status["node"] == "n1"
     assert status["reports"][0]["outcome"] == "reported"
-    quiet(node, 1.5)
-    assert node.asked() == 1
+    assert_no_new_reports(node, 1.5)
+    assert node.cib_queries() == 1
 
 
-def test_a_planned_end_is_never_told(node: Node) -> None:
+def test_planned_stop_is_not_reported(node: Node) -> None:
     node.cluster("a")
     node.start()
     for _ in range(20):
         child = node.child()
         node.register("a", child.pid)
-        node.withdraw("a")
+        node.unregister("a")
         child.terminate()
         child.wait()
-    quiet(node, 0.5)
-    assert node.told() == []
-    assert node.asked() == 0
+    assert_no_new_reports(node, 0.5)
+    assert node.reported() == []
+    assert node.cib_queries() == 0
     assert node.status()["watched"] == []
 
 
-def test_what_died_while_the_daemon_was_away_is_told_when_it_comes(node: Node) -> None:
+def test_exit_before_sentinel_start_is_reported(node: Node) -> None:
     node.cluster("a", "b")
     dead, alive = node.child(), node.child()
-    node.register("a", dead.pid, tell=False)
-    node.register("b", alive.pid, tell=False)
+    node.register("a", dead.pid, notify=False)
+    node.register("b", alive.pid, notify=False)
     dead.kill()
     dead.wait()
     node.start()
-    until(node.told)
-    assert node.told() == [TELL_A]
+    until(node.reported)
+    assert node.reported() == [FAIL_A]
     assert node.state("b") == "alive"
 
 
-def test_a_reused_pid_is_the_death_of_the_recorded_process(node: Node) -> None:
+def test_reused_pid_counts_as_an_exit(node: Node) -> None:
     node.cluster("a", operations=operation("stop", 20))
-    stranger = node.child()
-    node.register("a", stranger.pid, tell=False, start=node.key("a", stranger.pid)[2] - 1)
+    foreign = node.child()
+    node.register("a", foreign.pid, notify=False, start=node.key("a", foreign.pid)[2] - 1)
     node.start()
-    until(node.asked)
-    # Pacemaker does not believe it to run, so the dead one is not told, nor is the stranger's end.
-    stranger.kill()
-    quiet(node, 0.5)
-    assert node.told() == []
+    until(node.cib_queries)
+    # The resource is stopped according to the CIB, so neither exit is reported.
+    foreign.kill()
+    assert_no_new_reports(node, 0.5)
+    assert node.reported() == []
     assert node.state("a") == "suppressed"
 
 
-def test_a_queued_incident_is_not_told_of_the_next_incarnation(node: Node) -> None:
+def test_queued_incident_is_cancelled_by_a_restart(node: Node) -> None:
     node.cluster("a")
-    # The CIB's answer comes only when the new incarnation is there.
-    gate = node.folder / "gate"
-    node.program("cibadmin", f"while [ ! -e {gate} ]; do /bin/sleep 0.02; done; exec /bin/cat {node.cib_file}")
+    # Delay the CIB query until the new process is registered.
+    trigger = node.directory / "trigger"
+    node.program("cibadmin", f"while [ ! -e {trigger} ]; do /bin/sleep 0.02; done; exec /bin/cat {node.cib_file}")
     node.start()
     first, second = node.child(), node.child()
     node.register("a", first.pid)
     first.kill()
     until(lambda: node.status()["reports"])
     node.register("a", second.pid)
-    gate.touch()
+    trigger.touch()
     until(lambda: node.status()["reports"][0]["outcome"] != "pending")
-    quiet(node, 0.5)
-    assert node.told() == []
+    assert_no_new_reports(node, 0.5)
+    assert node.reported() == []
     assert node.state("a") == "alive"
 
 
-def test_a_withdrawal_reaches_what_is_queued_even_if_the_daemon_was_not_told(node: Node) -> None:
+def test_deleting_the_record_stops_a_queued_report(node: Node) -> None:
     node.cluster("a")
-    gate = node.folder / "gate"
-    node.program("cibadmin", f"while [ ! -e {gate} ]; do /bin/sleep 0.02; done; exec /bin/cat {node.cib_file}")
+    trigger = node.directory / "trigger"
+    node.program("cibadmin", f"while [ ! -e {trigger} ]; do /bin/sleep 0.02; done; exec /bin/cat {node.cib_file}")
     node.start()
     child = node.child()
     node.register("a", child.pid)
     child.kill()
     until(lambda: node.status()["reports"])
     (node.records / "a").unlink()
-    gate.touch()
+    trigger.touch()
     until(lambda: node.status()["reports"][0]["outcome"] != "pending")
-    quiet(node, 0.3)
-    assert node.told() == []
+    assert_no_new_reports(node, 0.3)
+    assert node.reported() == []
 
 
-def test_a_held_process_is_told_within_three_and_a_half_seconds(node: Node) -> None:
+def test_suspended_process_is_reported(node: Node) -> None:
     node.cluster("a")
     node.start()
     child = node.child()
     node.register("a", child.pid)
     until(lambda: node.status()["watched"][0]["last_check"] is not None)
     child.send_signal(signal.SIGSTOP)
-    begun = time.monotonic()
-    until(node.told, 6.0)
-    assert time.monotonic() - begun < 10
-    assert "held stopped by a signal" in node.status()["reports"][0]["reason"]
+    started_at = time.monotonic()
+    until(node.reported, 6.0)
+    assert time.monotonic() - started_at < 10
+    assert "suspended by SIGSTOP or a debugger" in node.status()["reports"][0]["reason"]
 
 
-def test_a_short_hold_is_forgotten(node: Node) -> None:
+def test_brief_suspension_is_not_reported(node: Node) -> None:
     node.cluster("a")
     node.start()
     child = node.child()
@@ -200,64 +200,64 @@ def test_a_short_hold_is_forgotten(node: Node) -> None:
     until(lambda: node.state("a") == "suspect")
     child.send_signal(signal.SIGCONT)
     until(lambda: node.state("a") == "alive")
-    assert node.told() == []
+    assert node.reported() == []
 
 
-def test_a_wrong_answer_is_told_and_a_right_one_is_not(node: Node, service: Service) -> None:
+def test_error_responses_are_reported(node: Node, service: Service) -> None:
     node.cluster("a")
     node.start()
     node.register("a", node.child().pid, port=service.port)
-    until(lambda: service.asked >= 2)
+    until(lambda: service.request_count >= 2)
     assert node.state("a") == "alive"
     service.status = 500
-    until(node.told)
+    until(node.reported)
     report = node.status()["reports"][0]
     assert (report["instance"], report["reason"]) == ("a", "answered 500")
 
 
-def test_a_silent_service_gets_its_monitors_patience_and_delays_nobody(node: Node, service: Service) -> None:
+def test_hung_service_gets_its_check_timeout_without_delaying_others(node: Node, service: Service) -> None:
     node.cluster("a", "b")
     node.start()
     node.register("a", node.child().pid, port=service.port, check_timeout="4s")
-    until(lambda: service.asked)
+    until(lambda: service.request_count)
     service.hangs.set()
-    begun = time.monotonic()
-    # Meanwhile another one is looked at as ever.
+    started_at = time.monotonic()
+    # Checks of a second instance continue meanwhile.
     other = node.child()
     node.register("b", other.pid)
-    while not node.told():
-        assert time.monotonic() - begun < 9
-        looks = {each["instance"]: each["last_check"] for each in node.status()["watched"]}
-        assert looks["b"] is None or looks["b"] < 3
+    while not node.reported():
+        assert time.monotonic() - started_at < 9
+        ages = {each["instance"]: each["last_check"] for each in node.status()["watched"]}
+        assert ages["b"] is None or ages["b"] < 3
         time.sleep(0.1)
-    assert time.monotonic() - begun >= 4
-    assert node.told() == [TELL_A]
+    assert time.monotonic() - started_at >= 4
+    assert node.reported() == [FAIL_A]
 
 
-def test_a_silent_service_that_answers_again_was_nothing(node: Node, service: Service) -> None:
+def test_hang_shorter_than_check_timeout_is_not_reported(node: Node, service: Service) -> None:
     node.cluster("a")
     node.start()
     node.register("a", node.child().pid, port=service.port, check_timeout="30s")
-    until(lambda: service.asked)
+    until(lambda: service.request_count)
     service.hangs.set()
     until(lambda: node.state("a") == "suspect")
     service.hangs.clear()
     until(lambda: node.state("a") == "alive")
-    assert node.told() == []
+    assert node.reported() == []
 
 
-def test_silence_that_the_agent_excuses_is_none(node: Node, service: Service) -> None:
-    """A dead database makes the APIs silent: their own monitors tell these apart."""
+def test_timeout_attributed_to_the_backend_is_not_reported(node: Node, service: Service) -> None:
+    """API services hang while the database is down. Their monitors diagnose that."""
     node.cluster("a")
     node.start()
     service.hangs.set()
-    node.register("a", node.child().pid, port=service.port, check_timeout="1s", excused="true")
-    until(lambda: service.asked >= 4)
+    node.register("a", node.child().pid, port=service.port, check_timeout="1s", ignore_timeout="true")
+    until(lambda: service.request_count >= 4)
     assert node.state("a") == "alive"
-    assert node.told() == []
+    assert node.reported() == []
 
 
-def test_a_look_that_raises_is_said_once_and_counts_as_nothing(node: Node) -> None:
+def test_exception_in_a_check_is_logged_once_and_ignored(node: Node) -> None:
     node.cluster("a", "b")
     node.start()
     child = node.child()
@@ -268,9 +268,9 @@ def test_a_look_that_raises_is_said_once_and_counts_as_nothing(node: Node) -> No
     assert len(node.logged("broken agent")) == 1
     assert node.state("a") == "alive"
     assert {each["instance"]: each["last_check"] for each in node.status()["watched"]}["b"] < 1.6
-    # Its process is watched all the same.
+    # The process is still watched.
     child.kill()
-    until(node.told)
+    until(node.reported)
 
 
 def test_an_unknown_agent_is_watched_by_its_process(node: Node) -> None:
@@ -279,14 +279,14 @@ def test_an_unknown_agent_is_watched_by_its_process(node: Node) -> None:
     child = node.child()
     node.register("a", child.pid)
     path = node.records / "a"
-    path.write_bytes(path.read_bytes().replace(b"glanced", b"unheard-of"))
-    assert node.ask("watch a") == "ok\n"
+    path.write_bytes(path.read_bytes().replace(b"http-agent", b"unheard-of"))
+    assert node.request("watch a") == "ok\n"
     until(lambda: node.logged("cannot be looked at"))
     child.kill()
-    until(node.told)
+    until(node.reported)
 
 
-def test_a_pause_of_the_daemon_forgets_what_it_saw(node: Node, service: Service) -> None:
+def test_sentinel_stall_discards_failed_checks(node: Node, service: Service) -> None:
     node.cluster("a")
     daemon = node.start()
     node.register("a", node.child().pid, port=service.port)
@@ -299,11 +299,11 @@ def test_a_pause_of_the_daemon_forgets_what_it_saw(node: Node, service: Service)
         service.status = 200
         daemon.send_signal(signal.SIGCONT)
     until(lambda: node.state("a") == "alive")
-    assert node.told() == []
+    assert node.reported() == []
     assert node.status()["stalls"] >= 3
 
 
-def test_a_death_during_the_pause_is_still_a_death(node: Node) -> None:
+def test_exit_during_a_stall_is_reported(node: Node) -> None:
     node.cluster("a")
     daemon = node.start()
     child = node.child()
@@ -312,10 +312,10 @@ def test_a_death_during_the_pause_is_still_a_death(node: Node) -> None:
     time.sleep(1.6)
     child.kill()
     daemon.send_signal(signal.SIGCONT)
-    until(node.told)
+    until(node.reported)
 
 
-def test_maintenance_withholds_and_is_asked_about_again(node: Node) -> None:
+def test_report_is_retried_after_maintenance_mode_ends(node: Node) -> None:
     node.cluster("a", properties="maintenance-mode=true")
     node.start()
     child = node.child()
@@ -323,15 +323,15 @@ def test_maintenance_withholds_and_is_asked_about_again(node: Node) -> None:
     child.kill()
     until(lambda: node.state("a") == "suppressed")
     assert node.status()["reports"][0]["outcome"] == "suppressed: the cluster is in maintenance mode"
-    assert node.told() == []
+    assert node.reported() == []
     node.cluster("a")
-    until(node.told)
+    until(node.reported)
     until(lambda: node.state("a") == "failed")
     assert len(node.status()["reports"]) == 1
     assert len(node.logged("maintenance mode")) == 1
 
 
-def test_what_pacemaker_does_not_believe_to_run_is_not_asked_about_again(node: Node) -> None:
+def test_report_for_an_inactive_resource_is_not_retried(node: Node) -> None:
     node.cluster("a", operations=operation("start", 12) + operation("stop", 20))
     node.start()
     child = node.child()
@@ -339,11 +339,11 @@ def test_what_pacemaker_does_not_believe_to_run_is_not_asked_about_again(node: N
     child.kill()
     until(lambda: node.state("a") == "suppressed")
     time.sleep(2.8)
-    assert node.asked() == 1
-    assert node.told() == []
+    assert node.cib_queries() == 1
+    assert node.reported() == []
 
 
-def test_a_cluster_that_is_absent_is_one_line_and_no_crash(node: Node) -> None:
+def test_unavailable_cluster_is_logged_once(node: Node) -> None:
     for program in ("crm_node", "cibadmin", "crm_resource"):
         (node.bin / program).unlink()
     node.start()
@@ -352,28 +352,28 @@ def test_a_cluster_that_is_absent_is_one_line_and_no_crash(node: Node) -> None:
     child.kill()
     until(lambda: node.state("a") == "suppressed")
     time.sleep(2.5)
-    assert node.ask("ping") == "pong\n"
+    assert node.request("ping") == "pong\n"
     assert node.status()["node"] == ""
-    assert len(node.logged("does not say this node's name")) == 1
-    assert len(node.logged("cannot be asked, failures are left")) == 1
-    # It comes, and still believes that the service runs.
+    assert len(node.logged("Cannot get the local node name")) == 1
+    assert len(node.logged("Cannot query the CIB, leaving failures")) == 1
+    # Pacemaker becomes available and still shows the service as active.
     node.cluster("a")
     node.program("crm_node", "echo n1")
     node.program("cibadmin", f"exec /bin/cat {node.cib_file}")
-    node.program("crm_resource", f'echo "0 $*" >> {node.told_file}')
-    until(node.told)
+    node.program("crm_resource", f'echo "0 $*" >> {node.reported_file}')
+    until(node.reported)
 
 
-def test_telling_that_fails_is_tried_three_times(node: Node) -> None:
+def test_failed_report_is_attempted_three_times(node: Node) -> None:
     node.cluster("a")
-    node.program("crm_resource", f'echo "0 $*" >> {node.told_file}; echo "Transport endpoint is gone" >&2; exit 1')
+    node.program("crm_resource", f'echo "0 $*" >> {node.reported_file}; echo "Transport endpoint is gone" >&2; exit 1')
     node.start()
     child = node.child()
     node.register("a", child.pid)
     child.kill()
-    until(lambda: len(node.told()) == 3)
-    quiet(node, 2.0)
-    assert len(node.logged("telling Pacemaker failed: Transport endpoint is gone")) == 1
+    until(lambda: len(node.reported()) == 3)
+    assert_no_new_reports(node, 2.0)
+    assert len(node.logged("reporting to Pacemaker failed: Transport endpoint is gone")) == 1
     assert node.status()["reported"] == 0
     assert node.state("a") == "suppressed"
 
@@ -388,12 +388,12 @@ def test_a_crash_loop_is_left_to_pacemaker(node: Node) -> None:
         if count < 4:
             until(lambda count=count: node.status()["reported"] == count)
     until(lambda: node.state("a") == "suppressed")
-    quiet(node, 0.5)
-    assert len(node.told()) == 3
-    assert len(node.logged("a crash loop")) == 1
+    assert_no_new_reports(node, 0.5)
+    assert len(node.reported()) == 3
+    assert len(node.logged("crash loop detected")) == 1
 
 
-def test_several_that_die_together_are_told_together(node: Node) -> None:
+def test_simultaneous_exits_are_batched(node: Node) -> None:
     names = [f"s{number}" for number in range(6)]
     node.cluster(*names)
     node.start()
@@ -402,18 +402,18 @@ def test_several_that_die_together_are_told_together(node: Node) -> None:
         node.register(name, child.pid)
     for child in children:
         child.kill()
-    until(lambda: len(node.told()) == 6)
-    assert sorted(node.told()) == [f"--fail -r {name} -N n1" for name in names]
-    assert node.asked() < 6
+    until(lambda: len(node.reported()) == 6)
+    assert sorted(node.reported()) == [f"--fail -r {name} -N n1" for name in names]
+    assert node.cib_queries() < 6
 
 
-# --- what is not a record, and what is gone
+# --- invalid and missing records
 
 
-def test_what_is_no_record_is_refused_with_one_line_each(node: Node) -> None:
+def test_each_invalid_record_is_logged_once(node: Node) -> None:
     node.cluster("a")
     child = node.child()
-    node.register("a", child.pid, tell=False)
+    node.register("a", child.pid, notify=False)
     os.mkfifo(node.records / "pipe")
     (node.records / "folder").mkdir()
     (node.records / "link").symlink_to(node.records / "a")
@@ -424,18 +424,18 @@ def test_what_is_no_record_is_refused_with_one_line_each(node: Node) -> None:
         pass
     node.start()
     child.kill()
-    until(node.told)
+    until(node.reported)
     (node.records / "garbage").write_text("[]")
-    assert node.ask("watch garbage") == "ok\n"
+    assert node.request("watch garbage") == "ok\n"
     (node.records / "another").touch()
     until(lambda: node.logged("record another"))
     time.sleep(1.2)
     for text in (
         "record pipe is not a regular file",
         "record folder is not a regular file",
-        "record link is a link",
+        "record link is a symbolic link",
         "record open can be written by others (mode 0666)",
-        "record \\udcff\\udcfe has a name that is no resource's",
+        "record \\udcff\\udcfe is not named after a valid resource id",
         "record garbage is not JSON",
         "record garbage is not a JSON object",
     ):
@@ -443,42 +443,42 @@ def test_what_is_no_record_is_refused_with_one_line_each(node: Node) -> None:
     assert [each["instance"] for each in node.status()["watched"]] == ["a"]
 
 
-def test_a_vanished_folder_is_made_anew_and_nothing_is_told(node: Node) -> None:
+def test_deleted_runtime_directory_is_recreated_without_a_report(node: Node) -> None:
     node.cluster("a")
     node.start()
     child = node.child()
     node.register("a", child.pid)
     shutil.rmtree(node.run)
     child.kill()
-    until(lambda: node.ask("ping") == "pong\n", what="a new socket")
-    quiet(node, 0.5)
-    assert node.told() == []
+    until(lambda: node.request("ping") == "pong\n", what="a new socket")
+    assert_no_new_reports(node, 0.5)
+    assert node.reported() == []
     assert node.socket.stat().st_mode & 0o777 == 0o600
-    assert len(node.logged("was gone and is made anew")) == 1
-    # And it works as before.
+    assert len(node.logged("was deleted and has been recreated")) == 1
+    # Failure detection works again.
     second = node.child()
     node.register("a", second.pid)
     second.kill()
-    until(node.told)
+    until(node.reported)
 
 
-def test_a_record_that_nobody_mentioned_is_found(node: Node) -> None:
+def test_record_changes_are_found_without_a_request(node: Node) -> None:
     node.cluster("a")
     node.start()
     child = node.child()
-    node.register("a", child.pid, tell=False)
+    node.register("a", child.pid, notify=False)
     until(lambda: node.state("a") == "alive")
     (node.records / "a").unlink()
     until(lambda: node.state("a") == "unwatched")
     child.kill()
-    quiet(node, 0.5)
+    assert_no_new_reports(node, 0.5)
 
 
-# --- other providers' resources
+# --- resources watched through a pid file
 
 
 def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
-    pid_file = node.folder / "proxy.pid"
+    pid_file = node.directory / "proxy.pid"
     node.cluster("proxy", "a")
     node.start("--watch", f"proxy={pid_file}")
     assert node.status()["watched"] == []
@@ -487,9 +487,9 @@ def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
     until(lambda: node.state("proxy") == "alive")
     assert node.status()["watched"][0]["agent"] == ""
     child.kill()
-    until(node.told)
-    assert node.told() == ["--fail -r proxy -N n1"]
-    # Restarted: the next incarnation, whose planned stop Pacemaker has written down.
+    until(node.reported)
+    assert node.reported() == ["--fail -r proxy -N n1"]
+    # After a restart, a planned stop is recognised from the pending operation.
     second = node.child()
     pid_file.write_text(f"{second.pid}\n")
     until(lambda: node.state("proxy") == "alive")
@@ -498,12 +498,12 @@ def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
     second.terminate()
     until(lambda: node.state("proxy") == "suppressed")
     node.cluster("proxy", operations=STARTED + operation("stop", 22))
-    quiet(node, 3.0)
-    assert len(node.told()) == 1
+    assert_no_new_reports(node, 3.0)
+    assert len(node.reported()) == 1
 
 
-def test_a_foreign_service_that_replaces_itself_has_not_failed(node: Node) -> None:
-    pid_file = node.folder / "proxy.pid"
+def test_foreign_service_that_replaces_its_process_is_not_reported(node: Node) -> None:
+    pid_file = node.directory / "proxy.pid"
     node.cluster("proxy")
     first, second = node.child(), node.child()
     pid_file.write_text(str(first.pid))
@@ -511,67 +511,67 @@ def test_a_foreign_service_that_replaces_itself_has_not_failed(node: Node) -> No
     until(lambda: node.state("proxy") == "alive")
     pid_file.write_text(str(second.pid))
     first.terminate()
-    quiet(node, 2.0)
-    assert node.told() == []
+    assert_no_new_reports(node, 2.0)
+    assert node.reported() == []
     assert node.status()["watched"][0]["pid"] == second.pid
 
 
-# --- the program
+# --- health leases
 
 
-# --- its word for the monitors
-
-
-def vouched(node: Node, instance: str) -> bool:
-    """Whether a monitor would believe now that *instance* is well."""
-    path = node.well / instance
+def has_lease(node: Node, instance: str) -> bool:
+    """Return whether *instance* has an unexpired lease."""
+    path = node.leases / instance
     return path.exists() and float(path.read_text()) > float(Path("/proc/uptime").read_text().split()[0])
 
 
-def test_it_vouches_for_what_is_well_as_long_as_it_is(node: Node, service: Service) -> None:
+def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     node.cluster("a", "b")
     node.start("--instance", "s")
-    until(lambda: vouched(node, "s"), what="its word for itself")
+    until(lambda: has_lease(node, "s"), what="the sentinel's own lease")
     one, other = node.child(), node.child()
     node.register("a", one.pid, port=service.port)
-    node.register("b", other.pid, port=service.port, excused="true")
-    until(lambda: vouched(node, "a") and vouched(node, "b"), what="its word for both")
-    # Over several of its terms, and then not any longer.
-    end = time.monotonic() + LASTS + 2
+    node.register("b", other.pid, port=service.port, ignore_timeout="true")
+    until(lambda: has_lease(node, "a") and has_lease(node, "b"), what="both leases")
+    # The lease is renewed without a gap.
+    end = time.monotonic() + LEASE_DURATION + 2
     while time.monotonic() < end:
-        assert vouched(node, "a")
+        assert has_lease(node, "a")
         time.sleep(0.1)
     service.hangs.set()
-    until(lambda: not (node.well / "a").exists() and not (node.well / "b").exists(), what="the doubt")
-    # What is excused is no failure, and still the monitor's affair.
+    until(lambda: not (node.leases / "a").exists() and not (node.leases / "b").exists(), what="revocation")
+    # A timeout attributed to the backend revokes the lease but is not a failure.
     assert node.state("b") == "alive"
     service.hangs.clear()
-    until(lambda: vouched(node, "a") and vouched(node, "b"), what="its word again")
+    until(lambda: has_lease(node, "a") and has_lease(node, "b"), what="renewed leases")
     one.kill()
-    node.withdraw("b")
-    assert not (node.well / "b").exists()
-    until(lambda: not (node.well / "a").exists(), 1.0, "the end of its word for the dead")
-    assert vouched(node, "s")
+    node.unregister("b")
+    assert not (node.leases / "b").exists()
+    until(lambda: not (node.leases / "a").exists(), 1.0, "revocation after the exit")
+    assert has_lease(node, "s")
 
 
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
-def test_the_word_of_a_daemon_that_is_gone_or_hangs_ends(node: Node, service: Service, how: signal.Signals) -> None:
+def test_leases_expire_if_the_sentinel_dies_or_hangs(node: Node, service: Service, how: signal.Signals) -> None:
     node.cluster("a")
     daemon = node.start("--instance", "s")
     node.register("a", node.child().pid, port=service.port)
-    until(lambda: vouched(node, "a") and vouched(node, "s"))
+    until(lambda: has_lease(node, "a") and has_lease(node, "s"))
     daemon.send_signal(how)
-    until(lambda: not vouched(node, "a") and not vouched(node, "s"), LASTS + 0.5)
+    until(lambda: not has_lease(node, "a") and not has_lease(node, "s"), LEASE_DURATION + 0.5)
 
 
-def test_a_new_daemon_does_not_keep_the_last_ones_word(node: Node) -> None:
-    node.well.mkdir(parents=True)
-    (node.well / "a").write_text("999999999999\n")
+def test_startup_deletes_old_leases(node: Node) -> None:
+    node.leases.mkdir(parents=True)
+    (node.leases / "a").write_text("999999999999\n")
     node.start()
-    assert not (node.well / "a").exists()
+    assert not (node.leases / "a").exists()
 
 
-def test_the_metrics_are_there_when_asked_for(node: Node) -> None:
+# --- command line and lifecycle
+
+
+def test_metrics_are_served(node: Node) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
@@ -586,13 +586,13 @@ def test_the_metrics_are_there_when_asked_for(node: Node) -> None:
     assert b'quorate_sentinel_watched{instance="a",state="alive"} 1\n' in answer
 
 
-def test_a_port_that_is_taken_costs_the_metrics_only(node: Node) -> None:
+def test_metrics_port_in_use_is_not_fatal(node: Node) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
         node.start("--metrics", str(taken.getsockname()[1]))
-        assert node.ask("ping") == "pong\n"
-    assert node.logged("no metrics")
+        assert node.request("ping") == "pong\n"
+    assert node.logged("Metrics disabled")
 
 
 def test_a_second_daemon_leaves_the_first_alone(node: Node) -> None:
@@ -600,10 +600,10 @@ def test_a_second_daemon_leaves_the_first_alone(node: Node) -> None:
     second = node.start(wait=False)
     assert second.wait(10) == 1
     assert first.poll() is None
-    assert node.ask("ping") == "pong\n"
+    assert node.request("ping") == "pong\n"
 
 
-def test_term_is_a_clean_end_and_a_kill_leaves_nothing_in_the_way(node: Node) -> None:
+def test_sigterm_exits_cleanly_and_restart_works_after_sigkill(node: Node) -> None:
     daemon = node.start()
     assert node.socket.stat().st_mode & 0o777 == 0o600
     assert node.records.stat().st_mode & 0o777 == 0o700
@@ -615,15 +615,15 @@ def test_term_is_a_clean_end_and_a_kill_leaves_nothing_in_the_way(node: Node) ->
     killed.wait()
     assert node.socket.exists()
     node.start()
-    assert node.ask("ping") == "pong\n"
+    assert node.request("ping") == "pong\n"
 
 
 def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> None:
     def status(*options: str) -> int:
-        return main(["status", *options], unloaded, "1", run=str(node.run), path=str(node.bin))
+        return main(["status", *options], fail_on_load, "1", run_dir=str(node.run), path=str(node.bin))
 
     assert status() == 1
-    assert capsys.readouterr().err.startswith("quorate-sentinel: no sentinel answers on this node")
+    assert capsys.readouterr().err.startswith("quorate-sentinel: cannot reach the local sentinel")
     node.start()
     node.register("a", node.child().pid)
     assert status() == 0
@@ -649,18 +649,18 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
         ["daemon", "now"],
     ],
 )
-def test_a_wrong_call_is_answered_with_the_usage(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(argv, unloaded, "1", run="/nonexistent") == 2
+def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(argv, fail_on_load, "1", run_dir="/nonexistent") == 2
     assert capsys.readouterr().err == USAGE
 
 
 def test_the_options_are_read() -> None:
     options = ["--watch", "a=/run/a.pid", "--metrics", "9000", "--peer", "n2=10.0.0.2", "--watch", "b=/run/b=.pid"]
-    assert parse([*options, "--isolated", "25672,4567", "--instance", "s"]) == {
-        "foreign": {"a": "/run/a.pid", "b": "/run/b=.pid"},
-        "metrics": 9000,
+    assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s"]) == {
+        "pid_files": {"a": "/run/a.pid", "b": "/run/b=.pid"},
+        "metrics_port": 9000,
         "peers": {"n2": "10.0.0.2"},
-        "isolated": "25672,4567",
+        "isolated_ports": "25672,4567",
         "instance": "s",
     }
 

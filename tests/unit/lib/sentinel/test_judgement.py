@@ -1,517 +1,524 @@
-"""The judgement: literal cases, and every order of deaths, looks, pauses, withdrawals and answers of the cluster."""
+"""The sentinel's state machine: examples, and a model-based test of arbitrary event orders."""
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from quorate.lib.sentinel.state_machine import (
-    AGAIN,
-    AGAIN_MOST,
-    LOOP_REPORTS,
-    LOOP_SECONDS,
-    MISSES,
-    RETRY,
-    TRIES,
+    CRASH_LOOP_REPORTS,
+    CRASH_LOOP_WINDOW,
+    FAILURE_THRESHOLD,
+    REPORT_ATTEMPTS,
+    REPORT_RETRY_INTERVAL,
+    SUPPRESSED_RETRY_INTERVAL,
+    SUPPRESSED_RETRY_LIMIT,
     Incident,
-    Judgement,
+    StateMachine,
 )
 
 A = ("a", 100, 1)
 NEXT = ("a", 101, 2)
-PATIENCE = 5.0
+CHECK_TIMEOUT = 5.0
 
 
-def miss(judgement: Judgement, now: float, key: tuple[str, int, int] = A, *, silent: bool = False) -> None:
-    started = now - 1.0 if silent else now
-    judgement.looked(key, started, now, "refused", silent=silent, patience=PATIENCE)
+def fail_check(machine: StateMachine, now: float, key: tuple[str, int, int] = A, *, timed_out: bool = False) -> None:
+    started = now - 1.0 if timed_out else now
+    machine.on_check(key, started, now, "refused", timed_out=timed_out, check_timeout=CHECK_TIMEOUT)
 
 
-def good(judgement: Judgement, now: float, key: tuple[str, int, int] = A) -> None:
-    judgement.looked(key, now, now, "", silent=False, patience=PATIENCE)
+def pass_check(machine: StateMachine, now: float, key: tuple[str, int, int] = A) -> None:
+    machine.on_check(key, now, now, "", timed_out=False, check_timeout=CHECK_TIMEOUT)
 
 
-def watching() -> Judgement:
-    judgement = Judgement()
-    judgement.watch(A, 0.0)
-    return judgement
+def watching() -> StateMachine:
+    machine = StateMachine()
+    machine.watch(A, 0.0)
+    return machine
 
 
-def taken(judgement: Judgement) -> list[Incident]:
-    reports, judgement.reports = judgement.reports, []
+def take_reports(machine: StateMachine) -> list[Incident]:
+    reports, machine.reports = machine.reports, []
     return reports
 
 
-def test_a_death_is_reported_at_once_and_once() -> None:
-    judgement = watching()
-    judgement.died(A, 1.0)
-    judgement.died(A, 1.1)
-    [incident] = taken(judgement)
-    judgement.told(incident, 1.2)
-    judgement.died(A, 2.0)
+def test_exit_is_reported_immediately_and_once() -> None:
+    machine = watching()
+    machine.on_exit(A, 1.0)
+    machine.on_exit(A, 1.1)
+    [incident] = take_reports(machine)
+    machine.on_reported(incident, 1.2)
+    machine.on_exit(A, 2.0)
     for second in range(10):
-        miss(judgement, 3.0 + second)
-    assert taken(judgement) == []
-    assert judgement.state("a", 13.0) == "failed"
-    # Registered again by a monitor, it is the same incident.
-    assert not judgement.watch(A, 14.0)
-    assert judgement.state("a", 14.0) == "failed"
-    judgement.watch(NEXT, 15.0)
-    assert judgement.state("a", 15.0) == "alive"
+        fail_check(machine, 3.0 + second)
+    assert take_reports(machine) == []
+    assert machine.state("a", 13.0) == "failed"
+    # Registering the same process again does not reset its state.
+    assert not machine.watch(A, 14.0)
+    assert machine.state("a", 14.0) == "failed"
+    machine.watch(NEXT, 15.0)
+    assert machine.state("a", 15.0) == "alive"
 
 
-def test_misses_must_be_consecutive() -> None:
-    judgement = watching()
+def test_failed_checks_must_be_consecutive() -> None:
+    machine = watching()
     for second in (1, 2, 4, 5, 7, 8):
-        miss(judgement, second)
+        fail_check(machine, second)
         if second % 3 == 2:
-            good(judgement, second + 1)
-    assert taken(judgement) == []
+            pass_check(machine, second + 1)
+    assert take_reports(machine) == []
     for second in (10, 11):
-        miss(judgement, second)
-        assert judgement.state("a", second) == "suspect"
-    miss(judgement, 12)
-    assert len(taken(judgement)) == 1
+        fail_check(machine, second)
+        assert machine.state("a", second) == "suspect"
+    fail_check(machine, 12)
+    assert len(take_reports(machine)) == 1
 
 
-def test_silence_needs_the_agents_own_patience() -> None:
-    judgement = watching()
+def test_timeout_counts_only_after_the_full_check_timeout() -> None:
+    machine = watching()
     for second in range(2, 20):
-        miss(judgement, second, silent=True)
-        assert judgement.state("a", second) == "suspect"
-    # One that answers after 1.4 s each time would look just so.
-    assert taken(judgement) == []
-    judgement.looked(A, 20, 24.9, "silent", silent=True, patience=PATIENCE)
-    assert taken(judgement) == []
-    judgement.looked(A, 30, 35, "silent", silent=True, patience=PATIENCE)
-    assert len(taken(judgement)) == 1
+        fail_check(machine, second, timed_out=True)
+        assert machine.state("a", second) == "suspect"
+    # A service that always takes 1.4 s would produce the same results.
+    assert take_reports(machine) == []
+    machine.on_check(A, 20, 24.9, "timeout", timed_out=True, check_timeout=CHECK_TIMEOUT)
+    assert take_reports(machine) == []
+    machine.on_check(A, 30, 35, "timeout", timed_out=True, check_timeout=CHECK_TIMEOUT)
+    assert len(take_reports(machine)) == 1
 
 
-def test_silence_is_none_of_the_misses_that_are_counted() -> None:
-    judgement = watching()
-    miss(judgement, 1)
-    miss(judgement, 2)
-    miss(judgement, 4, silent=True)
-    assert taken(judgement) == []
-    miss(judgement, 5)
-    assert len(taken(judgement)) == 1
+def test_short_timeouts_do_not_count_towards_the_threshold() -> None:
+    machine = watching()
+    fail_check(machine, 1)
+    fail_check(machine, 2)
+    fail_check(machine, 4, timed_out=True)
+    assert take_reports(machine) == []
+    fail_check(machine, 5)
+    assert len(take_reports(machine)) == 1
 
 
-def test_lateness_forgets_misses_and_what_was_under_way() -> None:
-    judgement = watching()
-    miss(judgement, 1)
-    miss(judgement, 2)
-    judgement.late(5.0)
-    judgement.looked(A, 2.9, 5.1, "silent", silent=True, patience=1)
-    assert judgement.state("a", 5.1) == "alive"
-    miss(judgement, 6)
-    miss(judgement, 7)
-    assert taken(judgement) == []
-    miss(judgement, 8)
-    [incident] = taken(judgement)
-    # What was decided but not told yet goes too.
-    judgement.late(9.0)
-    assert incident.over
-    assert judgement.state("a", 9.0) == "alive"
+def test_stall_discards_failed_and_running_checks() -> None:
+    machine = watching()
+    fail_check(machine, 1)
+    fail_check(machine, 2)
+    machine.on_stall(5.0)
+    machine.on_check(A, 2.9, 5.1, "timeout", timed_out=True, check_timeout=1)
+    assert machine.state("a", 5.1) == "alive"
+    fail_check(machine, 6)
+    fail_check(machine, 7)
+    assert take_reports(machine) == []
+    fail_check(machine, 8)
+    [incident] = take_reports(machine)
+    # A stall also cancels an incident that has not been reported yet.
+    machine.on_stall(9.0)
+    assert incident.cancelled
+    assert machine.state("a", 9.0) == "alive"
 
 
-def test_two_threads_notice_one_pause() -> None:
-    judgement = watching()
+def test_stall_detected_by_two_threads_counts_once() -> None:
+    machine = watching()
     for now in (5.0, 5.1, 9.0):
-        judgement.late(now)
-    assert judgement.late_count == 2
+        machine.on_stall(now)
+    assert machine.stall_count == 2
 
 
-def test_lateness_forgets_no_death() -> None:
-    judgement = watching()
-    judgement.died(A, 1.0)
-    judgement.late(1.1)
-    [incident] = taken(judgement)
-    assert not incident.over
+def test_stall_does_not_cancel_an_exit() -> None:
+    machine = watching()
+    machine.on_exit(A, 1.0)
+    machine.on_stall(1.1)
+    [incident] = take_reports(machine)
+    assert not incident.cancelled
 
 
-def test_a_withdrawn_one_is_over_wherever_it_is() -> None:
-    judgement = watching()
-    judgement.died(A, 1.0)
-    [incident] = taken(judgement)
-    judgement.forget("a")
-    assert incident.over
-    assert judgement.state("a", 1.0) == "unwatched"
-    judgement.died(A, 1.1)
-    miss(judgement, 1.2)
-    judgement.dropped(incident)
-    judgement.tick(9.0)
-    assert taken(judgement) == []
+def test_unregistering_cancels_the_incident() -> None:
+    machine = watching()
+    machine.on_exit(A, 1.0)
+    [incident] = take_reports(machine)
+    machine.forget("a")
+    assert incident.cancelled
+    assert machine.state("a", 1.0) == "unwatched"
+    machine.on_exit(A, 1.1)
+    fail_check(machine, 1.2)
+    machine.on_cancelled(incident)
+    machine.tick(9.0)
+    assert take_reports(machine) == []
 
 
-def test_a_queued_incident_is_not_the_next_incarnations() -> None:
-    judgement = watching()
-    judgement.died(A, 1.0)
-    [incident] = taken(judgement)
-    judgement.watch(NEXT, 1.5)
-    assert incident.over
-    # Told all the same, it was in flight: that is said of the old one.
-    judgement.told(incident, 1.6)
-    assert judgement.state("a", 1.6) == "alive"
-    judgement.died(A, 2.0)
-    assert taken(judgement) == []
+def test_queued_incident_does_not_affect_the_next_process() -> None:
+    machine = watching()
+    machine.on_exit(A, 1.0)
+    [incident] = take_reports(machine)
+    machine.watch(NEXT, 1.5)
+    assert incident.cancelled
+    # A report that was already in flight applies to the old process.
+    machine.on_reported(incident, 1.6)
+    assert machine.state("a", 1.6) == "alive"
+    machine.on_exit(A, 2.0)
+    assert take_reports(machine) == []
 
 
-def test_a_good_look_takes_back_what_was_not_told() -> None:
-    judgement = watching()
+def test_successful_check_cancels_an_unreported_incident() -> None:
+    machine = watching()
     for second in (1, 2, 3):
-        miss(judgement, second)
-    [incident] = taken(judgement)
-    good(judgement, 4)
-    assert incident.over
-    assert judgement.state("a", 4) == "alive"
-    # And nothing new is handed over before that one came back.
+        fail_check(machine, second)
+    [incident] = take_reports(machine)
+    pass_check(machine, 4)
+    assert incident.cancelled
+    assert machine.state("a", 4) == "alive"
+    # No new incident is submitted until the reporter returns the cancelled one.
     for second in (5, 6, 7):
-        miss(judgement, second)
-    assert taken(judgement) == []
-    judgement.dropped(incident)
-    miss(judgement, 8)
-    assert len(taken(judgement)) == 1
+        fail_check(machine, second)
+    assert take_reports(machine) == []
+    machine.on_cancelled(incident)
+    fail_check(machine, 8)
+    assert len(take_reports(machine)) == 1
 
 
-def test_a_death_stands_even_if_the_teller_has_one_that_was_taken_back() -> None:
-    for found_over in (True, False):
-        judgement = watching()
+def test_exit_reopens_a_cancelled_incident_in_flight() -> None:
+    for skipped in (True, False):
+        machine = watching()
         for second in (1, 2, 3):
-            miss(judgement, second)
-        [incident] = taken(judgement)
-        good(judgement, 4)
-        if found_over:
-            # It was seen over, and stood again before that was heard.
-            judgement.died(A, 5.0)
-            judgement.dropped(incident)
-            assert taken(judgement) == [incident]
+            fail_check(machine, second)
+        [incident] = take_reports(machine)
+        pass_check(machine, 4)
+        if skipped:
+            # The reporter skipped it, and the process exited before that outcome arrived.
+            machine.on_exit(A, 5.0)
+            machine.on_cancelled(incident)
+            assert take_reports(machine) == [incident]
         else:
-            judgement.died(A, 5.0)
-            assert not incident.over
-            judgement.told(incident, 5.1)
-            assert taken(judgement) == []
+            machine.on_exit(A, 5.0)
+            assert not incident.cancelled
+            machine.on_reported(incident, 5.1)
+            assert take_reports(machine) == []
 
 
-def test_withheld_is_asked_again_for_half_a_minute() -> None:
-    judgement = watching()
-    judgement.died(A, 0.0)
-    [incident] = taken(judgement)
-    now, asked = 0.0, 1
+def test_suppressed_report_is_retried_until_the_limit() -> None:
+    machine = watching()
+    machine.on_exit(A, 0.0)
+    [incident] = take_reports(machine)
+    now, attempts = 0.0, 1
     while now < 60:
-        judgement.withheld(incident, now, again=True)
-        assert judgement.state("a", now) == "suppressed"
-        now += AGAIN
-        judgement.tick(now)
-        if not taken(judgement):
+        machine.on_suppressed(incident, now, retry=True)
+        assert machine.state("a", now) == "suppressed"
+        now += SUPPRESSED_RETRY_INTERVAL
+        machine.tick(now)
+        if not take_reports(machine):
             break
-        asked += 1
-    assert now == AGAIN_MOST + AGAIN
-    judgement.tick(1000.0)
-    assert taken(judgement) == []
-    assert judgement.state("a", 1000.0) == "suppressed"
+        attempts += 1
+    assert now == SUPPRESSED_RETRY_LIMIT + SUPPRESSED_RETRY_INTERVAL
+    machine.tick(1000.0)
+    assert take_reports(machine) == []
+    assert machine.state("a", 1000.0) == "suppressed"
 
 
-def test_withheld_for_good_is_not_asked_again_but_a_death_is() -> None:
-    judgement = watching()
+def test_permanent_veto_lasts_until_the_process_exits() -> None:
+    machine = watching()
     for second in (1, 2, 3):
-        miss(judgement, second)
-    [incident] = taken(judgement)
-    judgement.withheld(incident, 3.1, again=False)
-    judgement.tick(10)
+        fail_check(machine, second)
+    [incident] = take_reports(machine)
+    machine.on_suppressed(incident, 3.1, retry=False)
+    machine.tick(10)
     for second in (11, 12, 13, 14):
-        miss(judgement, second)
-    assert taken(judgement) == []
-    judgement.died(A, 15)
-    assert len(taken(judgement)) == 1
+        fail_check(machine, second)
+    assert take_reports(machine) == []
+    machine.on_exit(A, 15)
+    assert len(take_reports(machine)) == 1
 
 
-def test_telling_that_fails_is_tried_so_often() -> None:
-    judgement = watching()
-    judgement.died(A, 0.0)
+def test_report_attempts_are_limited() -> None:
+    machine = watching()
+    machine.on_exit(A, 0.0)
     now = 0.0
-    for _ in range(TRIES):
-        [incident] = taken(judgement)
-        judgement.untold(incident, now)
-        now += RETRY
-        judgement.tick(now)
-    assert taken(judgement) == []
-    assert judgement.counts == {}
+    for _ in range(REPORT_ATTEMPTS):
+        [incident] = take_reports(machine)
+        machine.on_report_failed(incident, now)
+        now += REPORT_RETRY_INTERVAL
+        machine.tick(now)
+    assert take_reports(machine) == []
+    assert machine.counts == {}
 
 
-def test_a_crash_loop_is_held_until_it_is_quiet() -> None:
-    judgement = Judgement()
+def test_crash_loop_suppresses_reports_until_it_ends() -> None:
+    machine = StateMachine()
     now = 0.0
-    for pid in range(LOOP_REPORTS):
+    for pid in range(CRASH_LOOP_REPORTS):
         key = ("a", 200 + pid, 1)
-        judgement.watch(key, now)
-        judgement.died(key, now + 1)
-        [incident] = taken(judgement)
-        judgement.told(incident, now + 1)
-        # Withdrawn between: the loop is the instance's, not the incarnation's.
-        judgement.forget("a")
+        machine.watch(key, now)
+        machine.on_exit(key, now + 1)
+        [incident] = take_reports(machine)
+        machine.on_reported(incident, now + 1)
+        # Crash loops are tracked per instance, across registrations.
+        machine.forget("a")
         now += 10
     for pid in range(3):
         key = ("a", 300 + pid, 1)
-        judgement.watch(key, now)
-        judgement.died(key, now + 1)
-        assert taken(judgement) == []
-        assert judgement.state("a", now + 1) == "suppressed"
-        now += LOOP_SECONDS - 10
-    assert len(judgement.notices) == 1
-    last = now - (LOOP_SECONDS - 10) + 1
-    judgement.watch(A, now)
-    assert judgement.state("a", now) == "suppressed"
-    judgement.tick(last + LOOP_SECONDS)
-    assert judgement.state("a", last + LOOP_SECONDS) == "alive"
-    judgement.died(A, last + LOOP_SECONDS + 1)
-    assert len(taken(judgement)) == 1
+        machine.watch(key, now)
+        machine.on_exit(key, now + 1)
+        assert take_reports(machine) == []
+        assert machine.state("a", now + 1) == "suppressed"
+        now += CRASH_LOOP_WINDOW - 10
+    assert len(machine.notices) == 1
+    last = now - (CRASH_LOOP_WINDOW - 10) + 1
+    machine.watch(A, now)
+    assert machine.state("a", now) == "suppressed"
+    machine.tick(last + CRASH_LOOP_WINDOW)
+    assert machine.state("a", last + CRASH_LOOP_WINDOW) == "alive"
+    machine.on_exit(A, last + CRASH_LOOP_WINDOW + 1)
+    assert len(take_reports(machine)) == 1
 
 
-def test_reports_that_are_far_apart_are_no_loop() -> None:
-    judgement = Judgement()
+def test_infrequent_failures_are_not_a_crash_loop() -> None:
+    machine = StateMachine()
     for number in range(10):
         key = ("a", 200 + number, 1)
-        now = number * (LOOP_SECONDS / 2)
-        judgement.watch(key, now)
-        judgement.died(key, now)
-        [incident] = taken(judgement)
-        judgement.told(incident, now)
+        now = number * (CRASH_LOOP_WINDOW / 2)
+        machine.watch(key, now)
+        machine.on_exit(key, now)
+        [incident] = take_reports(machine)
+        machine.on_reported(incident, now)
 
 
-class Orders(RuleBasedStateMachine):
-    """Two instances and a teller that takes its time: anything may happen between its last look at an incident and the
-    end of the cluster's command, and again until its outcome is heard of.
+class Interleavings(RuleBasedStateMachine):
+    """Two instances and an asynchronous reporter.
 
-    What may be told is computed here by other means: from the list of all that happened to the incarnation.
+    Any event can occur while a report runs and before its outcome is delivered. The model decides independently, from
+    each process's history, whether a report is justified.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self.judgement = Judgement()
+        self.machine = StateMachine()
         self.now = 1000.0
         self.pid = 1
         self.live: dict[str, tuple[str, int, int]] = {}
         self.dead: set[tuple[str, int, int]] = set()
-        # Since the last good look or lateness: (length, silent) of the looks that count.
-        self.looks: dict[tuple[str, int, int], list[tuple[float, bool]]] = {}
+        # (duration, timed out) of the failed checks since the last success or stall.
+        self.checks: dict[tuple[str, int, int], list[tuple[float, bool]]] = {}
         self.counts_from: dict[tuple[str, int, int], float] = {}
-        self.late_at = 0.0
+        self.stalled_at = 0.0
         self.queued: list[Incident] = []
         self.committed: list[Incident] = []
         self.outcomes: list[tuple[str, Incident]] = []
-        self.seen: list[Incident] = []
-        self.heard: set[tuple[str, int, int]] = set()
-        self.told: list[tuple[str, int, int]] = []
-        self.told_at: dict[str, list[float]] = {"a": [], "b": []}
+        self.known: list[Incident] = []
+        self.acknowledged: set[tuple[str, int, int]] = set()
+        self.reported: list[tuple[str, int, int]] = []
+        self.reported_at: dict[str, list[float]] = {"a": [], "b": []}
 
         for name in ("a", "b"):
             self.start(name)
 
-    # Most of it happens to one: two are there to show that they do not touch each other.
+    # Most events go to one instance. The second shows that instances are independent.
     names = st.sampled_from(["a", "a", "a", "b"])
-    outcomes = st.sampled_from(["told", "told", "withheld", "withheld for good", "failed"])
+    outcomes = st.sampled_from(["reported", "reported", "suppressed", "suppressed permanently", "failed"])
 
     def collect(self) -> None:
-        for incident in taken(self.judgement):
-            # Never handed over twice at a time.
-            assert incident not in self.under_way()
-            if incident not in self.seen:
-                self.seen.append(incident)
-                recent = [moment for moment in self.told_at[incident.key[0]] if self.now - moment <= LOOP_SECONDS]
-                assert len(recent) < LOOP_REPORTS, "reported in a crash loop"
+        for incident in take_reports(self.machine):
+            # An incident is never in flight twice.
+            assert incident not in self.in_flight()
+            if incident not in self.known:
+                self.known.append(incident)
+                recent = [
+                    moment for moment in self.reported_at[incident.key[0]] if self.now - moment <= CRASH_LOOP_WINDOW
+                ]
+                assert len(recent) < CRASH_LOOP_REPORTS, "reported in a crash loop"
             self.queued.append(incident)
 
-    def under_way(self) -> list[Incident]:
+    def in_flight(self) -> list[Incident]:
         return self.queued + self.committed + [incident for _, incident in self.outcomes]
 
-    def reason(self, key: tuple[str, int, int]) -> bool:
-        """Whether there is one: a death, or enough looks in a row."""
-        looks = self.looks[key]
-        hard = sum(not silent for _, silent in looks)
-        silence = any(silent and length >= PATIENCE for length, silent in looks)
-        return key in self.dead or hard >= MISSES or silence
+    def has_failed(self, key: tuple[str, int, int]) -> bool:
+        """Return whether a report is justified by an exit, repeated errors or a hang."""
+        checks = self.checks[key]
+        errors = sum(not timed_out for _, timed_out in checks)
+        hung = any(timed_out and length >= CHECK_TIMEOUT for length, timed_out in checks)
+        return key in self.dead or errors >= FAILURE_THRESHOLD or hung
 
     @rule(name=names)
     def start(self, name: str) -> None:
         self.pid += 1
         key = (name, self.pid, self.pid)
-        self.judgement.watch(key, self.now)
+        self.machine.watch(key, self.now)
         self.live[name] = key
-        self.looks[key] = []
+        self.checks[key] = []
         self.counts_from[key] = self.now
 
     @rule(name=names)
     def register_again(self, name: str) -> None:
         if name in self.live:
-            assert not self.judgement.watch(self.live[name], self.now)
+            assert not self.machine.watch(self.live[name], self.now)
 
     @rule(name=names)
     def stop(self, name: str) -> None:
-        self.judgement.forget(name)
+        self.machine.forget(name)
         self.live.pop(name, None)
 
     @rule(name=names)
     def die(self, name: str) -> None:
         if name in self.live:
             self.dead.add(self.live[name])
-            self.judgement.died(self.live[name], self.now)
+            self.machine.on_exit(self.live[name], self.now)
             self.collect()
 
     @rule(name=names, past=st.integers(0, 3))
-    def an_old_one_dies(self, name: str, past: int) -> None:
-        self.judgement.died((name, self.pid - past - 100, 0), self.now)
+    def previous_process_exits(self, name: str, past: int) -> None:
+        self.machine.on_exit((name, self.pid - past - 100, 0), self.now)
         self.collect()
 
-    @rule(name=names, bad=st.sampled_from(["", "hard", "silent"]), length=st.sampled_from([0.0, 1.0, 3.0, 5.0]))
-    def look(self, name: str, bad: str, length: float) -> None:
+    @rule(name=names, bad=st.sampled_from(["", "error", "timeout"]), length=st.sampled_from([0.0, 1.0, 3.0, 5.0]))
+    def check(self, name: str, bad: str, length: float) -> None:
         if name not in self.live:
             return
         key, began = self.live[name], self.now - length
-        self.judgement.looked(key, began, self.now, bad, silent=bad == "silent", patience=PATIENCE)
-        if began >= self.counts_from[key] and began > self.late_at:
+        self.machine.on_check(key, began, self.now, bad, timed_out=bad == "timeout", check_timeout=CHECK_TIMEOUT)
+        if began >= self.counts_from[key] and began > self.stalled_at:
             if bad:
-                self.looks[key].append((length, bad == "silent"))
+                self.checks[key].append((length, bad == "timeout"))
             else:
-                self.looks[key].clear()
+                self.checks[key].clear()
         self.collect()
 
-    @rule(name=names, silences=st.lists(st.booleans(), min_size=2, max_size=8))
-    def looks_in_a_row(self, name: str, silences: list[bool]) -> None:
-        for silent in silences:
+    @rule(name=names, timeouts=st.lists(st.booleans(), min_size=2, max_size=8))
+    def consecutive_failures(self, name: str, timeouts: list[bool]) -> None:
+        for timed_out in timeouts:
             self.pass_time(1.0)
-            if silent:
+            if timed_out:
                 self.pass_time(5.0)
-            self.look(name, "silent" if silent else "hard", 5.0 if silent else 0.9)
+            self.check(name, "timeout" if timed_out else "error", 5.0 if timed_out else 0.9)
 
-    @rule(name=names, silent=st.booleans())
-    def fail_for_long(self, name: str, silent: bool) -> None:
-        self.looks_in_a_row(name, [silent] * 8)
+    @rule(name=names, timed_out=st.booleans())
+    def fail_for_long(self, name: str, timed_out: bool) -> None:
+        self.consecutive_failures(name, [timed_out] * 8)
 
     @rule(name=names)
     def fail_just_too_short(self, name: str) -> None:
-        self.look(name, "", 0.0)
-        self.looks_in_a_row(name, [False, False])
+        self.check(name, "", 0.0)
+        self.consecutive_failures(name, [False, False])
 
     @rule(name=names)
-    def silent_twice_and_not_asked_between(self, name: str) -> None:
-        self.look(name, "", 0.0)
+    def two_short_timeouts(self, name: str) -> None:
+        self.check(name, "", 0.0)
         self.pass_time(2.0)
-        self.look(name, "silent", 1.0)
+        self.check(name, "timeout", 1.0)
         self.pass_time(5.0)
-        self.look(name, "silent", 1.0)
+        self.check(name, "timeout", 1.0)
 
     @rule(name=names, meanwhile=st.booleans())
     def recover_and_fail(self, name: str, meanwhile: bool) -> None:
         self.fail_for_long(name, False)
-        self.look(name, "", 0.0)
+        self.check(name, "", 0.0)
         if meanwhile:
-            self.teller_looks_and_begins()
+            self.reporter_begins()
         self.die(name)
 
     @rule(name=names, outcome=outcomes)
-    def recover_and_fail_while_it_is_told(self, name: str, outcome: str) -> None:
+    def recover_and_fail_during_report(self, name: str, outcome: str) -> None:
         self.fail_for_long(name, False)
-        self.teller_looks_and_begins()
-        self.look(name, "", 0.0)
-        self.teller_ends(outcome)
+        self.reporter_begins()
+        self.check(name, "", 0.0)
+        self.reporter_finishes(outcome)
         self.fail_for_long(name, False)
-        self.teller_looks_and_begins()
+        self.reporter_begins()
 
     @rule(outcome=outcomes)
-    def teller_does_all(self, outcome: str) -> None:
+    def reporter_drains_queue(self, outcome: str) -> None:
         for _ in range(len(self.queued)):
-            self.teller_looks_and_begins()
+            self.reporter_begins()
         while self.committed:
-            self.teller_ends(outcome)
+            self.reporter_finishes(outcome)
         while self.outcomes:
-            self.outcome_is_heard()
+            self.deliver_outcome()
 
     @rule(name=names)
     def crash(self, name: str) -> None:
         self.start(name)
         self.die(name)
-        self.teller_does_all("told")
+        self.reporter_drains_queue("reported")
 
     @rule(seconds=st.sampled_from([0.5, 1.0, 2.0, 5.0, 31.0, 121.0]))
     def pass_time(self, seconds: float) -> None:
         self.now += seconds
-        self.judgement.tick(self.now)
+        self.machine.tick(self.now)
         self.collect()
 
     @rule()
-    def late(self) -> None:
-        self.judgement.late(self.now)
-        self.late_at = self.now
-        for looks in self.looks.values():
-            looks.clear()
+    def on_stall(self) -> None:
+        self.machine.on_stall(self.now)
+        self.stalled_at = self.now
+        for checks in self.checks.values():
+            checks.clear()
 
     @rule()
-    def teller_looks_and_begins(self) -> None:
+    def reporter_begins(self) -> None:
         if not self.queued or self.committed:
             return
         incident = self.queued.pop(0)
-        if incident.over:
-            self.outcomes.append(("dropped", incident))
+        if incident.cancelled:
+            self.outcomes.append(("cancelled", incident))
             return
-        # This is the moment that counts: from here it cannot be called back.
-        assert self.live.get(incident.key[0]) == incident.key, "told of one that is withdrawn or replaced"
-        assert incident.key not in self.told, "told twice"
-        assert self.reason(incident.key), "told without a reason"
+        # The report cannot be cancelled after this point, so the invariants must hold here.
+        assert self.live.get(incident.key[0]) == incident.key, "reported an unregistered or replaced process"
+        assert incident.key not in self.reported, "reported twice"
+        assert self.has_failed(incident.key), "reported without a reason"
         self.committed.append(incident)
 
     @rule(outcome=outcomes)
-    def teller_ends(self, outcome: str) -> None:
+    def reporter_finishes(self, outcome: str) -> None:
         for incident in self.committed:
-            if outcome == "told":
-                self.told.append(incident.key)
+            if outcome == "reported":
+                self.reported.append(incident.key)
             self.outcomes.append((outcome, incident))
         self.committed.clear()
 
     @rule()
-    def outcome_is_heard(self) -> None:
+    def deliver_outcome(self) -> None:
         if not self.outcomes:
             return
         outcome, incident = self.outcomes.pop(0)
-        if outcome == "told":
-            self.told_at[incident.key[0]].append(self.now)
-            self.heard.add(incident.key)
-            self.judgement.told(incident, self.now)
+        if outcome == "reported":
+            self.reported_at[incident.key[0]].append(self.now)
+            self.acknowledged.add(incident.key)
+            self.machine.on_reported(incident, self.now)
         elif outcome == "failed":
-            self.judgement.untold(incident, self.now)
-        elif outcome == "dropped":
-            self.judgement.dropped(incident)
+            self.machine.on_report_failed(incident, self.now)
+        elif outcome == "cancelled":
+            self.machine.on_cancelled(incident)
         else:
-            self.judgement.withheld(incident, self.now, again=outcome == "withheld")
+            self.machine.on_suppressed(incident, self.now, retry=outcome == "suppressed")
         self.collect()
 
     @invariant()
-    def each_incarnation_is_told_once(self) -> None:
-        assert len(set(self.told)) == len(self.told)
+    def each_process_is_reported_once(self) -> None:
+        assert len(set(self.reported)) == len(self.reported)
 
     @invariant()
-    def states_are_what_they_say(self) -> None:
+    def states_match_the_model(self) -> None:
         for name in ("a", "b"):
-            state = self.judgement.state(name, self.now)
+            state = self.machine.state(name, self.now)
             key = self.live.get(name)
             assert (state == "unwatched") == (key is None)
-            if key is not None and key in self.heard:
+            if key is not None and key in self.acknowledged:
                 assert state == "failed"
             if key is not None and state in ("alive", "suspect"):
                 assert key not in self.dead
             if state == "suspect" and key is not None:
-                assert self.looks[key]
+                assert self.checks[key]
 
     @invariant()
-    def what_is_dead_is_dealt_with(self) -> None:
-        """Nothing is lost: a dead one is told, on its way, waiting to be asked about again, or left on purpose."""
+    def no_exit_is_lost(self) -> None:
+        """Every exit is reported, in flight, awaiting a retry, or deliberately left to the monitors."""
         for key in self.live.values():
-            if key in self.dead and key not in self.told:
-                subject = self.judgement.subjects[key[0]]
-                under_way = any(each.key == key and not each.over for each in self.under_way())
-                assert under_way or subject.left or (subject.incident is not None and subject.incident.again > 0)
+            if key in self.dead and key not in self.reported:
+                tracked = self.machine.instances[key[0]]
+                in_flight = any(each.key == key and not each.cancelled for each in self.in_flight())
+                assert (
+                    in_flight
+                    or tracked.left_to_monitors
+                    or (tracked.incident is not None and tracked.incident.retry_at > 0)
+                )
 
 
-Orders.TestCase.settings = settings(max_examples=400, stateful_step_count=60)
-TestOrders = Orders.TestCase
+Interleavings.TestCase.settings = settings(max_examples=400, stateful_step_count=60)
+TestInterleavings = pytest.mark.slow(Interleavings.TestCase)

@@ -1,4 +1,4 @@
-"""One look at one instance, and the rounds of them."""
+"""The sentinel's health checks and their scheduling."""
 
 from __future__ import annotations
 
@@ -11,252 +11,265 @@ import pytest
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.sentinel import check_scheduler as module
-from quorate.lib.sentinel.check_scheduler import Rounds
-from quorate.lib.sentinel.health_checks import PATIENCE, Look, Looker
-from quorate.lib.sentinel.records import Watched
+from quorate.lib.sentinel import check_scheduler
+from quorate.lib.sentinel.check_scheduler import CheckScheduler
+from quorate.lib.sentinel.health_checks import DEFAULT_CHECK_TIMEOUT, CheckResult, HealthChecker
+from quorate.lib.sentinel.records import WatchRecord
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeHost, FakeProcess
 from tests.support.sentinel_node import until
 
-Glance = Callable[["Asked", Deadline], str]
+Check = Callable[["StubAgent", Deadline], str]
 
 
-class Asked(Daemon):
-    """An agent whose glance is the test's."""
+class StubAgent(Daemon):
+    """An agent whose sentinel check is supplied by the test."""
 
-    name = "asked"
+    name = "stub"
     parameters = (
         Parameter("port", "integer", "80", shortdesc="Port"),
-        Parameter("check_timeout", "time", "7s", shortdesc="Patience"),
+        Parameter("check_timeout", "time", "7s", shortdesc="Health check timeout"),
         Parameter("required", required=True, shortdesc="Required"),
     )
-    does: Glance
+    check: Check
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        return type(self).does(self, deadline)
+        return type(self).check(self, deadline)
 
 
-def asked(does: Glance) -> type[Asked]:
-    return type("Asked", (Asked,), {"does": does})
+def stub_agent(check: Check) -> type[StubAgent]:
+    return type("StubAgent", (StubAgent,), {"does": check})
 
 
-def looker(
+def checker(
     host: FakeHost, process: FakeProcess, agent: type[Agent], log: RecordingLog | None = None, **parameters: str
-) -> Looker:
-    watched = Watched("a", "asked", process.pid, process.start, parameters)
-    return Looker(host, log or RecordingLog(), lambda name: {"asked": agent}[name], watched)
+) -> HealthChecker:
+    watched = WatchRecord("a", "stub", process.pid, process.start, parameters)
+    return HealthChecker(host, log or RecordingLog(), lambda name: {"stub": agent}[name], watched)
 
 
-def one(look: Look | None) -> Look:
-    assert look is not None
-    return look
+def not_none(result: CheckResult | None) -> CheckResult:
+    assert result is not None
+    return result
 
 
-def test_a_good_look() -> None:
+def test_successful_check() -> None:
     host = FakeHost()
     process = host.add("keystone")
-    look = one(looker(host, process, asked(lambda agent, deadline: "")).look(1.0))
-    assert (look.key, look.seen, look.gone, look.silent) == (("a", process.pid, process.start), "", False, False)
-    assert look.patience == 7.0
+    result = not_none(checker(host, process, stub_agent(lambda agent, deadline: "")).check(1.0))
+    assert (result.key, result.detail, result.gone, result.timed_out) == (
+        ("a", process.pid, process.start),
+        "",
+        False,
+        False,
+    )
+    assert result.check_timeout == 7.0
 
 
-def test_the_agent_is_made_once_of_what_was_recorded() -> None:
+def test_agent_is_created_once_from_the_record() -> None:
     host = FakeHost()
-    made: list[Asked] = []
+    agents: list[StubAgent] = []
     deadlines: list[tuple[Deadline, Deadline]] = []
 
-    def glance(agent: Asked, deadline: Deadline) -> str:
-        made.append(agent)
+    def check(agent: StubAgent, deadline: Deadline) -> str:
+        agents.append(agent)
         deadlines.append((deadline, agent.deadline))
         return f"port {agent.params.number('port')} of {agent.context.instance}"
 
-    each = looker(host, host.add("x"), asked(glance), port="5000", check_timeout="3s")
+    runner = checker(host, host.add("x"), stub_agent(check), port="5000", check_timeout="3s")
     for _ in range(3):
-        look = one(each.look(1.0))
-        assert (look.seen, look.silent, look.patience) == ("port 5000 of a", False, 3.0)
+        result = not_none(runner.check(1.0))
+        assert (result.detail, result.timed_out, result.check_timeout) == ("port 5000 of a", False, 3.0)
         host.clock.sleep(100)
-    assert len(set(map(id, made))) == 1
-    # Each time with a deadline of its own, not with that of an action that ended long ago.
+    assert len(set(map(id, agents))) == 1
+    # Each check replaces the agent's expired deadline.
     assert all(given is own for given, own in deadlines)
     assert len({given.end for given, _ in deadlines}) == 3
 
 
-def test_what_took_the_whole_deadline_was_silence() -> None:
+def test_failure_at_the_deadline_is_a_timeout() -> None:
     host = FakeHost()
 
-    def glance(agent: Asked, deadline: Deadline) -> str:
+    def check(agent: StubAgent, deadline: Deadline) -> str:
         host.clock.sleep(deadline.remaining())
         return "did not answer"
 
-    look = one(looker(host, host.add("x"), asked(glance)).look(1.0))
-    assert (look.seen, look.silent, look.took) == ("did not answer", True, pytest.approx(1.0))
+    result = not_none(checker(host, host.add("x"), stub_agent(check)).check(1.0))
+    assert (result.detail, result.timed_out, result.duration) == ("did not answer", True, pytest.approx(1.0))
 
 
 @pytest.mark.parametrize("state", ["T", "t"])
-def test_a_held_process_is_not_asked(state: str) -> None:
+def test_suspended_process_fails_without_a_request(state: str) -> None:
     host = FakeHost()
     process = host.add("keystone")
     process.state = state
-    look = one(looker(host, process, asked(lambda agent, deadline: pytest.fail("asked"))).look(1.0))
-    assert look.seen == f"keystone (pid {process.pid}) is held stopped by a signal"
-    assert not look.gone
+    result = not_none(
+        checker(host, process, stub_agent(lambda agent, deadline: pytest.fail("unexpected check"))).check(1.0)
+    )
+    assert result.detail == f"keystone (pid {process.pid}) is suspended by SIGSTOP or a debugger"
+    assert not result.gone
 
 
-def test_a_process_that_is_gone_or_anothers_is_gone() -> None:
+def test_exited_or_replaced_process_is_gone() -> None:
     for change in ("gone", "zombie", "reused"):
         host = FakeHost()
         process = host.add("keystone")
-        each = looker(host, process, asked(lambda agent, deadline: pytest.fail("asked")))
+        runner = checker(host, process, stub_agent(lambda agent, deadline: pytest.fail("unexpected check")))
         if change == "gone":
             process.end(0)
         elif change == "zombie":
             process.state = "Z"
         else:
             process.start += 1
-        assert one(each.look(1.0)).gone
+        assert not_none(runner.check(1.0)).gone
 
 
-def test_an_error_in_the_look_is_said_once_and_is_nothing() -> None:
+def test_exception_is_logged_once_and_gives_no_result() -> None:
     host, log = FakeHost(), RecordingLog()
 
-    def glance(agent: Asked, deadline: Deadline) -> str:
+    def check(agent: StubAgent, deadline: Deadline) -> str:
         raise ZeroDivisionError("oh")
 
-    each = looker(host, host.add("x"), asked(glance), log)
-    assert [each.look(1.0) for _ in range(3)] == [None] * 3
+    runner = checker(host, host.add("x"), stub_agent(check), log)
+    assert [runner.check(1.0) for _ in range(3)] == [None] * 3
     [line] = log.lines
-    assert line.startswith("ERROR: a: cannot be looked at, only its process is watched: ZeroDivisionError: oh (")
+    assert line.startswith("ERROR: a: cannot run health checks, watching only the process: ZeroDivisionError: oh (")
 
 
-def test_an_agent_that_is_not_there_is_said_once() -> None:
+def test_unknown_agent_is_logged_once() -> None:
     host, log = FakeHost(), RecordingLog()
     process = host.add("x")
-    each = Looker(host, log, lambda name: {}[name], Watched("a", "none", process.pid, process.start, {}))
-    assert [each.look(1.0) for _ in range(2)] == [None, None]
+    runner = HealthChecker(host, log, lambda name: {}[name], WatchRecord("a", "none", process.pid, process.start, {}))
+    assert [runner.check(1.0) for _ in range(2)] == [None, None]
     assert len(log.lines) == 1
-    assert each.patience == PATIENCE
+    assert runner.check_timeout == DEFAULT_CHECK_TIMEOUT
     process.end(0)
-    assert one(each.look(1.0)).gone
+    assert not_none(runner.check(1.0)).gone
 
 
-# --- the rounds, in real time and in quick succession
+# --- the scheduler, in real time with a short interval
 
 
-class Fake:
-    """Stands for a Looker: each look takes *takes* seconds, but no longer than its deadline."""
+class FakeChecker:
+    """A HealthChecker whose checks last *takes* seconds, or until they time out."""
 
     def __init__(self, name: str, takes: float = 0.0) -> None:
-        self.watched = Watched(name, "asked", 100, 1, {})
+        self.watched = WatchRecord(name, "stub", 100, 1, {})
         self.takes = takes
-        self.patience = 0.0
-        self.lengths: list[float] = []
+        self.check_timeout = 0.0
+        self.timeouts: list[float] = []
         self.threads: set[str] = set()
         self.inside = 0
 
-    def look(self, length: float) -> Look:
+    def check(self, timeout: float) -> CheckResult:
         self.inside += 1
-        assert self.inside == 1, "looked at by two threads at once"
-        self.lengths.append(length)
+        assert self.inside == 1, "checked by two threads at once"
+        self.timeouts.append(timeout)
         self.threads.add(threading.current_thread().name)
         started = time.monotonic()
-        silent = self.takes >= length
-        time.sleep(min(self.takes, length))
+        timed_out = self.takes >= timeout
+        time.sleep(min(self.takes, timeout))
         self.inside -= 1
-        seen = "silent" if silent else ""
-        return Look(self.watched.key, started, time.monotonic(), seen, gone=False, silent=silent, patience=5)
+        detail = "timeout" if timed_out else ""
+        return CheckResult(
+            self.watched.key, started, time.monotonic(), detail, gone=False, timed_out=timed_out, check_timeout=5
+        )
 
 
-def rounds(told: list[Look | None], every: float = 0.1) -> Rounds:
-    each = Rounds(RealHost().clock, told.append, every=every)
-    each.start()
-    return each
+def start_scheduler(results: list[CheckResult | None], interval: float = 0.1) -> CheckScheduler:
+    runner = CheckScheduler(RealHost().clock, results.append, interval=interval)
+    runner.start()
+    return runner
 
 
-def add(each: Rounds, fake: Fake) -> None:
-    each.look_at(fake)  # type: ignore[arg-type]
+def add(runner: CheckScheduler, fake: FakeChecker) -> None:
+    runner.add(fake)  # type: ignore[arg-type]
 
 
-def test_each_is_looked_at_about_as_often_as_said() -> None:
-    told: list[Look | None] = []
-    each = rounds(told)
-    fakes = [Fake(name) for name in "abc"]
+def test_instances_are_checked_at_the_interval() -> None:
+    results: list[CheckResult | None] = []
+    runner = start_scheduler(results)
+    fakes = [FakeChecker(name) for name in "abc"]
     for fake in fakes:
-        add(each, fake)
-    begun = time.monotonic()
-    until(lambda: all(len(fake.lengths) >= 15 for fake in fakes))
-    assert time.monotonic() - begun > 0.1 * 13
-    counts = [len(fake.lengths) for fake in fakes]
+        add(runner, fake)
+    started_at = time.monotonic()
+    until(lambda: all(len(fake.timeouts) >= 15 for fake in fakes))
+    assert time.monotonic() - started_at > 0.1 * 13
+    counts = [len(fake.timeouts) for fake in fakes]
     assert max(counts) - min(counts) <= 2
-    assert each.going(time.monotonic())
-    each.leave("a")
-    until(lambda: len(fakes[1].lengths) >= 18)
-    assert len(fakes[0].lengths) <= max(counts) + 1
+    assert runner.is_running(time.monotonic())
+    runner.remove("a")
+    until(lambda: len(fakes[1].timeouts) >= 18)
+    assert len(fakes[0].timeouts) <= max(counts) + 1
 
 
-def test_a_slow_one_is_waited_for_as_long_as_its_monitor_would() -> None:
-    told: list[Look | None] = []
-    each = rounds(told)
-    slow = Fake("slow", takes=module.WHOLE * 1.3)
-    slow.patience = module.WHOLE * 3
-    add(each, slow)
-    until(lambda: len(slow.lengths) == 4)
-    assert slow.lengths == [module.QUICK, *[slow.patience] * 3]
-    assert [look.seen for look in told if look][:3] == ["silent", "", ""]
-    each.leave("slow")
+def test_slow_instance_gets_its_check_timeout() -> None:
+    results: list[CheckResult | None] = []
+    runner = start_scheduler(results)
+    slow = FakeChecker("slow", takes=check_scheduler.MIN_SLOW_TIMEOUT * 1.3)
+    slow.check_timeout = check_scheduler.MIN_SLOW_TIMEOUT * 3
+    add(runner, slow)
+    until(lambda: len(slow.timeouts) == 4)
+    assert slow.timeouts == [check_scheduler.FAST_TIMEOUT, *[slow.check_timeout] * 3]
+    assert [result.detail for result in results if result][:3] == ["timeout", "", ""]
+    runner.remove("slow")
 
 
-def test_a_silent_one_gets_its_own_thread_and_comes_back() -> None:
-    told: list[Look | None] = []
-    each = rounds(told)
-    slow, quick = Fake("slow", takes=10.0), Fake("quick")
-    add(each, slow)
-    add(each, quick)
-    until(lambda: len(slow.lengths) == 3)
-    # The other is looked at meanwhile.
-    assert slow.lengths == [module.QUICK, module.WHOLE, module.WHOLE]
-    assert [look.seen for look in told if look and look.key[0] == "slow"] == ["silent"] * 2
-    assert len(quick.lengths) > 10
-    assert quick.threads == {"looks"}
-    assert slow.threads == {"looks", "looks at slow"}
+def test_hung_instance_uses_a_dedicated_thread_until_it_recovers() -> None:
+    results: list[CheckResult | None] = []
+    runner = start_scheduler(results)
+    slow, quick = FakeChecker("slow", takes=10.0), FakeChecker("quick")
+    add(runner, slow)
+    add(runner, quick)
+    until(lambda: len(slow.timeouts) == 3)
+    # Checks of the other instance continue.
+    assert slow.timeouts == [
+        check_scheduler.FAST_TIMEOUT,
+        check_scheduler.MIN_SLOW_TIMEOUT,
+        check_scheduler.MIN_SLOW_TIMEOUT,
+    ]
+    assert [result.detail for result in results if result and result.key[0] == "slow"] == ["timeout"] * 2
+    assert len(quick.timeouts) > 10
+    assert quick.threads == {"checks"}
+    assert slow.threads == {"checks", "checks of slow"}
     slow.takes = 0.0
-    until(lambda: slow.lengths[-2:] == [module.QUICK] * 2)
-    until(lambda: "looks at slow" not in {thread.name for thread in threading.enumerate()})
-    each.leave("slow")
-    each.leave("quick")
+    until(lambda: slow.timeouts[-2:] == [check_scheduler.FAST_TIMEOUT] * 2)
+    until(lambda: "checks of slow" not in {thread.name for thread in threading.enumerate()})
+    runner.remove("slow")
+    runner.remove("quick")
 
 
-def test_one_that_is_left_while_it_is_silent_does_not_come_back() -> None:
-    told: list[Look | None] = []
-    each = rounds(told)
-    slow = Fake("left", takes=10.0)
-    add(each, slow)
-    until(lambda: len(slow.lengths) == 2)
-    each.leave("left")
+def test_instance_removed_while_hung_is_not_checked_again() -> None:
+    results: list[CheckResult | None] = []
+    runner = start_scheduler(results)
+    slow = FakeChecker("left", takes=10.0)
+    add(runner, slow)
+    until(lambda: len(slow.timeouts) == 2)
+    runner.remove("left")
     slow.takes = 0.0
-    until(lambda: "looks at left" not in {thread.name for thread in threading.enumerate()})
-    count = len(slow.lengths)
+    until(lambda: "checks of left" not in {thread.name for thread in threading.enumerate()})
+    count = len(slow.timeouts)
     time.sleep(0.4)
-    assert len(slow.lengths) == count
+    assert len(slow.timeouts) == count
 
 
-def test_a_new_one_takes_the_place_of_a_silent_one() -> None:
-    told: list[Look | None] = []
-    each = rounds(told)
-    slow, new = Fake("same", takes=10.0), Fake("same")
-    add(each, slow)
-    until(lambda: len(slow.lengths) == 2)
-    add(each, new)
-    until(lambda: len(new.lengths) == 5)
-    until(lambda: "looks at same" not in {thread.name for thread in threading.enumerate()})
-    assert len(slow.lengths) <= 3
-    each.leave("same")
+def test_new_checker_replaces_a_hung_one() -> None:
+    results: list[CheckResult | None] = []
+    runner = start_scheduler(results)
+    slow, new = FakeChecker("same", takes=10.0), FakeChecker("same")
+    add(runner, slow)
+    until(lambda: len(slow.timeouts) == 2)
+    add(runner, new)
+    until(lambda: len(new.timeouts) == 5)
+    until(lambda: "checks of same" not in {thread.name for thread in threading.enumerate()})
+    assert len(slow.timeouts) <= 3
+    runner.remove("same")
 
 
-class Leaping:
-    """A clock that leaps: what a pause of the node looks like. *at*: the reading at which it does so by itself."""
+class JumpingClock:
+    """A clock that jumps forward at its *at*-th reading, to simulate a paused node."""
 
     def __init__(self, at: int = 0) -> None:
         self.ahead = 0.0
@@ -276,39 +289,39 @@ class Leaping:
         time.sleep(seconds)
 
 
-def test_a_thread_that_was_not_let_run_says_so() -> None:
-    clock = Leaping()
-    told: list[Look | None] = []
-    each = Rounds(clock, told.append, every=0.2)
-    each.start()
-    fake = Fake("a")
-    add(each, fake)
-    until(lambda: len(fake.lengths) >= 2)
-    assert None not in told
+def test_stall_is_reported() -> None:
+    clock = JumpingClock()
+    results: list[CheckResult | None] = []
+    runner = CheckScheduler(clock, results.append, interval=0.2)
+    runner.start()
+    fake = FakeChecker("a")
+    add(runner, fake)
+    until(lambda: len(fake.timeouts) >= 2)
+    assert None not in results
     clock.ahead = 2.0
-    until(lambda: None in told)
-    assert told.count(None) == 1
-    # Without looks for so long it is not alive.
-    assert not each.going(clock.monotonic() + 60)
-    each.leave("a")
+    until(lambda: None in results)
+    assert results.count(None) == 1
+    # Without a recent heartbeat the scheduler counts as hung.
+    assert not runner.is_running(clock.monotonic() + 60)
+    runner.remove("a")
 
 
 @pytest.mark.parametrize("at", range(12, 24))
-def test_no_moment_is_one_in_which_a_pause_goes_unnoticed(monkeypatch: pytest.MonkeyPatch, at: int) -> None:
-    """Two rounds read the clock fewer than twelve times: the leap comes once at each of their places."""
-    # A machine with much to do pauses this thread as well: only the leap shall count.
-    monkeypatch.setattr(module, "QUICK", 5.0)
-    monkeypatch.setattr(module, "LATE", 5.0)
-    clock = Leaping(at)
-    told: list[Look | None] = []
-    each = Rounds(clock, told.append, every=0.02)
-    each.start()
-    fake = Fake("a")
-    add(each, fake)
-    until(lambda: None in told)
-    # It is looked at as before, by the same thread.
-    count = len(fake.lengths)
-    until(lambda: len(fake.lengths) >= count + 3)
-    assert told.count(None) == 1
-    assert fake.threads == {"looks"}
-    each.leave("a")
+def test_stall_is_detected_at_any_point_in_the_loop(monkeypatch: pytest.MonkeyPatch, at: int) -> None:
+    """Two rounds read the clock fewer than twelve times, so the parameters cover every call site."""
+    # Ignore real stalls on a busy test machine.
+    monkeypatch.setattr(check_scheduler, "FAST_TIMEOUT", 5.0)
+    monkeypatch.setattr(check_scheduler, "STALL_THRESHOLD", 5.0)
+    clock = JumpingClock(at)
+    results: list[CheckResult | None] = []
+    runner = CheckScheduler(clock, results.append, interval=0.02)
+    runner.start()
+    fake = FakeChecker("a")
+    add(runner, fake)
+    until(lambda: None in results)
+    # Checks continue in the shared thread.
+    count = len(fake.timeouts)
+    until(lambda: len(fake.timeouts) >= count + 3)
+    assert results.count(None) == 1
+    assert fake.threads == {"checks"}
+    runner.remove("a")

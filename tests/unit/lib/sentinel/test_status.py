@@ -1,37 +1,37 @@
-"""What the sentinel says of itself."""
+"""The sentinel's status as JSON, as a table and as metrics."""
 
 from __future__ import annotations
 
 import json
 
-from quorate.lib.sentinel.state_machine import Judgement
-from quorate.lib.sentinel.status import KEPT, Entry, document, metrics, table
+from quorate.lib.sentinel.state_machine import StateMachine
+from quorate.lib.sentinel.status import MAX_REPORTS, ReportEntry, document, metrics, table
 
 A, B = ("a", 100, 1), ("b", 200, 1)
 
 
-def judged() -> tuple[Judgement, list[Entry]]:
-    judgement = Judgement()
-    judgement.watch(A, 0.0)
-    judgement.watch(B, 0.0)
-    judgement.watch(("proxy", 300, 1), 0.0)
-    judgement.looked(A, 5.0, 5.0, "answered 500", silent=False, patience=5)
-    judgement.looked(("proxy", 300, 1), 5.0, 5.0, "", silent=False, patience=5)
-    judgement.died(B, 6.0)
-    entries = [Entry(1000.0, incident) for incident in judgement.reports]
-    judgement.told(judgement.reports.pop(), 6.1)
-    entries[0].told = "reported"
-    return judgement, entries
+def sample_state() -> tuple[StateMachine, list[ReportEntry]]:
+    machine = StateMachine()
+    machine.watch(A, 0.0)
+    machine.watch(B, 0.0)
+    machine.watch(("proxy", 300, 1), 0.0)
+    machine.on_check(A, 5.0, 5.0, "answered 500", timed_out=False, check_timeout=5)
+    machine.on_check(("proxy", 300, 1), 5.0, 5.0, "", timed_out=False, check_timeout=5)
+    machine.on_exit(B, 6.0)
+    entries = [ReportEntry(1000.0, incident) for incident in machine.reports]
+    machine.on_reported(machine.reports.pop(), 6.1)
+    entries[0].outcome = "reported"
+    return machine, entries
 
 
-def made() -> dict[str, object]:
-    judgement, entries = judged()
+def sample_status() -> dict[str, object]:
+    machine, entries = sample_state()
     agents = {"a": "keystone", "b": "galera", "proxy": ""}
-    return document(judgement, agents, entries, now=7.5, pid=77, node="n1", since=900.0)
+    return document(machine, agents, entries, now=7.5, pid=77, node="n1", since=900.0)
 
 
 def test_the_document() -> None:
-    assert json.loads(json.dumps(made())) == {
+    assert json.loads(json.dumps(sample_status())) == {
         "version": 1,
         "pid": 77,
         "node": "n1",
@@ -69,36 +69,36 @@ def test_the_document() -> None:
                 "reports": 0,
             },
         ],
-        "reports": [{"at": 1000.0, "instance": "b", "reason": "its process has ended", "outcome": "reported"}],
+        "reports": [{"at": 1000.0, "instance": "b", "reason": "main process exited", "outcome": "reported"}],
         "reported": 1,
     }
 
 
 def test_only_the_last_reports_are_kept() -> None:
-    judgement, entries = judged()
-    many = [Entry(float(number), entries[0].incident) for number in range(KEPT + 5)]
-    reports = document(judgement, {}, many, now=8.0, pid=1, node="", since=0.0)["reports"]
-    assert [report["at"] for report in reports] == [float(number) for number in range(5, KEPT + 5)]
+    machine, entries = sample_state()
+    many = [ReportEntry(float(number), entries[0].incident) for number in range(MAX_REPORTS + 5)]
+    reports = document(machine, {}, many, now=8.0, pid=1, node="", since=0.0)["reports"]
+    assert [report["at"] for report in reports] == [float(number) for number in range(5, MAX_REPORTS + 5)]
 
 
 def test_the_table() -> None:
-    lines = table(made()).splitlines()
+    lines = table(sample_status()).splitlines()
     assert lines[0].startswith("sentinel on n1: pid 77, since ")
-    assert lines[0].endswith(", 1 reported, late 0 times")
-    assert lines[1].split() == ["INSTANCE", "AGENT", "PID", "STATE", "MISSES", "LAST", "LOOK", "REPORTS", "SEEN"]
+    assert lines[0].endswith(", 1 failures reported, 0 stalls")
+    assert " ".join(lines[1].split()) == "INSTANCE AGENT PID STATE FAILED CHECKS LAST CHECK REPORTS DETAIL"
     assert lines[2].split() == ["a", "keystone", "100", "suspect", "1", "2.5", "s", "ago", "0", "answered", "500"]
     assert lines[4].split()[:2] == ["proxy", "-"]
-    assert lines[6].endswith("b: its process has ended (reported)")
+    assert lines[6].endswith("b: main process exited (reported)")
 
 
-def test_the_table_of_nothing() -> None:
-    text = table(document(Judgement(), {}, [], now=1.0, pid=7, node="", since=0.0))
-    assert "whose name the cluster does not say" in text
-    assert text.endswith("\nnothing is watched\n")
+def test_empty_table() -> None:
+    text = table(document(StateMachine(), {}, [], now=1.0, pid=7, node="", since=0.0))
+    assert "(unknown node)" in text
+    assert text.endswith("\nno resources are being watched\n")
 
 
 def test_the_metrics() -> None:
-    text = metrics(made(), {"b": 1, "gone": 4})
+    text = metrics(sample_status(), {"b": 1, "gone": 4})
     samples = [line for line in text.splitlines() if not line.startswith("#")]
     assert samples == [
         'quorate_sentinel_watched{instance="a",state="suspect"} 1',
@@ -116,5 +116,5 @@ def test_the_metrics() -> None:
 
 
 def test_labels_are_escaped() -> None:
-    status = {**made(), "watched": []}
+    status = {**sample_status(), "watched": []}
     assert 'instance="a\\"b\\\\c\\n"' in metrics(status, {'a"b\\c\n': 1})

@@ -1,4 +1,4 @@
-"""What attrd_updater and crm_node print, and how it is read."""
+"""Node attributes and membership through attrd_updater and crm_node."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_lines_of_several_nodes() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "\n", "garbage", 'name="x" host="" value="1"', 'host="n1"'])
-def test_what_is_no_value_is_left_out(text: str) -> None:
+def test_incomplete_lines_are_ignored(text: str) -> None:
     assert parse_query(text) == {}
 
 
@@ -28,7 +28,7 @@ def test_values_may_hold_equals_signs_and_blanks() -> None:
     assert parse_query('name="x" host="n1" value="a=b c"') == {"n1": "a=b c"}
 
 
-def test_an_attribute_that_nobody_has_set_is_empty() -> None:
+def test_unset_attribute_is_empty() -> None:
     host = FakeHost()
     host.commands["attrd_updater"] = Result(
         105, "", "Could not query value of quorate-galera: attribute does not exist"
@@ -46,8 +46,8 @@ def test_attributes_are_private_and_undamped() -> None:
     assert host.ran[1][1:] == ["-n", "a", "-D"]
 
 
-def test_the_cluster_is_asked_with_an_environment_of_our_own(monkeypatch: pytest.MonkeyPatch) -> None:
-    # attrd_updater would take the action's node for the one that is asked about, even with --all.
+def test_tools_do_not_inherit_ocf_variables(monkeypatch: pytest.MonkeyPatch) -> None:
+    # With this variable, attrd_updater queries only that node, even with --all.
     monkeypatch.setenv("OCF_RESKEY_CRM_meta_on_node", "n1")
     host = FakeHost()
     host.commands["attrd_updater"] = host.commands["crm_node"] = Result(0, "", "")
@@ -72,8 +72,8 @@ def test_membership() -> None:
     assert not attributes.quorate()
 
 
-@pytest.mark.parametrize("result", [Result(102, "", "Connection refused"), Result(124, "", "did not end within 10 s")])
-def test_no_cluster_is_one_sentence(result: Result) -> None:
+@pytest.mark.parametrize("result", [Result(102, "", "Connection refused"), Result(124, "", "timed out after 10 s")])
+def test_command_failure_raises_ocf_error(result: Result) -> None:
     host = FakeHost()
     host.commands["attrd_updater"] = host.commands["crm_node"] = result
     attributes = ClusterAttributes(host)
@@ -81,4 +81,4 @@ def test_no_cluster_is_one_sentence(result: Result) -> None:
         with pytest.raises(OcfError) as failed:
             call()
         assert failed.value.rc == ERR_GENERIC
-        assert failed.value.reason == f"the cluster does not answer: {result.err}"
+        assert failed.value.reason == f"Pacemaker command failed: {result.err}"

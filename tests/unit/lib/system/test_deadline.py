@@ -24,6 +24,6 @@ def test_no_wait_outlives_its_deadline(length: float, passes: float, share: floa
     assert 0 <= left <= length + 1e-6
     assert deadline.passed() == (left == 0)
     assert deadline.share(share).end <= max(deadline.end, clock.now) + 1e-6
-    # A socket needs some time to be tried at all.
+    # A socket call needs a non-zero timeout.
     assert deadline.at_most(wanted) <= max(0.01, min(wanted, left))
     assert deadline.at_most(wanted) >= 0.01

@@ -1,4 +1,4 @@
-"""Writing a file whole or not at all, on the real file system."""
+"""Atomic writes on the real file system."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def test_a_file_is_replaced_with_its_mode(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("call", ["write", "fsync", "rename"])
-def test_a_full_disk_keeps_what_there_was_and_nothing_else(
+def test_full_disk_keeps_the_old_file_and_leaves_no_temporary(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str
 ) -> None:
     path = tmp_path / "record"
@@ -37,8 +37,8 @@ def test_a_full_disk_keeps_what_there_was_and_nothing_else(
     assert os.listdir(tmp_path) == ["record"]
 
 
-def test_what_the_kernel_takes_in_parts_is_written_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    # A disk that is nearly full takes a part, and fails only the next time.
+def test_short_writes_are_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # A nearly full disk accepts part of a write and fails only on the next.
     real = os.write
     monkeypatch.setattr(os, "write", lambda fd, data: real(fd, data[:3]))
     RealFiles().write(str(tmp_path / "record"), b"a record of some length")

@@ -20,7 +20,7 @@ from quorate.lib.system.files import RealFiles
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.paths import UnsafePathError
 
-pytestmark = [pytest.mark.skipif(os.geteuid() != 0, reason="needs root to change owners"), pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(60)]
 
 USER = pwd.getpwnam("nobody")
 SECRET = b"31337\n"

@@ -1,4 +1,4 @@
-"""The gate: closed before a service is started, open when the start is over, however it ended."""
+"""The port block is applied during start and stop, and removed however the action ends."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ HTTP_OK = b"HTTP/1.1 200 OK\r\n\r\n"
 CONFIG = {"/etc/keystone/keystone-uwsgi.ini": 0o644, "/etc/keystone/keystone.conf": 0o640}
 
 
-class Filter:
-    """iptables: the rules it holds, and what happened in which order."""
+class FakeIptables:
+    """A fake iptables that records its rules and the order of events."""
 
     def __init__(self) -> None:
         self.rules: list[tuple[str, ...]] = []
@@ -34,89 +34,89 @@ class Filter:
             return Result(0, "".join(f"-A {' '.join(each[1:])}\n" for each in self.rules if each[0] == argv[0]), "")
         if verb == "-I":
             self.rules.append(rule)
-            self.events.append("close")
+            self.events.append("block")
             return Result(0, "", "")
         if rule in self.rules:
             self.rules.remove(rule)
-            self.events.append("open")
+            self.events.append("unblock")
             return Result(0, "", "")
         return Result(1, "", "iptables: Bad rule (does a matching rule exist in that chain?).")
 
 
 @pytest.fixture
-def filter_() -> Filter:
-    return Filter()
+def iptables() -> FakeIptables:
+    return FakeIptables()
 
 
 @pytest.fixture
-def host(filter_: Filter) -> FakeHost:
+def host(iptables: FakeIptables) -> FakeHost:
     host = FakeHost()
     host.files.put("/usr/bin/uwsgi_python3", mode=0o755)
     for path, mode in CONFIG.items():
         host.files.put(path, mode=mode)
     for program in ("iptables", "ip6tables"):
-        host.commands[program] = filter_
+        host.commands[program] = iptables
 
     def boot(process: FakeProcess) -> None:
-        filter_.events.append("spawn")
+        iptables.events.append("spawn")
         host.clock.at(2, lambda: host.serve(("127.0.0.1", 5000), HTTP_OK))
 
     host.on_spawn = boot
     return host
 
 
-def test_closed_while_it_boots_and_open_after(host: FakeHost, filter_: Filter) -> None:
+def test_port_is_blocked_only_during_startup(host: FakeHost, iptables: FakeIptables) -> None:
     assert run_action(Keystone, host, "start") == (SUCCESS, "")
-    assert filter_.events == ["close", "spawn", "open"]
-    assert filter_.rules == []
+    assert iptables.events == ["block", "spawn", "unblock"]
+    assert iptables.rules == []
 
 
-def test_the_loopback_stays_open_and_the_rule_names_the_instance(host: FakeHost, filter_: Filter) -> None:
-    seen: list[tuple[str, ...]] = []
-    host.on_spawn = lambda process: seen.extend(filter_.rules) or process.end(1)
+def test_the_loopback_stays_open_and_the_rule_names_the_instance(host: FakeHost, iptables: FakeIptables) -> None:
+    rules: list[tuple[str, ...]] = []
+    host.on_spawn = lambda process: rules.extend(iptables.rules) or process.end(1)
     run_action(Keystone, host, "start")
-    rule = " ".join(seen[0])
+    rule = " ".join(rules[0])
     assert "--dport 5000 --syn ! -i lo" in rule
     assert "quorate:" in rule
 
 
-def test_open_after_a_start_that_failed(host: FakeHost, filter_: Filter) -> None:
+def test_failed_start_removes_the_block(host: FakeHost, iptables: FakeIptables) -> None:
     host.on_spawn = lambda process: host.clock.at(0.3, lambda: process.end(1))
     assert run_action(Keystone, host, "start")[0] == ERR_GENERIC
-    assert "close" in filter_.events
-    assert filter_.rules == []
+    assert "block" in iptables.events
+    assert iptables.rules == []
 
 
-def test_a_stop_opens_what_a_killed_start_left(host: FakeHost, filter_: Filter) -> None:
-    seen: list[tuple[str, ...]] = []
-    host.on_spawn = lambda process: seen.extend(filter_.rules) or process.end(1)
+def test_stop_removes_the_block_of_an_interrupted_start(host: FakeHost, iptables: FakeIptables) -> None:
+    rules: list[tuple[str, ...]] = []
+    host.on_spawn = lambda process: rules.extend(iptables.rules) or process.end(1)
     run_action(Keystone, host, "start")
-    filter_.rules.extend(seen)
+    iptables.rules.extend(rules)
     assert run_action(Keystone, host, "stop") == (SUCCESS, "")
-    assert filter_.rules == []
+    assert iptables.rules == []
 
 
-def test_without_a_packet_filter_the_service_starts_all_the_same(host: FakeHost) -> None:
+def test_start_succeeds_without_iptables(host: FakeHost) -> None:
     for program in ("iptables", "ip6tables"):
         host.commands[program] = Result(127, "", f"{program}: not found")
     assert run_action(Keystone, host, "start") == (SUCCESS, "")
 
 
-def test_it_can_be_turned_off(host: FakeHost, filter_: Filter) -> None:
+def test_it_can_be_turned_off(host: FakeHost, iptables: FakeIptables) -> None:
     assert run_action(Keystone, host, "start", {"block_port": "false"}) == (SUCCESS, "")
-    assert filter_.events == ["spawn"]
+    assert iptables.events == ["spawn"]
 
 
-# As in /proc/net/tcp: local address, remote address, state (01 established, 0A listening, 06 waiting for its end).
+# Lines of /proc/net/tcp: local address, remote address, state (01 ESTABLISHED, 0A LISTEN, 06 TIME_WAIT).
 HEAD = "  sl  local_address rem_address   st tx_queue rx_queue"
 LISTENS = "   0: 00000000:1388 00000000:0000 0A 00000000:00000000"
 CLIENT = "   1: 0B4D1EAC:1388 0C4D1EAC:A2F0 01 00000000:00000000"
-ENDING = "   2: 0B4D1EAC:1388 0C4D1EAC:A2F2 06 00000000:00000000"
-ELSEWHERE = "   3: 0B4D1EAC:A2F4 0C4D1EAC:1388 01 00000000:00000000"
+TIME_WAIT = "   2: 0B4D1EAC:1388 0C4D1EAC:A2F2 06 00000000:00000000"
+OUTGOING = "   3: 0B4D1EAC:A2F4 0C4D1EAC:1388 01 00000000:00000000"
 
 
-def test_who_is_connected() -> None:
-    assert established([LISTENS, CLIENT, ENDING, ELSEWHERE, ""], 5000, ["0.0.0.0"]) == 1
+def test_established_connections_are_counted() -> None:
+    assert established([LISTENS, CLIENT, TIME_WAIT, OUTGOING, ""], 5000, ["0.0.0.0"]) == 1
     assert established([CLIENT], 5000, ["172.30.77.11"]) == 1
     assert established([CLIENT], 5000, ["172.30.77.100", "::"]) == 0
     assert established([LISTENS, CLIENT], 5001, ["0.0.0.0"]) == 0
@@ -126,56 +126,56 @@ def connected(host: FakeHost, *lines: str) -> None:
     host.files.put("/proc/net/tcp", "\n".join([HEAD, LISTENS, *lines]))
 
 
-def test_a_stop_lets_clients_have_their_answers_and_nobody_new_in(host: FakeHost, filter_: Filter) -> None:
+def test_stop_blocks_new_connections_and_drains_open_ones(host: FakeHost, iptables: FakeIptables) -> None:
     run_action(Keystone, host, "start")
-    filter_.events.clear()
+    iptables.events.clear()
     (process,) = host.processes.values()
     signalled = process.signalled
 
     def watched(signal: int) -> None:
-        filter_.events.append(f"signal {signal}")
+        iptables.events.append(f"signal {signal}")
         signalled(signal)
 
     process.signalled = watched  # type: ignore[method-assign]
     connected(host, CLIENT)
     begun = host.clock.now
-    host.clock.at(1.2, lambda: connected(host, ENDING))
+    host.clock.at(1.2, lambda: connected(host, TIME_WAIT))
     assert run_action(Keystone, host, "stop") == (SUCCESS, "")
-    assert filter_.events[:2] == ["close", "signal 15"]
-    assert filter_.events[-1] == "open"
-    assert filter_.rules == []
+    assert iptables.events[:2] == ["block", "signal 15"]
+    assert iptables.events[-1] == "unblock"
+    assert iptables.rules == []
     assert 1.2 <= host.clock.now - begun < 2
 
 
-def test_a_client_that_never_goes_does_not_keep_a_stop(host: FakeHost, filter_: Filter) -> None:
+def test_draining_has_a_timeout(host: FakeHost, iptables: FakeIptables) -> None:
     run_action(Keystone, host, "start")
     connected(host, CLIENT)
     begun = host.clock.now
     assert run_action(Keystone, host, "stop") == (SUCCESS, "")
     assert 3 <= host.clock.now - begun < 4
-    assert filter_.rules == []
+    assert iptables.rules == []
 
 
-@pytest.mark.parametrize("state", ["hung", "held", "dead", "no gate"])
-def test_a_service_that_will_not_answer_is_stopped_at_once(host: FakeHost, filter_: Filter, state: str) -> None:
+@pytest.mark.parametrize("state", ["hung", "suspended", "dead", "disabled"])
+def test_unresponsive_service_is_not_drained(host: FakeHost, iptables: FakeIptables, state: str) -> None:
     run_action(Keystone, host, "start")
-    filter_.events.clear()
+    iptables.events.clear()
     (process,) = host.processes.values()
     connected(host, CLIENT)
     if state == "hung":
         host.serve(("127.0.0.1", 5000))
-    if state == "held":
+    if state == "suspended":
         process.state = "T"
     if state == "dead":
         process.end(-9)
     begun = host.clock.now
-    assert run_action(Keystone, host, "stop", {"block_port": "false"} if state == "no gate" else None) == (SUCCESS, "")
-    assert "close" not in filter_.events
+    assert run_action(Keystone, host, "stop", {"block_port": "false"} if state == "disabled" else None) == (SUCCESS, "")
+    assert "block" not in iptables.events
     assert host.clock.now - begun < 2
 
 
-class Busy(Filter):
-    """Another program holds the tables when a rule is to be taken away, for the first *times*."""
+class LockedIptables(FakeIptables):
+    """Fails the first *times* deletions because the xtables lock is held."""
 
     def __init__(self, times: int) -> None:
         super().__init__()
@@ -188,35 +188,35 @@ class Busy(Filter):
         return super().__call__(argv)
 
 
-def test_a_rule_is_taken_away_when_the_tables_are_free_again(host: FakeHost) -> None:
-    busy = Busy(2)
+def test_removal_is_retried_while_the_tables_are_locked(host: FakeHost) -> None:
+    busy = LockedIptables(2)
     host.commands["iptables"] = host.commands["ip6tables"] = busy
     assert run_action(Keystone, host, "start") == (SUCCESS, "")
     assert busy.rules == []
 
 
-def test_a_rule_that_stays_is_a_start_that_failed(host: FakeHost) -> None:
-    """Nobody could use the service, and the loopback's monitor would never know."""
-    host.commands["iptables"] = host.commands["ip6tables"] = Busy(1000)
+def test_start_fails_if_the_block_cannot_be_removed(host: FakeHost) -> None:
+    """Clients could not connect, and the monitor would not notice because it uses the loopback interface."""
+    host.commands["iptables"] = host.commands["ip6tables"] = LockedIptables(1000)
     rc, reason = run_action(Keystone, host, "start")
     assert rc == ERR_GENERIC
-    assert "could not be taken away" in reason
+    assert "cannot remove the port block" in reason
 
 
-def test_a_filter_that_may_not_be_touched_is_no_failure(host: FakeHost) -> None:
-    """In a container without the right, no rule was ever made."""
+def test_iptables_permission_error_is_ignored(host: FakeHost) -> None:
+    """In an unprivileged container no rule can have been inserted."""
     denied = Result(4, "", "iptables: Permission denied (you must be root).")
     host.commands["iptables"] = host.commands["ip6tables"] = denied
     assert run_action(Keystone, host, "start") == (SUCCESS, "")
     assert run_action(Keystone, host, "stop") == (SUCCESS, "")
 
 
-def test_a_start_that_used_up_its_time_still_takes_the_rule_away(host: FakeHost, filter_: Filter) -> None:
+def test_block_is_removed_after_the_start_times_out(host: FakeHost, iptables: FakeIptables) -> None:
     given: list[float] = []
     run = host.run
 
     def timed(argv: Sequence[str], *, timeout: float, **more: Any) -> Result:
-        if "-D" in argv and filter_.rules:
+        if "-D" in argv and iptables.rules:
             given.append(timeout)
         return run(argv, timeout=timeout, **more)
 
@@ -224,10 +224,10 @@ def test_a_start_that_used_up_its_time_still_takes_the_rule_away(host: FakeHost,
     host.on_spawn = lambda process: None
     assert run_action(Keystone, host, "start")[0] == ERR_GENERIC
     assert min(given) >= 2
-    assert filter_.rules == []
+    assert iptables.rules == []
 
 
-def test_a_stop_that_cannot_wait_for_clients_ends_the_service_all_the_same(host: FakeHost, filter_: Filter) -> None:
+def test_error_while_draining_does_not_fail_the_stop(host: FakeHost, iptables: FakeIptables) -> None:
     run_action(Keystone, host, "start")
     (process,) = host.processes.values()
 
@@ -237,26 +237,26 @@ def test_a_stop_that_cannot_wait_for_clients_ends_the_service_all_the_same(host:
     host.sockets["127.0.0.1", 5000] = no_port_is_free
     assert run_action(Keystone, host, "stop") == (SUCCESS, "")
     assert process.gone
-    assert filter_.rules == []
+    assert iptables.rules == []
 
 
-def test_a_probe_that_finds_it_degraded_lets_clients_in(host: FakeHost, filter_: Filter) -> None:
-    """Pacemaker then takes it for running: no start or stop comes that would take the rule of a killed start away."""
+def test_probe_of_a_degraded_service_removes_the_block(host: FakeHost, iptables: FakeIptables) -> None:
+    """Pacemaker treats it as running, so no start or stop follows to remove a leftover rule."""
     database = "[database]\nconnection = mysql+pymysql://u:p@127.0.0.1/d\n"
     host.files.put("/etc/keystone/keystone.conf", database, 0o640)
-    seen: list[tuple[str, ...]] = []
+    rules: list[tuple[str, ...]] = []
 
     def boot(process: FakeProcess) -> None:
-        seen.extend(filter_.rules)
+        rules.extend(iptables.rules)
         host.serve(("127.0.0.1", 5000), HTTP_OK)
 
     host.on_spawn = boot
     run_action(Keystone, host, "start")
-    filter_.rules.extend(seen)
+    iptables.rules.extend(rules)
     host.serve(("127.0.0.1", 5000), b"HTTP/1.1 503 Unavailable\r\n\r\n")
-    assert seen
+    assert rules
     assert run_action(Keystone, host, "monitor", probe=True)[0] == DEGRADED
-    assert filter_.rules == []
+    assert iptables.rules == []
 
 
 def blocked_addresses(host: FakeHost) -> list[tuple[str, str]]:
@@ -298,10 +298,10 @@ def test_dashboard_blocks_the_addresses_that_apache_listens_on(host: FakeHost) -
 
 
 @pytest.mark.parametrize("action", ["start", "stop"])
-def test_rules_are_removed_after_parameters_changed(host: FakeHost, filter_: Filter, action: str) -> None:
+def test_rules_are_removed_after_parameters_changed(host: FakeHost, iptables: FakeIptables, action: str) -> None:
     ours, other = (
         ("ip6tables", "INPUT", "--dport", "1", "--comment", f"quorate:{name}", "-j", "REJECT") for name in ("r1", "r10")
     )
-    filter_.rules += [ours, other, ours]
+    iptables.rules += [ours, other, ours]
     assert run_action(Keystone, host, action, {"block_port": "false"}) == (SUCCESS, "")
-    assert filter_.rules == [other]
+    assert iptables.rules == [other]

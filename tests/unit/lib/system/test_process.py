@@ -1,4 +1,4 @@
-"""Which processes are ours, and how they end: on the fake machine, and with real processes."""
+"""Finding and terminating a resource's processes, on the fake host and on the real one."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ from quorate.lib.system.process import (
     PidRecord,
     Process,
     describe,
-    end,
     parse_stat,
     read_process,
     read_recorded_process,
+    terminate,
 )
 from tests.support.fake_host import FakeHost
 
@@ -44,7 +44,7 @@ def test_any_command_name_is_read(comm: str) -> None:
     assert (process.session, process.start, process.threads) == (6, 777, 20)
 
 
-def test_this_very_process_is_read_as_the_kernel_says() -> None:
+def test_own_process_is_read_correctly() -> None:
     process = read_process(RealHost(), os.getpid())
     assert process is not None
     assert (process.pid, process.parent, process.session) == (os.getpid(), os.getppid(), os.getsid(0))
@@ -64,17 +64,17 @@ def test_states(state: str, dead: bool, stopped: bool) -> None:
 @pytest.mark.parametrize(
     ("state", "threads", "gone"), [("Z", 1, True), ("Z", 2, False), ("X", 0, True), ("D", 1, False)]
 )
-def test_a_zombie_with_threads_is_only_ending(state: str, threads: int, gone: bool) -> None:
+def test_zombie_with_threads_is_not_gone(state: str, threads: int, gone: bool) -> None:
     assert Process(1, "x", state, 1, 1, 1, threads).gone is gone
 
 
 @pytest.mark.parametrize("data", [b"", b"\n", b"17", b"17 ", b"17 x", b"17 5 3", b"-1 5", b"\xff\xfe\x00", b"1.5 2"])
-def test_garbage_is_no_record(data: bytes) -> None:
+def test_malformed_pid_file_is_rejected(data: bytes) -> None:
     assert PidRecord.decode(data) is None
 
 
 @given(st.integers(2, 2**22), st.integers(0, 2**62))
-def test_a_record_comes_back(pid: int, start: int) -> None:
+def test_pid_record_round_trip(pid: int, start: int) -> None:
     record = PidRecord.decode(PidRecord(pid, start).encode())
     assert record is not None
     assert (record.pid, record.start) == (pid, start)
@@ -91,8 +91,7 @@ def test_a_reused_pid_is_not_the_recorded_process() -> None:
 
 
 def test_a_reused_pid_s_session_is_not_ours() -> None:
-    # the daemon (pid 17, start 5) is gone and its pid now leads another's
-    # session. The kernel gives a pid anew only when no process of the old session is left, so nothing here is ours.
+    # The daemon's pid now leads another session. The kernel reuses a pid only after its old session is empty.
     host = FakeHost()
     host.add("sshd", pid=17, start=900)
     host.add("bash", pid=18, session=17, start=901)
@@ -106,7 +105,7 @@ def test_members_are_the_session_and_the_tagged() -> None:
     host.add("own-session", {TAG: "r1", "A": "b"}, pid=19, start=102)
     host.add("other", {TAG: "r10"}, pid=20)
     host.add("prefix", {"X" + TAG: "r1"}, pid=21)
-    host.add("stranger", pid=22)
+    host.add("foreign", pid=22)
     zombie = host.add("zombie", {TAG: "r1"}, pid=23)
     zombie.state = "Z"
     assert sorted(p.pid for p in members(host, "r1", PidRecord(17, 100))) == [17, 18, 19]
@@ -120,54 +119,54 @@ def test_description() -> None:
     assert describe([first, second, second]) == "beam.smp (pid 17) and 2 more"
 
 
-def end_all(host: FakeHost, main: int, seconds: float = 10.0) -> Deadline:
+def terminate_all(host: FakeHost, main: int, seconds: float = 10.0) -> Deadline:
     deadline = Deadline(host.clock, seconds)
-    end(host, lambda: members(host, "r1", PidRecord(main, main * 10)), main, deadline, 0.7)
+    terminate(host, lambda: members(host, "r1", PidRecord(main, main * 10)), main, deadline, 0.7)
     return deadline
 
 
-def test_what_cannot_be_read_is_not_gone() -> None:
-    """Without a descriptor left, a monitor would call a living service stopped, and a stop would believe it."""
+def test_unreadable_process_is_not_treated_as_gone() -> None:
+    """Otherwise, running out of descriptors would make a live service appear stopped."""
     host = FakeHost()
     main = host.add("main", {TAG: "r1"})
 
-    def none_left(path: str) -> bytes:
+    def out_of_descriptors(path: str) -> bytes:
         raise OSError(errno.EMFILE, "Too many open files", path)
 
-    host.files.read = none_left  # type: ignore[method-assign]
+    host.files.read = out_of_descriptors  # type: ignore[method-assign]
     with pytest.raises(OSError, match="Too many open files"):
         read_recorded_process(host, PidRecord(main.pid, main.start))
 
 
-def test_workers_that_are_stopped_go_with_their_master() -> None:
-    """A frozen service's master takes its TERM, and would wait for its workers until its patience ends."""
+def test_suspended_workers_are_resumed() -> None:
+    """Otherwise the main process would wait for them until it gets SIGKILL."""
     host = FakeHost()
     main = host.add("main", {TAG: "r1"})
     worker = host.add("worker", {TAG: "r1"}, session=main.pid)
     for process in (main, worker):
         process.signalled(signal.SIGSTOP)
-    end_all(host, main.pid)
+    terminate_all(host, main.pid)
     assert worker.signals[1] == signal.SIGCONT
 
 
-def test_term_goes_to_the_main_process_first_and_then_to_what_outlives_it() -> None:
-    """Erlang's port mapper stays for ever when its broker has gone: it must not cost a stop most of its time."""
+def test_sigterm_goes_to_the_main_process_then_to_leftovers() -> None:
+    """epmd outlives its broker, and must not delay the stop until SIGKILL."""
     host = FakeHost()
     main = host.add("main", {TAG: "r1"})
     mapper = host.add("epmd", {TAG: "r1"}, session=77)
     began = host.clock.now
-    end_all(host, main.pid)
+    terminate_all(host, main.pid)
     assert main.signals == [signal.SIGTERM]
     assert mapper.signals == [signal.SIGTERM]
     assert host.clock.now - began < 1
 
 
-def test_what_ignores_term_is_killed_after_its_share_and_before_the_deadline() -> None:
+def test_sigkill_follows_after_the_graceful_share() -> None:
     host = FakeHost()
     main = host.add("main", {TAG: "r1"})
     main.ignores = {signal.SIGTERM}
     began = host.clock.now
-    deadline = end_all(host, main.pid)
+    deadline = terminate_all(host, main.pid)
     assert main.gone
     assert main.signals[-1] == signal.SIGKILL
     assert 7 <= host.clock.now - began <= 8
@@ -176,18 +175,18 @@ def test_what_ignores_term_is_killed_after_its_share_and_before_the_deadline() -
 
 def test_without_the_main_process_all_get_term() -> None:
     host = FakeHost()
-    left = [host.add(f"left{i}", {TAG: "r1"}) for i in range(3)]
-    end_all(host, 9999)
-    assert all(signal.SIGTERM in p.signals and signal.SIGKILL not in p.signals for p in left)
+    remaining = [host.add(f"left{i}", {TAG: "r1"}) for i in range(3)]
+    terminate_all(host, 9999)
+    assert all(signal.SIGTERM in p.signals and signal.SIGKILL not in p.signals for p in remaining)
 
 
-def test_what_outlives_kill_fails_the_stop_at_its_deadline() -> None:
+def test_surviving_sigkill_fails_at_the_deadline() -> None:
     host = FakeHost()
     stuck = host.add("dstate", {TAG: "r1"})
     stuck.signalled = lambda signal: None  # type: ignore[method-assign]
     began = host.clock.now
-    with pytest.raises(OcfError, match=rf"dstate \(pid {stuck.pid}\) outlived SIGKILL"):
-        end_all(host, stuck.pid)
+    with pytest.raises(OcfError, match=rf"dstate \(pid {stuck.pid}\) still running after SIGKILL"):
+        terminate_all(host, stuck.pid)
     assert host.clock.now - began == pytest.approx(10, abs=0.2)
 
 
@@ -196,14 +195,14 @@ def test_a_process_that_forks_while_it_dies_is_followed() -> None:
     main = host.add("main", {TAG: "r1"})
     main.ignores = {signal.SIGTERM}
     host.clock.at(7.02, lambda: host.add("forked", {TAG: "r1"}))
-    end_all(host, main.pid)
+    terminate_all(host, main.pid)
     assert all(p.gone for p in host.processes.values())
 
 
-def test_nothing_left_takes_no_time() -> None:
+def test_no_wait_without_processes() -> None:
     host = FakeHost()
     began = host.clock.now
-    end_all(host, 17)
+    terminate_all(host, 17)
     assert host.clock.now == began
 
 
@@ -211,16 +210,16 @@ def test_nothing_left_takes_no_time() -> None:
 
 
 class Started:
-    """Daemons of one test on the real machine, all under a tag of their own."""
+    """Real daemons for one test, tagged with a unique resource name."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         self.host = RealHost()
         self.tag = f"test-{uuid.uuid4().hex}"
-        self.folder = folder
+        self.directory = directory
 
     def spawn(self, *argv: str) -> PidRecord:
         env = {"PATH": "/usr/bin:/bin", TAG: self.tag}
-        pid = self.host.spawn(argv, user="root", env=env, log=str(self.folder / "out"), cwd="/")
+        pid = self.host.spawn(argv, user="root", env=env, log=str(self.directory / "out"), cwd="/")
         process = read_process(self.host, pid)
         assert process is not None
         return PidRecord(pid, process.start)
@@ -228,31 +227,31 @@ class Started:
     def python(self, code: str) -> PidRecord:
         """Run *code* as a daemon; returns when it has printed 'ready'."""
         record = self.spawn(sys.executable, "-I", "-S", "-c", code)
-        until(lambda: b"ready" in (self.folder / "out").read_bytes())
+        until(lambda: b"ready" in (self.directory / "out").read_bytes())
         return record
 
     def members(self, record: PidRecord | None) -> list[Process]:
         return members(self.host, self.tag, record)
 
-    def end(self, record: PidRecord | None, seconds: float) -> float:
+    def terminate(self, record: PidRecord | None, seconds: float) -> float:
         began = time.monotonic()
-        end(self.host, lambda: self.members(record), record.pid if record else 0, Deadline(time, seconds), 0.5)
+        terminate(self.host, lambda: self.members(record), record.pid if record else 0, Deadline(time, seconds), 0.5)
         return time.monotonic() - began
 
 
-def until(true: Callable[[], object], seconds: float = 10.0) -> None:
+def until(condition: Callable[[], object], seconds: float = 10.0) -> None:
     limit = time.monotonic() + seconds
-    while not true():
+    while not condition():
         assert time.monotonic() < limit, "what the test waits for did not happen"
         time.sleep(0.01)
 
 
 @pytest.fixture
 def started(tmp_path: Path) -> Iterator[Started]:
-    made = Started(tmp_path)
-    yield made
-    for process in made.members(None):
-        made.host.kill(process.pid, signal.SIGKILL)
+    created = Started(tmp_path)
+    yield created
+    for process in created.members(None):
+        created.host.kill(process.pid, signal.SIGKILL)
 
 
 FORK_AND_SLEEP = """
@@ -268,20 +267,20 @@ time.sleep(60)
 
 def test_orphans_are_found_and_ended_after_the_main_process_was_killed(started: Started) -> None:
     record = started.python(FORK_AND_SLEEP)
-    # The grandchild has left the session only when it leads one of its own.
+    # Wait until the grandchild has called setsid.
     until(lambda: len({p.session for p in started.members(record)}) == 2 and len(started.members(record)) == 3)
     os.kill(record.pid, signal.SIGKILL)
     until(lambda: read_recorded_process(started.host, record) is None)
-    left = started.members(record)
-    assert len(left) == 2
-    # One in the dead daemon's session, one that called setsid itself: only the tag knows that one.
-    assert sorted(p.session == record.pid for p in left) == [False, True]
-    assert {p.pid for p in started.members(None)} == {p.pid for p in left}
-    assert started.end(record, 5) < 5
+    remaining = started.members(record)
+    assert len(remaining) == 2
+    # The process that called setsid can be found only by its tag.
+    assert sorted(p.session == record.pid for p in remaining) == [False, True]
+    assert {p.pid for p in started.members(None)} == {p.pid for p in remaining}
+    assert started.terminate(record, 5) < 5
     assert started.members(record) == started.members(None) == []
 
 
-def test_the_session_knows_a_child_that_lost_the_tag(started: Started) -> None:
+def test_untagged_child_is_found_by_its_session(started: Started) -> None:
     code = (
         "import os\nif os.fork() == 0:\n os.execve('/bin/sleep', ['sleep', '60'], {})\nos.write(1, b'ready')\nos.wait()"
     )
@@ -290,7 +289,7 @@ def test_the_session_knows_a_child_that_lost_the_tag(started: Started) -> None:
     os.kill(record.pid, signal.SIGKILL)
     until(lambda: [p.comm for p in started.members(record)] == ["sleep"])
     assert "sleep" not in [p.comm for p in started.members(None)]
-    started.end(record, 5)
+    started.terminate(record, 5)
     assert started.members(record) == []
 
 
@@ -298,7 +297,7 @@ def test_a_process_that_ignores_term_is_killed_within_the_deadline(started: Star
     record = started.python(
         "import signal,os,time\nsignal.signal(15, signal.SIG_IGN)\nos.write(1,b'ready')\ntime.sleep(60)"
     )
-    took = started.end(record, 6)
+    took = started.terminate(record, 6)
     assert 2.9 <= took < 6
     assert started.host.ended(record.pid) == -signal.SIGKILL
 
@@ -307,7 +306,7 @@ def test_a_stopped_process_is_ended_by_term(started: Started) -> None:
     record = started.spawn("/bin/sleep", "60")
     os.kill(record.pid, signal.SIGSTOP)
     until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).stopped)
-    assert started.end(record, 10) < 5
+    assert started.terminate(record, 10) < 5
     assert started.host.ended(record.pid) == -signal.SIGTERM
 
 
@@ -325,10 +324,10 @@ time.sleep(60)
 """
 
 
-def test_the_end_is_when_the_last_thread_has_let_go_of_the_port(started: Started) -> None:
-    """The kernel takes a killed process's memory apart before it closes its sockets, and says 'zombie' meanwhile."""
+def test_process_is_gone_only_after_releasing_its_port(started: Started) -> None:
+    """A killed process appears as a zombie while the kernel frees its memory, before its sockets are closed."""
     record = started.python(BIG_AND_LISTENING)
-    port = int((started.folder / "out").read_text().split()[0])
+    port = int((started.directory / "out").read_text().split()[0])
     socket.create_connection(("127.0.0.1", port), timeout=5).close()
     os.kill(record.pid, signal.SIGKILL)
     while started.members(record):
@@ -343,19 +342,19 @@ def test_a_zombie_counts_as_gone(started: Started) -> None:
     until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).state == "Z")
     assert read_recorded_process(started.host, record) is None
     assert started.members(record) == []
-    assert started.end(record, 5) < 2.5, "nothing was waited for"
-    # Its status is still to be had, for the reason of a failed start.
+    assert started.terminate(record, 5) < 2.5, "nothing was waited for"
+    # The exit status is still available for the exit reason of a failed start.
     assert started.host.ended(record.pid) == -signal.SIGKILL
     assert started.host.ended(record.pid) is None
 
 
 def test_a_spawned_daemon_has_its_own_session_no_input_and_a_log(started: Started) -> None:
-    record = started.python("import os,sys,time\nos.write(2, b'words\\n')\nos.write(1, b'ready')\ntime.sleep(60)")
+    record = started.python("import os,sys,time\nos.write(2, b'message\\n')\nos.write(1, b'ready')\ntime.sleep(60)")
     assert os.getsid(record.pid) == record.pid
     assert os.readlink(f"/proc/{record.pid}/fd/0") == "/dev/null"
-    assert started.host.files.tail(str(started.folder / "out"), 2)[0] == "words"
+    assert started.host.files.tail(str(started.directory / "out"), 2)[0] == "message"
     names = {os.readlink(f"/proc/{record.pid}/fd/{fd}") for fd in os.listdir(f"/proc/{record.pid}/fd")}
-    assert names <= {"/dev/null", str(started.folder / "out")}
+    assert names <= {"/dev/null", str(started.directory / "out")}
 
 
 def test_a_command_that_does_not_end_is_killed_with_its_children(started: Started) -> None:
@@ -364,11 +363,11 @@ def test_a_command_that_does_not_end_is_killed_with_its_children(started: Starte
     result = started.host.run(["/bin/sh", "-c", "sleep 60 & sleep 60"], timeout=0.3, env=env)
     assert time.monotonic() - began < 5
     assert result.rc == 124
-    assert result.last_line() == "/bin/sh did not end within 0.3 s"
+    assert result.last_line() == "/bin/sh timed out after 0.3 s"
     until(lambda: not started.members(None))
 
 
-def test_what_commands_give() -> None:
+def test_run_returns_status_and_output() -> None:
     host = RealHost()
     result = host.run(["/bin/sh", "-c", "cat; echo err >&2; exit 3"], timeout=10, stdin=b"in\n")
     assert (result.rc, result.out, result.err, result.last_line()) == (3, "in\n", "err\n", "err")
@@ -377,15 +376,15 @@ def test_what_commands_give() -> None:
     assert host.run(["/bin/true"], timeout=10).last_line() == "exit status 0 and no message"
 
 
-def test_an_identity_without_a_user_is_refused(tmp_path: Path) -> None:
+def test_spawn_rejects_an_unknown_user(tmp_path: Path) -> None:
     with pytest.raises(KeyError):
         RealHost().spawn(["/bin/true"], user="no-such-user", env={}, log=str(tmp_path / "out"), cwd="/")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may become another user")
+@pytest.mark.root
 def test_a_daemon_runs_as_its_user(started: Started) -> None:
     env = {"PATH": "/usr/bin:/bin", TAG: started.tag}
-    pid = started.host.spawn(["/bin/sleep", "60"], user="nobody", env=env, log=str(started.folder / "out"), cwd="/")
+    pid = started.host.spawn(["/bin/sleep", "60"], user="nobody", env=env, log=str(started.directory / "out"), cwd="/")
     until(lambda: (read_process(started.host, pid) or Process(0, "", "?", 0, 0, 0)).comm == "sleep")
     status = Path(f"/proc/{pid}/status").read_text()
     uid = subprocess.run(["/usr/bin/id", "-u", "nobody"], capture_output=True, text=True, check=True).stdout.strip()

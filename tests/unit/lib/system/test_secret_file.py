@@ -1,4 +1,4 @@
-"""Files with credentials: 0640 is the widest mode."""
+"""Files with credentials must have mode 0640 or stricter."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.lib.system.secret_file import require_private
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o600, 0o440, 0o400, 0o000])
-def test_narrow_modes_are_taken(tmp_path: Path, mode: int) -> None:
+def test_private_modes_are_accepted(tmp_path: Path, mode: int) -> None:
     path = tmp_path / "secret"
     path.touch()
     path.chmod(mode)
@@ -33,5 +33,5 @@ def test_wider_modes_are_refused(tmp_path: Path, mode: int) -> None:
     assert "sesame" not in refused.value.reason
 
 
-def test_a_missing_file_is_not_this_check_s_business(tmp_path: Path) -> None:
+def test_missing_file_is_ignored(tmp_path: Path) -> None:
     require_private(RealHost(), str(tmp_path / "absent"), "config")

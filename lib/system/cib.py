@@ -1,0 +1,116 @@
+"""The few CIB settings that agents and the sentinel need, read with the standard library only.
+
+``quorate.cib.query`` is the full reader, but is not installed on nodes. Both are tested against the same cases.
+"""
+
+from __future__ import annotations
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from xml.etree.ElementTree import Element
+
+TRUE = ("true", "on", "yes", "y", "1")
+FALSE = ("false", "off", "no", "n", "0")
+
+
+def fencing_enabled(cib: Element) -> bool:
+    """Return the ``stonith-enabled`` cluster property, or false if the CIB has no configuration."""
+    configuration = cib.find("configuration")
+    return configuration is not None and _cluster_property(configuration, "stonith-enabled").lower() not in FALSE
+
+
+def unmanaged_reason(cib: Element, resource: str, node: str) -> str:
+    """Why Pacemaker does not manage the primitive *resource* on *node*; empty if it does."""
+    configuration = cib.find("configuration")
+    if configuration is None:
+        return "the CIB has no configuration"
+    if _is_true(_cluster_property(configuration, "maintenance-mode")):
+        return "the cluster is in maintenance mode"
+    entries = (*configuration.iterfind("nodes/node"), *cib.iterfind("status/node_state"))
+    attributes = [each for entry in entries if entry.get("uname") == node for each in entry.iter("instance_attributes")]
+    if any(_is_true(_attribute([each], configuration, "maintenance")) for each in attributes):
+        return f"node {node} is in maintenance"
+    lineage = primitive_and_parents(configuration, resource)
+    if _is_true(_meta_attribute(configuration, lineage, "maintenance")):
+        return f"{resource} is in maintenance"
+    if _meta_attribute(configuration, lineage, "is-managed").lower() in FALSE:
+        return f"{resource} is not managed"
+    return ""
+
+
+def primitive_and_parents(configuration: Element, resource: str) -> list[Element]:
+    """Return the primitive and its enclosing group, clone or bundle, innermost first. Empty if it does not exist."""
+    resources = configuration.find("resources")
+
+    def search(element: Element) -> list[Element]:
+        for child in element:
+            if child.tag == "primitive":
+                if child.get("id") == resource:
+                    return [child]
+            elif child.tag in ("group", "clone", "master", "bundle") and (found := search(child)):
+                return [*found, child]
+        return []
+
+    return search(resources) if resources is not None else []
+
+
+def _cluster_property(configuration: Element, name: str) -> str:
+    return _attribute(configuration.iterfind("crm_config/cluster_property_set"), configuration, name)
+
+
+def _meta_attribute(configuration: Element, lineage: list[Element], name: str) -> str:
+    """Return a meta attribute from the resource, its template, its parents or ``rsc_defaults``, in that order."""
+    for element in lineage:
+        value = _attribute(element.iterfind("meta_attributes"), configuration, name)
+        if value:
+            return value
+        template = element.get("template")
+        if template:
+            for each in configuration.iterfind("resources/template"):
+                if each.get("id") == template:
+                    value = _attribute(each.iterfind("meta_attributes"), configuration, name)
+                    if value:
+                        return value
+    return _attribute(configuration.iterfind("rsc_defaults/meta_attributes"), configuration, name)
+
+
+def _attribute(sets: Iterator[Element] | list[Element], configuration: Element, name: str) -> str:
+    """Return the value of *name* from the attribute set with the highest precedence, or "" if it is not set.
+
+    Rules are not evaluated. A set with a rule applies only if its value restricts what we may do, so that in case of
+    doubt we leave the resource to Pacemaker.
+    """
+    resolved = [_resolve_id_ref(configuration, each) for each in sets]
+    for each in sorted(resolved, key=_precedence):
+        for pair in each.iterfind("nvpair"):
+            pair = _resolve_id_ref(configuration, pair)
+            if pair.get("name") == name and pair.get("value"):
+                value = str(pair.get("value"))
+                if each.find("rule") is None or _is_restrictive(name, value):
+                    return value
+    return ""
+
+
+def _is_restrictive(name: str, value: str) -> bool:
+    return value.lower() in (FALSE if name in ("is-managed", "stonith-enabled") else TRUE)
+
+
+def _precedence(attributes: Element) -> tuple[bool, float]:
+    """Sort key: ``cib-bootstrap-options`` first, then by descending score."""
+    score = attributes.get("score", "0").lower().replace("infinity", "1000000")
+    try:
+        return attributes.get("id") != "cib-bootstrap-options", -int(score)
+    except ValueError:
+        return True, 0.0
+
+
+def _resolve_id_ref(configuration: Element, element: Element) -> Element:
+    wanted = element.get("id-ref")
+    if not wanted:
+        return element
+    return next((each for each in configuration.iter(element.tag) if each.get("id") == wanted), element)
+
+
+def _is_true(value: str) -> bool:
+    return value.lower() in TRUE
