@@ -6,9 +6,9 @@ from quorate.agents.common.clustered import parse_peers
 from quorate.lib.ocf.daemon import Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.log import NAMES
+from quorate.lib.ocf.watch_records import SOCKET, is_valid_name
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
-from quorate.lib.sentinel.records import SOCKET, is_valid_name
 from quorate.lib.system.deadline import Deadline
 
 

@@ -6,9 +6,9 @@ not respond within half a second is silently ignored.
 
 from __future__ import annotations
 
+from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import OcfError
-from quorate.lib.sentinel.records import WatchRecord
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False

@@ -13,8 +13,10 @@ import signal
 import sys
 from collections import deque
 
+from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.log import Log
-from quorate.lib.sentinel import health_lease, records, reporter, server, status
+from quorate.lib.ocf.watch_records import InvalidRecordError, WatchRecord, is_valid_name
+from quorate.lib.sentinel import health_lease, reporter, server, status
 from quorate.lib.sentinel.check_scheduler import CheckScheduler
 from quorate.lib.sentinel.health_checks import HealthChecker
 from quorate.lib.sentinel.health_lease import HealthLeases
@@ -23,7 +25,6 @@ from quorate.lib.sentinel.lost_nodes import LostNodeHandler
 from quorate.lib.sentinel.pacemaker import Cluster
 from quorate.lib.sentinel.pid_watch import POLL_INTERVAL, PidWatcher
 from quorate.lib.sentinel.pidfiles import main_process
-from quorate.lib.sentinel.records import InvalidRecordError, WatchRecord, is_valid_name
 from quorate.lib.sentinel.reporter import Outcome, Reporter
 from quorate.lib.sentinel.server import Server, SocketInUseError
 from quorate.lib.sentinel.state_machine import ALIVE, StateMachine
@@ -55,7 +56,7 @@ USAGE = (
     f"usage: {NAME} {{daemon [--instance NAME] [--peer NODE=ADDRESS]... [--watch RESOURCE=PIDFILE]... "
     "[--isolated PORT[,PORT]...] [--metrics PORT] | status [--json]}\n"
 )
-RUN_DIR = records.SOCKET.rpartition("/")[0]
+RUN_DIR = watch_records.SOCKET.rpartition("/")[0]
 
 # Seconds between ticks of the event loop, and the delay of a tick that counts as a stall of the sentinel.
 TICK_INTERVAL, STALL_THRESHOLD = 1.0, 0.5
@@ -98,8 +99,8 @@ class Sentinel:
         self._log = log
         self._load = load
         self._run_dir = run_dir
-        self._record_dir = run_dir + records.RECORD_DIR.removeprefix(RUN_DIR)
-        self._socket = run_dir + records.SOCKET.removeprefix(RUN_DIR)
+        self._record_dir = run_dir + watch_records.RECORD_DIR.removeprefix(RUN_DIR)
+        self._socket = run_dir + watch_records.SOCKET.removeprefix(RUN_DIR)
         self._pid_files = pid_files or {}
         self._metrics_port = metrics_port
         self._since = host.clock.time()
@@ -384,7 +385,7 @@ class Sentinel:
             process = main_process(self._host, self._pid_files[instance])
             return process is None or (instance, process.pid, process.start) == incident.key
         try:
-            record = records.read(self._record_dir, instance)
+            record = watch_records.read(self._record_dir, instance)
         except InvalidRecordError:
             return False
         return record is not None and record.key == incident.key
@@ -421,7 +422,7 @@ class Sentinel:
 
     def _load_record(self, instance: str, now: float) -> None:
         try:
-            record = records.read(self._record_dir, instance)
+            record = watch_records.read(self._record_dir, instance)
         except InvalidRecordError as error:
             self._log_rejected(instance, error.reason)
             record = None
@@ -437,7 +438,7 @@ class Sentinel:
         self._record_dir_id = _identity_and_time(self._record_dir)
         self._reload_at = now + RELOAD_INTERVAL
         try:
-            found, rejected = records.read_all(self._record_dir)
+            found, rejected = watch_records.read_all(self._record_dir)
         except InvalidRecordError as error:
             found, rejected = {}, {self._record_dir: error.reason}
         except OSError as error:
@@ -559,7 +560,7 @@ def main(
 ) -> int:
     """Run ``quorate-sentinel`` with the arguments *argv* and return its exit status. See :class:`Sentinel`."""
     if argv[:1] == ["status"] and argv[1:] in ([], ["--json"]):
-        return show_status(run_dir + records.SOCKET.removeprefix(RUN_DIR), as_json=argv[1:] == ["--json"])
+        return show_status(run_dir + watch_records.SOCKET.removeprefix(RUN_DIR), as_json=argv[1:] == ["--json"])
     options = parse_options(argv[1:]) if argv[:1] == ["daemon"] else None
     if options is None:
         sys.stderr.write(USAGE)

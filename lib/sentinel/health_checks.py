@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.ocf.log import Log
-    from quorate.lib.sentinel.records import WatchRecord
+    from quorate.lib.ocf.watch_records import WatchRecord
     from quorate.lib.sentinel.state_machine import Key
     from quorate.lib.system.host import Host
 

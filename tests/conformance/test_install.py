@@ -21,8 +21,8 @@ import pytest
 
 from quorate import __version__
 from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, load
+from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
-from quorate.lib.sentinel.records import SOCKET, read
 from quorate.lib.system.host import RealHost
 
 ROOT = Path(__file__).parents[2]
@@ -293,8 +293,8 @@ if run:
     import quorate.lib.ocf.daemon
     quorate.lib.ocf.daemon.RUN_DIR = run
     if path.endswith('/sentinel'):
-        import quorate.lib.sentinel.records
-        quorate.lib.sentinel.records.SOCKET = run + '/sentinel.sock'
+        import quorate.lib.ocf.watch_records
+        quorate.lib.ocf.watch_records.SOCKET = run + '/sentinel.sock'
 program = root + '/lib/quorate/agents/__main__.py'
 sys.argv = [program, path, *argv]
 try:

@@ -14,8 +14,8 @@ from pathlib import Path
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.tcp import HealthCheckError, http_status
-from quorate.lib.sentinel.records import WatchRecord
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process

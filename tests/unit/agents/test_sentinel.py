@@ -6,8 +6,8 @@ import pytest
 
 from quorate.agents.sentinel import Sentinel, parse_watch
 from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.ocf.watch_records import FOLDER, SOCKET
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError
-from quorate.lib.sentinel.records import FOLDER, SOCKET
 from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeHost, FakeProcess
 

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.lib.sentinel.records import (
+from quorate.lib.ocf.watch_records import (
     MAX_SIZE,
     RECORD_DIR,
     SOCKET,
@@ -189,7 +189,7 @@ def test_unsafe_directory_is_rejected(directory: Path, tmp_path: Path) -> None:
 
 def test_import_loads_no_heavy_modules() -> None:
     code = (
-        "import sys; before = set(sys.modules); import quorate.lib.sentinel.records; "
+        "import sys; before = set(sys.modules); import quorate.lib.ocf.watch_records; "
         "print(sorted(n for n in set(sys.modules) - before if not n.startswith(('quorate', '_'))))"
     )
     environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4] / ".src")}

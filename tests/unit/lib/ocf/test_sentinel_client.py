@@ -12,13 +12,13 @@ from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.ocf.declare import Action
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError
-from quorate.lib.sentinel import records
 from quorate.lib.system.deadline import Deadline
 from tests.support.calling import RecordingLog, Service, context, run_action
 from tests.support.fake_host import HTTP_OK, SIGTERM, FakeFiles, FakeHost, FakeProcess, FakeSocket
@@ -68,12 +68,12 @@ def started(host: FakeHost, agent: type[Service] = Service, **given: str) -> Fak
     return list(host.processes.values())[-1]
 
 
-def record(host: FakeHost, path: str = PATH) -> records.WatchRecord:
-    return records.WatchRecord.decode(host.files.content[path], path.rpartition("/")[2])
+def record(host: FakeHost, path: str = PATH) -> watch_records.WatchRecord:
+    return watch_records.WatchRecord.decode(host.files.content[path], path.rpartition("/")[2])
 
 
 def test_the_paths_are_those_that_the_sentinel_reads() -> None:
-    assert (f"{RUN_DIR}/sentinel", SOCKET) == (records.RECORD_DIR, records.SOCKET)
+    assert (f"{RUN_DIR}/sentinel", SOCKET) == (watch_records.RECORD_DIR, watch_records.SOCKET)
 
 
 # --- register
@@ -136,7 +136,7 @@ def test_a_start_registers_only_when_the_service_answers(host: FakeHost) -> None
 
 def test_start_unregisters_before_terminating_leftovers(host: FakeHost) -> None:
     host.files.folders |= {RUN_DIR, f"{RUN_DIR}/sentinel"}
-    host.files.write(PATH, records.WatchRecord("r1", "service", 7, 70, {}).encode())
+    host.files.write(PATH, watch_records.WatchRecord("r1", "service", 7, 70, {}).encode())
     orphan = host.add("served", {"QUORATE_INSTANCE": "r1"})
     observed: list[tuple[str, list[int]]] = []
     sentinel = FakeSentinel(host, lambda message: observed.append((message, list(orphan.signals))))
