@@ -163,7 +163,7 @@ def test_killed_service_is_reported_and_watched_again_after_restart(node: Node) 
     assert node.perform("start") == SUCCESS
     first = node.pid
     os.kill(first, signal.SIGKILL)
-    until(node.reported)
+    until(lambda: node.status()["reported"])
     until(lambda: node.watched()[node.instance]["state"] == "failed")
     report = node.status()["reports"][-1]
     assert (report["instance"], report["reason"], report["outcome"]) == (

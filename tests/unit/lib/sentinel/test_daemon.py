@@ -92,7 +92,7 @@ def test_process_exit_is_reported_once(node: Node) -> None:
     node.register("a", child.pid)
     assert node.state("a") == "alive"
     child.kill()
-    until(node.reported)
+    until(lambda: node.status()["reported"])
     until(lambda: node.state("a") == "failed")
     assert node.reported() == [FAIL_A]
     status = node.status()
@@ -281,7 +281,7 @@ def test_an_unknown_agent_is_watched_by_its_process(node: Node) -> None:
     path = node.records / "a"
     path.write_bytes(path.read_bytes().replace(b"http-agent", b"unheard-of"))
     assert node.request("watch a") == "ok\n"
-    until(lambda: node.logged("cannot be looked at"))
+    until(lambda: node.logged("cannot run health checks"))
     child.kill()
     until(node.reported)
 

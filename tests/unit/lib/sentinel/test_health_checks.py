@@ -40,7 +40,7 @@ class StubAgent(Daemon):
 
 
 def stub_agent(check: Check) -> type[StubAgent]:
-    return type("StubAgent", (StubAgent,), {"does": check})
+    return type("StubAgent", (StubAgent,), {"check": check})
 
 
 def checker(
