@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -124,9 +123,8 @@ def launch(tree: Path, name: str, *argv: str, **environ: str) -> subprocess.Comp
 
 
 def test_the_lists_of_agents_agree() -> None:
-    makefile = re.search(r"^AGENTS := (.*)$", (ROOT / "Makefile").read_text(), re.M)
-    assert makefile is not None
-    assert sorted(makefile[1].split()) == sorted(CLASSES) == NAMES
+    listed = subprocess.check_output([PYTHON, "-IS", ROOT / "agents/registry.py"], text=True)
+    assert sorted(listed.split()) == sorted(CLASSES) == NAMES
     assert len(BY_NAME) == len(AGENTS)
     for name, class_name in CLASSES.items():
         assert BY_NAME[name].__name__ == class_name[1]
