@@ -113,7 +113,7 @@ def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None
     except (exceptions.AMQPError, OSError) as error:
         # pika may have wrapped the signal handler's TimeoutError.
         if alarms:
-            raise HealthCheckError(f"Test message timed out after {timeout:.0f} s", silent=True) from None
+            raise HealthCheckError(f"Test message timed out after {timeout:.0f} s", timed_out=True) from None
         raise HealthCheckError(f"Cannot publish a test message: {type(error).__name__}") from None
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.agents.sentinel import Sentinel, parse_watch
 from quorate.lib.ocf.daemon import RUN_DIR
-from quorate.lib.ocf.watch_records import FOLDER, SOCKET
+from quorate.lib.ocf.watch_records import RECORD_DIR, SOCKET
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError
 from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeHost, FakeProcess
@@ -135,16 +135,16 @@ def test_a_daemon_without_its_socket_is_failed(host: FakeHost) -> None:
 
 
 def test_records_belong_to_the_services(host: FakeHost) -> None:
-    host.files.folders |= {RUN_DIR, FOLDER}
+    host.files.folders |= {RUN_DIR, RECORD_DIR}
     for name in ("keystone", "sentinel"):
-        host.files.write(f"{FOLDER}/{name}", b"{}")
-    before = {path: data for path, data in host.files.content.items() if path.startswith(FOLDER)}
+        host.files.write(f"{RECORD_DIR}/{name}", b"{}")
+    before = {path: data for path, data in host.files.content.items() if path.startswith(RECORD_DIR)}
     started(host)
     assert run(host, "monitor") == (SUCCESS, "")
     assert run_action(Sentinel, host, "monitor", {}, instance="sentinel", probe=True) == (SUCCESS, "")
     assert run(host, "reload-agent", check_timeout="7s") == (SUCCESS, "")
     assert run(host, "stop") == (SUCCESS, "")
-    assert {path: data for path, data in host.files.content.items() if path.startswith(FOLDER)} == before
+    assert {path: data for path, data in host.files.content.items() if path.startswith(RECORD_DIR)} == before
     assert not Sentinel.watched
 
 

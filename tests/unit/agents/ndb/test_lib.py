@@ -126,7 +126,7 @@ CONSENT = b"start tls reply\nresult: Ok\n\n"
 
 @pytest.mark.parametrize(
     ("shown", "reason"),
-    [("own", ""), ("stranger", "does not speak TLS"), ("lost", "cannot be used"), ("", "there is none")],
+    [("own", ""), ("stranger", "TLS connection to"), ("lost", "cannot be used"), ("", "there is none")],
 )
 def test_a_certificate_is_shown_where_one_is_required(tmp_path: Path, shown: str, reason: str) -> None:
     own, stranger = issue(tmp_path, "own"), issue(tmp_path, "stranger")

@@ -91,7 +91,7 @@ def test_a_stopped_process_is_failed_whatever_the_database_does(machine: Machine
     next(iter(machine.host.processes.values())).signalled(SIGSTOP)
     rc, reason = machine.act("monitor")
     assert rc == ERR_GENERIC
-    assert "held stopped by a signal" in reason
+    assert "suspended by SIGSTOP" in reason
 
 
 @pytest.mark.parametrize("fault", ["mode", "gone"])

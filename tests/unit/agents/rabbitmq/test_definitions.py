@@ -90,7 +90,7 @@ def test_import_is_repeated_for_a_new_database_but_not_after_a_restart(cluster: 
 
 BAD = [
     (None, 0o600, ERR_ARGS, "cannot be read: no such file or directory (parameter definitions)"),
-    (TEXT, 0o644, ERR_PERM, "0640 is the widest allowed (parameter definitions)"),
+    (TEXT, 0o644, ERR_PERM, "use 0640 or stricter (parameter definitions)"),
     ('{"users": [\n{"password_hash": "sesame"]}', 0o600, ERR_ARGS, "is not JSON at line 2"),
     ("[]", 0o600, ERR_ARGS, "must be one JSON object"),
 ]

@@ -401,7 +401,7 @@ def test_parse_links() -> None:
             "username = a\npassword = sesame\n",
             0o644,
             ERR_PERM,
-            "0640 is the widest allowed (parameter credentials_file)",
+            "use 0640 or stricter (parameter credentials_file)",
         ),
         ("username = a\n", 0o600, ERR_ARGS, "has no line 'password = ...'"),
         ("username:sesame", 0o600, ERR_ARGS, "has no line 'username = ...'"),
@@ -501,7 +501,7 @@ def test_tls_failure_is_degraded(cluster: FakeCluster) -> None:
     node.host.serve(("127.0.0.1", 5671), b"AMQP\0\0\x09\x01")
     rc, reason = node.act("monitor", depth=10, tls_port="5671")
     assert rc == DEGRADED
-    assert "does not speak TLS" in reason
+    assert "TLS connection to" in reason
 
 
 # --- depth 20
