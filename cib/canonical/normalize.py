@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from lxml import etree
 
 from quorate.cib.canonical import text, values
+from quorate.cib.query.nvpairs import Resolver
 from quorate.cib.safe_xml import parse_xml
 from quorate.lib.errors import Problem
 
@@ -62,7 +63,7 @@ class _Reader:
         self.section = section
         self.facts: dict[Place, str] = {}
         self.names: dict[Place, str] = {}
-        self.by_id = {str(each.get("id")): each for each in section.iter() if each.get("id") is not None}
+        self.resolver = Resolver(section)
         self.defaults = _set_names(section.find("rsc_defaults"), "meta_attributes", self)
         self.operation_defaults = _set_names(section.find("op_defaults"), "meta_attributes", self)
 
@@ -117,7 +118,7 @@ class _Reader:
 
     def _constraints(self, section: etree._Element) -> None:
         for child in text.children(section):
-            place = self._once(("constraint", text.constraint(child, self.resolve)))
+            place = self._once(("constraint", text.constraint(child, self.resolver.follow)))
             self.facts[place] = ""
             self.names[place] = child.get("id", "")
 
@@ -158,19 +159,19 @@ class _Reader:
             for condition, name, value in self.pairs(element, tag):
                 self.put((*place, kind, name), value, condition)
         for select in element.iterfind("select"):
-            self.facts[(*place, "select")] = text.plain(select, self.resolve)
+            self.facts[(*place, "select")] = text.plain(select, self.resolver.follow)
 
     def _acls(self, section: etree._Element) -> None:
         for child in text.children(section):
             # The first permission that fits decides: their order means something. A role is known by its id.
-            inner = [text.plain(each, self.resolve, named=each.tag == "role") for each in text.children(child)]
+            inner = [text.plain(each, self.resolver.follow, named=each.tag == "role") for each in text.children(child)]
             place = self._once(("acl", str(child.tag).removeprefix("acl_"), child.get("name", child.get("id", ""))))
             self.facts[place] = "; ".join(inner)
 
     def _other(self, section: str, elements: Iterable[etree._Element]) -> None:
         for element in elements:
             if len(element) or element.attrib:
-                self.facts[self._once(("other", section, text.plain(element, self.resolve, named=True)))] = ""
+                self.facts[self._once(("other", section, text.plain(element, self.resolver.follow, named=True)))] = ""
 
     # -- resources ---------------------------------------------------------------------------------------------
 
@@ -184,7 +185,7 @@ class _Reader:
             self.facts[(*place, "of")] = " ".join(child.get("id", "") for child in members)
         if element.get("description"):
             self.facts[(*place, "description")] = element.get("description", "")
-        holders = self._with_template(element)
+        holders = self.resolver.with_template(element)
         if element.tag == "master":
             self.facts[(*place, "meta", "promotable")] = "true"
         named = {"promotable"} if element.tag == "master" else set()
@@ -203,20 +204,16 @@ class _Reader:
         if element.tag == "bundle":
             details = [child for child in text.children(element) if child.tag not in (*_RESOURCES, "meta_attributes")]
             for child in details:
-                self.facts[self._once((*place, "bundle", text.plain(child, self.resolve)))] = ""
+                self.facts[self._once((*place, "bundle", text.plain(child, self.resolver.follow)))] = ""
         for child in members:
             self._resource(child, inherited | named, promotable)
-
-    def _with_template(self, element: etree._Element) -> tuple[etree._Element, ...]:
-        template = self.by_id.get(element.get("template", ""))
-        return (element,) if template is None else (element, template)
 
     def _operations(self, place: Place, holders: tuple[etree._Element, ...], promotable: bool) -> None:
         seen: set[str] = set()
         for holder in holders:
             found: list[str] = []
             for container in holder.iterfind("operations"):
-                for operation in self.resolve(container).iterfind("op"):
+                for operation in self.resolver.follow(container).iterfind("op"):
                     key = _operation_key(operation, promotable)
                     if key not in seen:  # the primitive's own hides the template's
                         found.append(key)
@@ -242,28 +239,19 @@ class _Reader:
 
     # -- attribute sets ----------------------------------------------------------------------------------------
 
-    def resolve(self, element: etree._Element) -> etree._Element:
-        """The element that *element* refers to, or itself."""
-        return self.by_id.get(element.get("id-ref", ""), element)
-
     def pairs(self, holder: etree._Element, tag: str) -> Iterator[tuple[str, str, str]]:
         """The attributes in the sets *tag* of *holder*: (condition or empty, name, value)."""
         return self.pairs_of((holder,), tag)
 
     def pairs_of(self, holders: tuple[etree._Element, ...], tag: str) -> Iterator[tuple[str, str, str]]:
-        """The same for a primitive with its template: the first holder's value wins."""
+        """The same for a primitive and its template."""
         won: dict[tuple[str, str], str] = {}
-        for holder in holders:
-            sets = [self.resolve(child) for child in text.children(holder) if child.tag == tag]
-            conditional = any(child.find("rule") is not None for child in sets)
-            for each in sorted(sets, key=_precedence):
-                condition = _condition(each, conditional, self)
-                for pair in each.iterfind("nvpair"):
-                    source = self.resolve(pair)
-                    name = pair.get("name") or source.get("name") or ""
-                    value = source.get("value")
-                    if value is not None:
-                        won.setdefault((condition, name), value)
+        sets = [self.resolver.follow(child) for holder in holders for child in holder.iterfind(tag)]
+        conditional = any(child.find("rule") is not None for child in sets)
+        for each in self.resolver.by_precedence(sets):
+            condition = _condition(each, conditional, self)
+            for pair in self.resolver.pairs([each]):
+                won.setdefault((condition, pair.name), pair.value)
         # '#default' only hides what others would have set.
         yield from ((condition, name, value) for (condition, name), value in won.items() if value != "#default")
 
@@ -284,17 +272,8 @@ def _where(place: Place, condition: str) -> Place:
     return (*place, f"when {condition}") if condition else place
 
 
-def _precedence(element: etree._Element) -> tuple[bool, int]:
-    # Pacemaker's own set comes first whatever its score; then the highest score.
-    score = values.score(element.get("score", "0"))
-    number = {"INFINITY": 1_000_000, "-INFINITY": -1_000_000}.get(score)
-    if number is None:
-        number = int(score) if score.lstrip("-").isdigit() else 0
-    return element.get("id") != "cib-bootstrap-options", -number
-
-
 def _condition(element: etree._Element, mixed: bool, reader: _Reader) -> str:
-    rules = " and ".join(sorted(text.rule(rule, reader.resolve) for rule in element.iterfind("rule")))
+    rules = " and ".join(sorted(text.rule(rule, reader.resolver.follow) for rule in element.iterfind("rule")))
     score = values.score(element.get("score", "0"))
     # Beside sets with rules the score decides which of them wins; otherwise it has done its work by now.
     return " ".join(part for part in (rules, f"score {score}" if mixed and score != "0" else "") if part)
@@ -326,6 +305,6 @@ def _kind(element: etree._Element, reader: _Reader) -> str:
         return "clone"
     if element.tag != "primitive":
         return str(element.tag)
-    source = reader.by_id.get(element.get("template", ""), element)
+    source = reader.resolver.with_template(element)[-1]
     parts = (source.get("class"), source.get("provider"), source.get("type"))
     return ":".join(part for part in parts if part)

@@ -132,4 +132,4 @@ def score(value: str) -> str:
     number = facts.score(value)
     if number is None:
         return value.strip()
-    return {facts.INFINITY: INFINITY, -facts.INFINITY: f"-{INFINITY}"}.get(number, str(number))
+    return facts.format_score(number)

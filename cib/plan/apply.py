@@ -22,7 +22,7 @@ from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.plan import Plan
 from quorate.cib.plan.predict import Instance, clock, running, state_of
 from quorate.cib.plan.push import load, refuse_changed
-from quorate.cib.scheduler.result import base_id
+from quorate.cib.query.resources import base_id
 from quorate.cib.scheduler.runner import parse
 from quorate.lib.errors import Failed, Problem
 

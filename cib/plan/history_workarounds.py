@@ -15,7 +15,7 @@ import copy
 from lxml import etree
 
 from quorate.cib.plan.cluster import Cluster
-from quorate.cib.scheduler.result import base_id
+from quorate.cib.query.resources import base_id
 from quorate.lib.errors import Failed
 
 _ALL = (

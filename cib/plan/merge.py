@@ -12,6 +12,8 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.canonical.values import OWN_PROPERTIES, is_mark
 from quorate.cib.generate.xml import BOOTSTRAP_OPTIONS
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.nvpairs import value
 from quorate.cib.safe_xml import parse_xml
 
 _SCHEMA = re.compile(r"pacemaker-(\d+)\.(\d+)")
@@ -30,10 +32,10 @@ class Version:
 
 def version(cib: etree._Element) -> Version:
     """The version of the configuration in *cib*."""
-    name = cib.xpath("string(configuration/crm_config/*/nvpair[@name='cluster-name']/@value)")
+    view = read_cib(cib)
     return Version(
-        cluster=str(name),
-        nodes=tuple(sorted(node.get("uname", "") for node in cib.iterfind("configuration/nodes/node"))),
+        cluster=value(view.properties, "cluster-name") or "",
+        nodes=tuple(sorted(node.name for node in view.nodes)),
         admin_epoch=_number(cib, "admin_epoch"),
         epoch=_number(cib, "epoch"),
         digest=digest(cib),

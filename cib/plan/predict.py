@@ -9,8 +9,9 @@ from datetime import UTC, datetime
 from lxml import etree
 
 from quorate.cib.plan.history_workarounds import overcome
-from quorate.cib.scheduler.result import Planned, Simulation
-from quorate.cib.scheduler.runner import TRANSITIONS, parse, simulate
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.scheduler.result import PlannedAction, Simulation
+from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
 from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 from quorate.lib.errors import Failed
 
@@ -32,7 +33,7 @@ class Instance:
 
 @dataclass(frozen=True)
 class Effect:
-    """One thing that the cluster will do, in the scheduler's words (:class:`~quorate.cib.scheduler.result.Planned`).
+    """One thing that the cluster will do, in the scheduler's words (:class:`PlannedAction`).
 
     *resource* is empty for what is done to a node. *already*: it would do so without the change too. *round* counts the
     transitions: what comes in a later one follows from an earlier one.
@@ -134,22 +135,23 @@ def _settle(start: etree._Element, unfit: set[tuple[str, str]], now: str) -> tup
     is a real state
     to respect."""
     done = [simulate(start, now=now)]
-    while len(done) < TRANSITIONS:
+    while len(done) < MAX_TRANSITIONS:
         last = done[-1]
         root = overcome(parse(last.after))
         fresh = add_promotion_scores(root, {(each.resource, each.node) for each in last.active} - unfit)
         if not (fresh or last.steps):
             return tuple(done)
         done.append(simulate(root, now=now))
-    raise Failed(f"the scheduler does not come to rest within {TRANSITIONS} transitions of this configuration")
+    raise Failed(f"the scheduler does not come to rest within {MAX_TRANSITIONS} transitions of this configuration")
 
 
 def _scored(cib: etree._Element) -> set[tuple[str, str]]:
+    view = read_cib(cib)
     return {
-        (pair.get("name", "").removeprefix("master-"), state.get("uname", ""))
-        for state in cib.iterfind("status/node_state")
-        for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-        if pair.get("name", "").startswith("master-")
+        (name.removeprefix("master-"), node)
+        for node in view.node_states
+        for name in view.transient_attributes(node)
+        if name.startswith("master-")
     }
 
 
@@ -166,11 +168,11 @@ def _guessed(cib: etree._Element, before: Iterable[Instance], after: Iterable[In
     return tuple(sorted(roles & unsaid))
 
 
-def _key(action: Planned) -> tuple[str, str, str, str]:
+def _key(action: PlannedAction) -> tuple[str, str, str, str]:
     return (action.kind, action.resource, action.node, action.to)
 
 
-def _effect(action: Planned, number: int, already: bool) -> Effect:
+def _effect(action: PlannedAction, number: int, already: bool) -> Effect:
     return Effect(
         kind=action.kind,
         resource=action.resource,

@@ -1,17 +1,12 @@
-"""What can happen: events, and the cases that a proof asks about, each a sequence of events.
-
-Pure values; :mod:`quorate.cib.prove.simulator` lets them happen.
-"""
+"""Fault events, and the cases (event sequences) that a proof checks. :mod:`.simulator` injects them."""
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from quorate.cib.prove.invariants import Promises
-from quorate.cib.prove.inventory import Inventory
-from quorate.cib.scheduler.result import Active, Simulation
+from quorate.cib.query.cluster import CibView
+from quorate.cib.scheduler.result import ActiveInstance, Simulation
 
 NOT_RUNNING = 7
 ERROR = 1
@@ -19,7 +14,7 @@ ERROR = 1
 
 @dataclass(frozen=True)
 class NodeLoss:
-    """*nodes* are lost at once without a word: a power cut, a hang, a cable."""
+    """*nodes* are lost simultaneously and uncleanly, for example by a power failure."""
 
     nodes: tuple[str, ...]
 
@@ -29,7 +24,7 @@ class NodeLoss:
 
 @dataclass(frozen=True)
 class Failure:
-    """The recurring monitor (*interval*, ms) of *instance* on *node* ends with *rc*; starting it again works."""
+    """The recurring monitor (*interval* in ms) of *instance* on *node* returns *rc*. The restart succeeds."""
 
     instance: str
     node: str
@@ -42,7 +37,7 @@ class Failure:
 
 @dataclass(frozen=True)
 class FailedStart:
-    """As :class:`Failure`, and every start of *instance* on *node* ends with *rc* from then on."""
+    """A monitor failure after which every start of *instance* on *node* returns *rc*."""
 
     instance: str
     node: str
@@ -55,15 +50,15 @@ class FailedStart:
 
 @dataclass(frozen=True)
 class Split:
-    """The network falls into *side* and *other*. *quorate*: ``side`` goes on with quorum, or ``none`` of them."""
+    """A network partition into *side* and *other*. If *quorate*, *side* keeps quorum; otherwise neither has it."""
 
     side: tuple[str, ...]
     other: tuple[str, ...]
     quorate: bool
 
     def __str__(self) -> str:
-        ends = "" if self.quorate else ", no quorum"
-        return f"split {' '.join(self.side)} | {' '.join(self.other)}{ends}"
+        suffix = "" if self.quorate else ", no quorum"
+        return f"split {' '.join(self.side)} | {' '.join(self.other)}{suffix}"
 
 
 Event = NodeLoss | Failure | FailedStart | Split
@@ -71,13 +66,13 @@ Event = NodeLoss | Failure | FailedStart | Split
 
 @dataclass(frozen=True)
 class Case:
-    """A sequence of *events*, each after the cluster has come to rest from the one before."""
+    """A sequence of events. The cluster settles after each one."""
 
     events: tuple[Event, ...]
 
     @property
     def kind(self) -> str:
-        """loss, loss of two, failure, failed start, split or sequence."""
+        """The category: loss, loss of 2, failure, failed start, split or sequence."""
         if len(self.events) > 1:
             return "sequence"
         match self.events[0]:
@@ -94,65 +89,46 @@ class Case:
         return ", then ".join(str(event) for event in self.events)
 
 
-def losses(nodes: tuple[str, ...], count: int) -> Iterator[NodeLoss]:
-    """Every loss of *count* nodes that leaves one."""
-    if count < len(nodes):
-        yield from (NodeLoss(chosen) for chosen in itertools.combinations(nodes, count))
+def failures(cib: CibView, state: Simulation) -> Iterator[Failure | FailedStart]:
+    """Yield a monitor failure and a failed start for each monitored instance that is active in *state*."""
+    for active in _injectable_instances(cib, state):
+        interval = cib.by_id[active.resource].monitor_interval(active.role)
+        if interval is not None:
+            yield Failure(active.instance, active.node, interval)
+            yield FailedStart(active.instance, active.node, interval)
 
 
-def failures(inventory: Inventory, state: Simulation) -> Iterator[Failure | FailedStart]:
-    """Every failure and failed start of an instance that is active in *state* and watched by a monitor."""
-    for active in judged(inventory, state):
-        resource = inventory.resources[active.resource]
-        monitor = resource.monitor(active.role)
-        if monitor is not None:
-            yield Failure(active.instance, active.node, monitor.interval)
-            yield FailedStart(active.instance, active.node, monitor.interval)
-
-
-def judged(inventory: Inventory, state: Simulation) -> list[Active]:
-    """The instances whose failure can be simulated: on a full member, managed, not part of a bundle."""
+def _injectable_instances(cib: CibView, state: Simulation) -> list[ActiveInstance]:
+    """Return the instances whose failure can be simulated: managed, on a cluster node and not in a bundle."""
     return [
         active
         for active in sorted(state.active, key=lambda item: (item.resource, item.node, item.instance))
-        if active.resource in inventory.resources
-        and active.node in inventory.nodes
+        if active.resource in cib.by_id
+        and active.node in cib.members
         and active.managed
-        and inventory.services[inventory.resources[active.resource].owner].kind != "bundle"
+        and cib.top_level[cib.top_level_id(active.resource)].kind != "bundle"
     ]
 
 
-def passed_over(inventory: Inventory, state: Simulation) -> Iterator[str]:
-    """What is active and yet not asked about, a sentence each."""
-    asked = set(judged(inventory, state))
-    for active in sorted(state.active - asked, key=lambda item: (item.instance, item.node)):
+def skipped_faults(cib: CibView, state: Simulation) -> Iterator[str]:
+    """Yield a message for each fault that cannot be simulated."""
+    injectable = set(_injectable_instances(cib, state))
+    for active in sorted(state.active - injectable, key=lambda item: (item.instance, item.node)):
         if not active.managed:
             reason = "it is not managed"
-        elif active.resource not in inventory.resources and active.owner not in inventory.services:
-            reason = "it is a connection to a guest node, which falls with what runs the guest"
-        elif active.node not in inventory.nodes:
-            reason = "it runs on a remote or guest node, where crm_simulate cannot be told of a failure"
+        elif active.resource not in cib.by_id and active.owner not in cib.top_level:
+            reason = "it is a guest node connection, which fails together with the guest's resource"
+        elif active.node not in cib.members:
+            reason = "crm_simulate cannot inject failures on remote or guest nodes"
         else:
-            reason = "it is a part of a bundle, whose parts fall together"
-        yield f"failure of {active.instance} on {active.node}: not judged, because {reason}"
-    for active in judged(inventory, state):
-        if inventory.resources[active.resource].monitor(active.role) is None:
+            reason = "it is part of a bundle, whose components fail together"
+        yield f"failure of {active.instance} on {active.node}: not checked, because {reason}"
+    for active in _injectable_instances(cib, state):
+        if cib.by_id[active.resource].monitor_interval(active.role) is None:
             yield (
-                f"failure of {active.instance} on {active.node}: not judged, because no recurring monitor "
-                f"would notice it ({active.role})"
+                f"failure of {active.instance} on {active.node}: not checked, because no recurring monitor "
+                f"is configured for role {active.role}"
             )
-    for remote in inventory.remotes:
-        yield f"loss of {remote}: not judged, because it is a remote node, whose loss crm_simulate cannot be told of"
-
-
-def splits(nodes: tuple[str, ...], promises: Promises) -> Iterator[Split]:
-    """Every split into two. The side that goes on comes first; an even one may have either half go on."""
-    for size in range(1, len(nodes) // 2 + 1):
-        for chosen in itertools.combinations(nodes, size):
-            rest = tuple(node for node in nodes if node not in chosen)
-            if size < len(rest):
-                yield Split(rest, chosen, True)
-            elif promises.half_goes_on(len(nodes)):
-                yield Split(chosen, rest, True)
-            elif nodes[0] in chosen:
-                yield Split(chosen, rest, False)
+    for node in cib.nodes:
+        if node.name not in cib.members:
+            yield f"loss of {node.name}: not checked, because crm_simulate cannot inject the loss of a remote node"

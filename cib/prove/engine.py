@@ -1,4 +1,4 @@
-"""The proof: every case put to the scheduler, in parallel, and judged."""
+"""Enumerate the fault cases, simulate them in parallel and collect the verdicts."""
 
 from __future__ import annotations
 
@@ -14,30 +14,39 @@ from lxml import etree
 
 from quorate.cib.prove import cases, symmetry
 from quorate.cib.prove.cases import Case, Event, NodeLoss
-from quorate.cib.prove.check import Judge, healthy
+from quorate.cib.prove.check import InvariantChecker, healthy
 from quorate.cib.prove.counterexamples import counterexamples
 from quorate.cib.prove.explain import Explainer
-from quorate.cib.prove.invariants import Promises
-from quorate.cib.prove.inventory import Inventory, read_inventory
-from quorate.cib.prove.proof import BROKEN, HELD, NOT_JUDGED, REMAINS, Course, Placement, Proof, Result
-from quorate.cib.prove.simulator import Phase, Scheduler, State, World
-from quorate.cib.scheduler.result import Active, Planned, Simulation
-from quorate.cib.scheduler.runner import TRANSITIONS, running
+from quorate.cib.prove.invariants import Invariants
+from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, PhaseSummary, Placement, Proof, Result
+from quorate.cib.prove.simulator import FaultSimulator, Phase, Scheduler, State
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.query.rules import parse_time
+from quorate.cib.scheduler.result import ActiveInstance, PlannedAction, Simulation
+from quorate.cib.scheduler.runner import DEFAULT_TIME, MAX_TRANSITIONS, steady_state
 from quorate.cib.secret import Redactor
 from quorate.lib.errors import Failed, Problem
 
-LENGTH = 3
-"""Events in a sampled sequence."""
+SEQUENCE_LENGTH = 3
+"""The number of events in a random sequence."""
 
 Progress = Callable[[int, int], None]
 
 
 @dataclass(frozen=True)
 class Options:
-    """How much to ask. *depth* 2 adds the losses of two nodes; *samples* sequences of three, drawn with *seed*.
+    """The scope and limits of a proof.
 
-    *limit* is the most simulations, *time_limit* the most seconds before no further case is begun. *only* is a
-    pattern for cases (``loss of *``); *symmetry* asks one of interchangeable nodes for all.
+    Attributes:
+        depth: The maximum number of nodes lost at once, 1 or 2.
+        samples: The number of random event sequences, generated from *seed*.
+        jobs: Parallel simulations; 0 means one per CPU.
+        limit: The number of simulations after which no more are started.
+        time_limit: Seconds after which no further case is started.
+        timeout: Seconds allowed for one crm_simulate run.
+        only: A glob pattern that selects cases by name, such as ``loss of *``.
+        symmetry: Simulate only one node of each class of interchangeable nodes.
     """
 
     depth: int = 2
@@ -51,120 +60,120 @@ class Options:
     symmetry: bool = True
 
 
-DEFAULTS = Promises()
-ORDINARY = Options()
+DEFAULT_INVARIANTS = Invariants()
+DEFAULT_OPTIONS = Options()
 
 
 def prove(
     root: etree._Element,
-    promises: Promises,
-    options: Options = ORDINARY,
+    invariants: Invariants,
+    options: Options = DEFAULT_OPTIONS,
     *,
     name: str = "the CIB",
-    progress: Progress = lambda done, of: None,
+    progress: Progress = lambda finished, total: None,
 ) -> Proof:
-    """Hold the configuration of *root* (a whole ``<cib>``, its status plays no part) to *promises*.
+    """Check the configuration of the ``<cib>`` *root* against *invariants*. Its status section is ignored.
 
-    Raises :class:`Problem` when it cannot be asked about: no node, or the scheduler refuses it.
-    :class:`Unavailable` without crm_simulate.
+    *progress* is called with (finished, total) after each case. Secrets in the result are redacted.
+
+    Raises:
+        Problem: The CIB has no nodes, lacks a resource named in *invariants*, is rejected by the scheduler, or does not
+            settle.
+        Unavailable: crm_simulate is not installed.
     """
-    return Redactor([root]).redact(_Prover(root, promises, options, name, progress).prove())
+    return Redactor([root]).redact(_Prover(root, invariants, options, name, progress).prove())
 
 
-def predict_event(root: etree._Element, events: Sequence[Event], promises: Promises = DEFAULTS) -> Result:
-    """What a cluster with the configuration of *root* does when *events* happen: :attr:`Result.active` and the rest.
-
-    To compare with a real one: resource → nodes, after the last event and when all is healed.
-    """
-    prover = _Prover(root, promises, Options(samples=0), "the CIB", lambda done, of: None)
+def predict_event(root: etree._Element, events: Sequence[Event], invariants: Invariants = DEFAULT_INVARIANTS) -> Result:
+    """Simulate one sequence of *events*, so that the predicted placement can be compared with a real cluster."""
+    prover = _Prover(root, invariants, Options(samples=0), "the CIB", lambda finished, total: None)
     return prover.run(Case(tuple(events)), 1)
 
 
 class _Prover:
     def __init__(
-        self, root: etree._Element, promises: Promises, options: Options, name: str, progress: Progress
+        self, root: etree._Element, invariants: Invariants, options: Options, name: str, progress: Progress
     ) -> None:
-        self._inventory: Inventory = read_inventory(root)
-        if not self._inventory.nodes:
-            raise Problem(f"{name}: it has no nodes, so nothing can be lost")
-        for service in promises.services:
-            if service not in self._inventory.services and service not in self._inventory.resources:
-                raise Problem(f"{name}: promises: the CIB has no resource {service!r}")
-        self._promises = promises
+        self._cib = read_cib(root, parse_time(DEFAULT_TIME))
+        if not self._cib.members:
+            raise Problem(f"{name}: the CIB has no cluster nodes; add them to its nodes section")
+        for service in invariants.services:
+            if service not in self._cib.top_level and service not in self._cib.by_id:
+                raise Problem(f"{name}: invariants: the CIB has no resource {service!r}")
+        self._invariants = invariants
         self._options = options
         self._name = name
         self._progress = progress
-        self._begun = time.monotonic()
+        self._started_at = time.monotonic()
         try:
-            self._rest: Simulation = running(root, timeout=options.timeout)
+            self._baseline: Simulation = steady_state(root, timeout=options.timeout)
         except Failed as failure:
             raise Problem(f"{name}: {failure}") from None
         self._scheduler = Scheduler(options.limit, options.timeout)
-        self._world = World(self._inventory, promises, self._scheduler)
-        self._judge = Judge(self._inventory, promises, self._rest)
-        self._start = State(self._rest, self._rest.after)
+        self._simulator = FaultSimulator(self._cib, invariants, self._scheduler)
+        self._checker = InvariantChecker(self._cib, invariants, self._baseline)
+        self._start = State(self._baseline, self._baseline.after)
 
     def prove(self) -> Proof:
-        if not self._rest.at_rest:
-            done = "; ".join(str(action) for action in self._rest.actions[:3])
-            raise Problem(f"{self._name}: not judged, because it does not come to rest even with nothing wrong: {done}")
-        found = (
-            symmetry.classes(self._inventory, self._rest)
-            if self._options.symmetry
-            else symmetry.no_classes(self._inventory)
+        if not self._baseline.settled:
+            actions = "; ".join(str(action) for action in self._baseline.actions[:3])
+            raise Problem(
+                f"{self._name}: cannot be checked: the cluster does not settle even without faults: {actions}"
+            )
+        classes = (
+            symmetry.classes(self._cib, self._baseline) if self._options.symmetry else symmetry.no_classes(self._cib)
         )
-        asked, passed = self._cases(found)
-        results = self._ask(asked)
-        missed = [f"{result.case}: not judged, because {result.because}" for result in results if result.because]
+        selected, skipped = self._cases(classes)
+        results = self._run_all(selected)
+        unknown = [f"{result.case}: not checked, because {result.reason}" for result in results if result.reason]
         return Proof(
             name=self._name,
-            promises=self._promises,
-            nodes=self._inventory.nodes,
-            classes=found,
-            services=dict(self._judge.counts),
-            rest=places(healthy(self._rest)),
+            invariants=self._invariants,
+            nodes=self._cib.members,
+            classes=classes,
+            services=dict(self._checker.counts),
+            baseline=_placement(healthy(self._baseline)),
             results=tuple(results),
-            broken=counterexamples(
+            counterexamples=counterexamples(
                 results,
-                self._judge.at_rest(),
+                self._checker.check_baseline(),
                 lambda case: self.run(case, 1),
-                Explainer(self._inventory, self._promises, self._start, self._options.timeout),
+                Explainer(self._cib, self._invariants, self._start, self._options.timeout),
             ),
             assumptions=self._assumptions(),
-            not_judged=(*passed, *missed),
+            not_checked=(*skipped, *unknown),
             simulations=self._scheduler.simulations,
         )
 
-    # -- which cases -------------------------------------------------------------------------------------
-
-    def _cases(self, found: symmetry.Classes) -> tuple[list[tuple[Case, int]], list[str]]:
-        passed = list(cases.passed_over(self._inventory, self._rest))
-        heads = {node: members for members in found for node in members[:1]}
-        events: list[tuple[Event, int]] = [*symmetry.losses(found, 1)]
+    def _cases(self, classes: symmetry.Classes) -> tuple[list[tuple[Case, int]], list[str]]:
+        """Return the single-event cases with their weights, and messages about the faults that are skipped."""
+        skipped = list(cases.skipped_faults(self._cib, self._baseline))
+        representatives = {node: members for members in classes for node in members[:1]}
+        events: list[tuple[Event, int]] = [*symmetry.losses(classes, 1)]
         events += [
-            (event, len(heads[event.node]))
-            for event in cases.failures(self._inventory, self._rest)
-            if event.node in heads
+            (event, len(representatives[event.node]))
+            for event in cases.failures(self._cib, self._baseline)
+            if event.node in representatives
         ]
-        split, everything = symmetry.splits(found, self._inventory.nodes, self._promises, self._options.seed)
+        split, total_splits = symmetry.splits(classes, self._cib.members, self._invariants, self._options.seed)
         events += split
-        if everything > sum(weight for _, weight in split):
+        if total_splits > sum(weight for _, weight in split):
             seed = self._options.seed
-            passed.append(f"splits: {len(split)} of {everything} are asked, drawn by lot with seed {seed}")
+            skipped.append(f"splits: only {len(split)} of {total_splits} are checked, sampled with seed {seed}")
         if self._options.depth > 1:
-            events += symmetry.losses(found, 2)
-        every = [(Case((event,)), weight) for event, weight in events]
-        return [(case, weight) for case, weight in every if self._wanted(case)], passed
+            events += symmetry.losses(classes, 2)
+        weighted = [(Case((event,)), weight) for event, weight in events]
+        return [(case, weight) for case, weight in weighted if self._is_selected(case)], skipped
 
-    def _wanted(self, case: Case) -> bool:
+    def _is_selected(self, case: Case) -> bool:
         return fnmatch.fnmatchcase(str(case), self._options.only)
 
-    def _ask(self, asked: list[tuple[Case, int]]) -> list[Result]:
+    def _run_all(self, selected: list[tuple[Case, int]]) -> list[Result]:
         samples = self._options.samples if self._options.only == "*" else 0
-        total = len(asked) + samples
+        total = len(selected) + samples
         results: list[Result] = []
         with ThreadPoolExecutor(self._options.jobs or os.cpu_count() or 1) as pool:
-            jobs: list[Future[Result | None]] = [pool.submit(self.run, case, weight) for case, weight in asked]
+            jobs: list[Future[Result | None]] = [pool.submit(self.run, case, weight) for case, weight in selected]
             jobs += [pool.submit(self._sample, number) for number in range(samples)]
             try:
                 for number, job in enumerate(jobs, start=1):
@@ -175,106 +184,109 @@ class _Prover:
             except BaseException:
                 pool.shutdown(wait=False, cancel_futures=True)
                 raise
-        # Two samples may have drawn the same.
+        # Random sequences may be duplicates.
         return list({result.case: result for result in results}.values())
 
-    # -- one case ----------------------------------------------------------------------------------------
-
     def run(self, case: Case, weight: int) -> Result:
-        """Let *case* happen and judge it."""
-        if self._late():
-            return Result(case, weight, NOT_JUDGED, f"{self._options.time_limit:g} s are over")
+        """Inject the events of *case*, heal them and check the invariants."""
+        if self._is_out_of_time():
+            return Result(case, weight, UNKNOWN, f"the time limit of {self._options.time_limit:g} s was reached")
         phases: list[Phase] = []
         state = self._start
         try:
             for event in case.events:
-                more, state = self._world.happen(state, event)
-                phases += more
-            healed, _ = self._world.heal(state)
+                new_phases, state = self._simulator.inject(state, event)
+                phases += new_phases
+            healed, _ = self._simulator.heal(state)
         except Failed as failure:
-            return Result(case, weight, NOT_JUDGED, str(failure))
+            return Result(case, weight, UNKNOWN, str(failure))
         return self._result(case, weight, (*phases, healed))
 
     def _sample(self, number: int) -> Result | None:
-        lot = random.Random(f"{self._options.seed}-{number}")
+        rng = random.Random(f"{self._options.seed}-{number}")
         events: list[Event] = []
         state = self._start
-        for _ in range(LENGTH):
-            may = self._possible(state)
-            if not may:
+        for _ in range(SEQUENCE_LENGTH):
+            candidates = self._possible_events(state)
+            if not candidates:
                 break
-            events.append(lot.choice(lot.choice(may)))
-            if len(events) < LENGTH and not self._late():
+            events.append(rng.choice(rng.choice(candidates)))
+            if len(events) < SEQUENCE_LENGTH and not self._is_out_of_time():
                 try:
-                    _, state = self._world.happen(state, events[-1])
+                    _, state = self._simulator.inject(state, events[-1])
                 except Failed as failure:
-                    return Result(Case(tuple(events)), 1, NOT_JUDGED, str(failure))
+                    return Result(Case(tuple(events)), 1, UNKNOWN, str(failure))
         if not events:
             return None
         return self.run(Case(tuple(events)), 1)
 
-    def _possible(self, state: State) -> list[list[Event]]:
-        up = [node for node in self._inventory.nodes if node in state.last.online and node not in state.lost]
+    def _possible_events(self, state: State) -> list[list[Event]]:
+        up = [node for node in self._cib.members if node in state.last.online and node not in state.lost]
         lost: list[Event] = [NodeLoss((node,)) for node in up] if len(up) > 1 else []
-        failed: list[Event] = [event for event in cases.failures(self._inventory, state.last) if event.node in up]
+        failed: list[Event] = [event for event in cases.failures(self._cib, state.last) if event.node in up]
         return [events for events in (lost, failed) if events]
 
-    def _late(self) -> bool:
+    def _is_out_of_time(self) -> bool:
         limit = self._options.time_limit
-        return limit is not None and time.monotonic() - self._begun > limit
+        return limit is not None and time.monotonic() - self._started_at > limit
 
     def _result(self, case: Case, weight: int, phases: tuple[Phase, ...]) -> Result:
         for phase in phases:
-            if not phase.at_rest and not phase.endless:
-                done = "; ".join(str(action) for action in phase.final.actions[:3])
-                because = f"{phase.what}: it does not come to rest within {TRANSITIONS} transitions: {done}"
-                return Result(case, weight, NOT_JUDGED, because)
-        breaches = tuple(self._judge.judge(phases))
-        last = [phase for phase in phases[:-1] if phase.own] or [phases[-2]]
+            if not phase.settled and not phase.may_retry_forever:
+                actions = "; ".join(str(action) for action in phase.final.actions[:3])
+                reason = f"{phase.label}: the cluster does not settle in {MAX_TRANSITIONS} transitions: {actions}"
+                return Result(case, weight, UNKNOWN, reason)
+        violations = tuple(self._checker.check(phases))
+        last = [phase for phase in phases[:-1] if phase.partition] or [phases[-2]]
         fenced = frozenset().union(*(phase.fenced for phase in phases[:-1]))
-        left = frozenset().union(*(healthy(phase.final, phase.own - fenced if phase.own else None) for phase in last))
+        remaining = frozenset().union(
+            *(healthy(phase.final, phase.partition - fenced if phase.partition else None) for phase in last)
+        )
         return Result(
             case=case,
             weight=weight,
-            verdict=BROKEN if breaches else HELD if any(phase.quorate for phase in last) else REMAINS,
-            violations=breaches,
-            course=tuple(
-                Course(phase.what, phase.quorate, _actions(phase), tuple(sorted(phase.fenced))) for phase in phases
+            verdict=INVALID if violations else VALID if any(phase.quorate for phase in last) else NO_QUORUM,
+            violations=violations,
+            phases=tuple(
+                PhaseSummary(phase.label, phase.quorate, _actions(phase), tuple(sorted(phase.fenced)))
+                for phase in phases
             ),
-            active=places(left),
-            promoted=places(item for item in left if item.role in ("Promoted", "Master")),
-            counts=dict(self._judge.count_all(left)),
+            active=_placement(remaining),
+            promoted=_placement(item for item in remaining if item.role in PROMOTED_ROLES),
+            counts=dict(self._checker.count_all(remaining)),
             fenced=tuple(sorted(fenced)),
-            back=places(healthy(phases[-1].final)),
+            recovered=_placement(healthy(phases[-1].final)),
         )
 
     def _assumptions(self) -> tuple[str, ...]:
-        said = ["every action takes effect, and every fencing device works; how long it takes is not asked"]
-        promotable = [name for name, service in self._inventory.services.items() if service.kind == "promotable"]
+        assumptions = ["all actions and fencing succeed unless a failure is injected; durations are not modelled"]
+        promotable = [name for name, service in self._cib.top_level.items() if service.kind == "promotable"]
         if promotable:
             named = ", ".join(promotable)
-            said.append(f"every running instance of {named} is fit to be promoted, as its agent would say")
-        nodes = len(self._inventory.nodes)
+            assumptions.append(f"every running instance of {named} is eligible for promotion")
+        nodes = len(self._cib.members)
         if nodes % 2 == 0:
-            goes = self._promises.half_goes_on(nodes)
-            said.append(
-                "one half of the nodes goes on without the other (even_split: one)"
-                if goes
-                else "half of the nodes is no quorum (even_split: stop)"
+            keeps_quorum = self._invariants.half_keeps_quorum(nodes)
+            assumptions.append(
+                "in an even split, one half keeps quorum (even_split: one)"
+                if keeps_quorum
+                else "in an even split, neither half has quorum (even_split: stop)"
             )
-        idle = [name for name, held in self._judge.counts.items() if held == 0]
-        if idle:
-            said.append(f"not running with nothing wrong, so nothing is promised of: {', '.join(idle)}")
-        return tuple(said)
+        stopped = [name for name, count in self._checker.counts.items() if count == 0]
+        if stopped:
+            assumptions.append(
+                f"these services are stopped even without faults and are not checked: {', '.join(stopped)}"
+            )
+        return tuple(assumptions)
 
 
-def places(active: Iterable[Active]) -> Placement:
-    """Where each resource is active."""
-    found: dict[str, set[str]] = {}
+def _placement(active: Iterable[ActiveInstance]) -> Placement:
+    """Return the sorted nodes on which each primitive is active."""
+    hosts: dict[str, set[str]] = {}
     for item in active:
-        found.setdefault(item.resource, set()).add(item.node)
-    return {resource: tuple(sorted(nodes)) for resource, nodes in sorted(found.items())}
+        hosts.setdefault(item.resource, set()).add(item.node)
+    return {resource: tuple(sorted(nodes)) for resource, nodes in sorted(hosts.items())}
 
 
-def _actions(phase: Phase) -> tuple[Planned, ...]:
+def _actions(phase: Phase) -> tuple[PlannedAction, ...]:
     return tuple(action for transition in phase.transitions for action in transition.actions)

@@ -1,4 +1,4 @@
-"""What a cluster promises its users, and the defaults for a CIB that says nothing."""
+"""The invariants that a proof checks, and their defaults."""
 
 from __future__ import annotations
 
@@ -11,26 +11,27 @@ ACTIVE = "active"
 UNDISTURBED = "undisturbed"
 FENCING = "fencing"
 UNIQUE = "unique"
-BACK = "back"
-NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, BACK)
+RECOVERY = "recovery"
+NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY)
 
-MEANING: Mapping[str, str] = {
+DESCRIPTIONS: Mapping[str, str] = {
     ACTIVE: "at least k instances of each service stay active",
     UNDISTURBED: "no healthy instance is restarted, stopped or moved",
-    FENCING: "every node that is lost is fenced, and no other",
-    UNIQUE: "nothing is active twice",
-    BACK: "everything is back when the fault is gone",
+    FENCING: "every lost node is fenced, and no other node is",
+    UNIQUE: "no resource has more active or promoted instances than allowed",
+    RECOVERY: "all instances return after the fault is healed",
 }
 
 
 @dataclass(frozen=True)
-class Promises:
-    """What to hold the cluster to.
+class Invariants:
+    """The enabled invariants and their parameters. A service is a top-level resource.
 
-    *active* is k, for services that *services* does not name (by the id of the resource or of its clone).
-    *even_split* says what a half of the nodes does that has lost the other: ``stop``, as half the votes are no
-    quorum; or ``one``: one half goes on, whichever it is (a tie-breaker, a quorum device, corosync's two_node).
-    None is ``one`` for two nodes, which cannot be a cluster without, else ``stop``.
+    Attributes:
+        active: The default minimum number of active instances per service.
+        services: Overrides of *active*, by the id of a service or of one of its primitives.
+        even_split: ``stop`` if half of the nodes has no quorum; ``one`` if either half may keep it (Corosync's two_node
+            or auto_tie_breaker, or a quorum device). None means ``one`` for two nodes, otherwise ``stop``.
     """
 
     active: int = 1
@@ -38,31 +39,31 @@ class Promises:
     undisturbed: bool = True
     fencing: bool = True
     unique: bool = True
-    back: bool = True
+    recovery: bool = True
     even_split: str | None = None
 
-    def k(self, service: str, resources: tuple[str, ...] = ()) -> int:
-        """How many instances of *service* (of these *resources*) are promised."""
-        named = [self.services[name] for name in (service, *resources) if name in self.services]
-        return max(named) if named else self.active
+    def min_active(self, service: str, resources: tuple[str, ...] = ()) -> int:
+        """Return the required number of instances of *service*, which consists of the primitives *resources*."""
+        overrides = [self.services[name] for name in (service, *resources) if name in self.services]
+        return max(overrides) if overrides else self.active
 
-    def asks(self, promise: str) -> bool:
-        """Whether *promise* is made at all."""
-        return promise == ACTIVE or bool(getattr(self, promise))
+    def is_enabled(self, invariant: str) -> bool:
+        """Return whether *invariant* is checked."""
+        return invariant == ACTIVE or bool(getattr(self, invariant))
 
-    def half_goes_on(self, nodes: int) -> bool:
-        """Whether one half of *nodes* goes on without the other."""
+    def half_keeps_quorum(self, nodes: int) -> bool:
+        """Return whether one half of a cluster of *nodes* nodes keeps quorum in an even split."""
         return nodes == 2 if self.even_split is None else self.even_split == "one"
 
 
-def of_topology(given: model.Invariants) -> Promises:
-    """What a topology promises."""
-    return Promises(
-        active=given.default,
-        services=dict(given.active),
-        undisturbed=given.undisturbed,
-        fencing=given.fencing,
-        unique=given.unique,
-        back=given.back,
-        even_split="one" if given.even_split else None,
+def from_topology(declared: model.Invariants) -> Invariants:
+    """Convert the ``invariants`` section of a topology."""
+    return Invariants(
+        active=declared.default,
+        services=dict(declared.active),
+        undisturbed=declared.undisturbed,
+        fencing=declared.fencing,
+        unique=declared.unique,
+        recovery=declared.recovery,
+        even_split="one" if declared.even_split else None,
     )

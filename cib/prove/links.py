@@ -1,4 +1,4 @@
-"""The constraints of a CIB as links between outermost resources, each with a sentence that says what it does."""
+"""Describe constraints as dependency links between top-level resources."""
 
 from __future__ import annotations
 
@@ -6,124 +6,94 @@ from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from lxml import etree
-
-from quorate.cib.prove.inventory import Inventory
-from quorate.cib.query.constraints import Edge, colocations, direct, orders
-from quorate.cib.query.values import INFINITY, format_score
-from quorate.cib.scheduler.synthetic_status import is_true, meta
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.constraints import Edge, direct_edges
+from quorate.cib.query.placement import locations_of
+from quorate.cib.query.values import INFINITY, boolean, format_score
 
 
 @dataclass(frozen=True)
 class Link:
-    """What happens to *cause* can happen to *effect*, because of the constraint *id*, as *words* say."""
+    """A failure of the service *cause* can propagate to the service *effect* through the constraint *id*."""
 
     id: str
     cause: str
     effect: str
-    words: str
+    message: str
 
 
-def links(inventory: Inventory) -> tuple[Link, ...]:
-    """Every mandatory order and colocation, from what is depended on to what depends on it."""
+def links(cib: CibView) -> tuple[Link, ...]:
+    """Return a link for each mandatory order, and one in each direction for each colocation."""
     return (
-        *(link for edge in direct(orders, inventory.root) for link in _ordered(inventory, edge)),
-        *(link for edge in direct(colocations, inventory.root) for link in _colocated(inventory, edge)),
+        *(link for edge in direct_edges(cib.orders) for link in _order_links(cib, edge)),
+        *(link for edge in direct_edges(cib.colocations) for link in _colocation_links(cib, edge)),
     )
 
 
-def chain(found: tuple[Link, ...], causes: frozenset[str], effect: str) -> tuple[Link, ...]:
-    """The shortest way along *found* from one of *causes* to *effect*; empty when there is none."""
-    waiting: deque[tuple[str, tuple[Link, ...]]] = deque((cause, ()) for cause in sorted(causes))
+def shortest_path(graph: tuple[Link, ...], causes: frozenset[str], effect: str) -> tuple[Link, ...]:
+    """Return the shortest path in *graph* from any of *causes* to *effect*, or () if there is none."""
+    queue: deque[tuple[str, tuple[Link, ...]]] = deque((cause, ()) for cause in sorted(causes))
     seen = set(causes)
-    while waiting:
-        place, way = waiting.popleft()
-        if place == effect and way:
-            return way
-        for link in found:
-            if link.cause == place and link.effect not in seen:
+    while queue:
+        service, path = queue.popleft()
+        if service == effect and path:
+            return path
+        for link in graph:
+            if link.cause == service and link.effect not in seen:
                 seen.add(link.effect)
-                waiting.append((link.effect, (*way, link)))
+                queue.append((link.effect, (*path, link)))
     return ()
 
 
-def followers(inventory: Inventory) -> frozenset[tuple[str, str]]:
-    """(service, other) for each service of one instance that must run with another: an address with its server."""
-    found = set()
-    for edge in direct(colocations, inventory.root):
-        follower, other = _owner(inventory, edge.first), _owner(inventory, edge.then)
-        service = inventory.services.get(follower)
-        if edge.score >= INFINITY and service and service.kind in ("primitive", "group"):
-            found.add((follower, other))
-    return frozenset(found)
+def followers(cib: CibView) -> frozenset[tuple[str, str]]:
+    """Return (dependent, primary) for each mandatory colocation of a single-instance service, such as a VIP."""
+    pairs = set()
+    for edge in direct_edges(cib.colocations):
+        dependent = cib.top_level.get(cib.top_level_id(edge.first))
+        if edge.score >= INFINITY and dependent and dependent.is_singleton:
+            pairs.add((dependent.id, cib.top_level_id(edge.then)))
+    return frozenset(pairs)
 
 
-def locations(inventory: Inventory, service: str) -> Iterator[str]:
-    """A sentence for each location constraint of *service* (or a resource in it)."""
-    for element in inventory.root.iterfind("configuration/constraints/rsc_location"):
-        named = [element.get("rsc", ""), *(ref.get("id", "") for ref in element.iter("resource_ref"))]
-        if service not in {_owner(inventory, name) for name in named}:
+def describe_locations(cib: CibView, service: str) -> Iterator[str]:
+    """Describe each location constraint that applies to *service* or a resource in it."""
+    members = (service, *cib.primitive_ids(service))
+    for location in dict.fromkeys(each for member in members for each in locations_of(cib, member)):
+        if location.node is None:
+            yield f"location {location.id} places {service} by a rule"
             continue
-        identifier = element.get("id", "")
-        node, score = element.get("node"), element.get("score", "0")
-        if node is not None:
-            left = ", left behind by a ban or move command" if identifier.startswith(("cli-ban", "cli-prefer")) else ""
-            verb = "keeps" if score.startswith("-") else "draws"
-            preposition = "off" if score.startswith("-") else "to"
-            yield f"location {identifier} {verb} {service} {preposition} {node} ({score}){left}"
-        else:
-            yield f"location {identifier} decides by a rule where {service} may be"
+        score = location.score or 0
+        effect = f"keeps {service} off {location.node}" if score < 0 else f"prefers {location.node} for {service}"
+        origin = ", created by a ban or move command" if location.id.startswith(("cli-ban", "cli-prefer")) else ""
+        yield f"location {location.id} {effect} ({format_score(score)}){origin}"
 
 
-def _ordered(inventory: Inventory, edge: Edge) -> Iterator[Link]:
+def _order_links(cib: CibView, edge: Edge) -> Iterator[Link]:
     if edge.score == 0:
         return
     identifier = edge.element.get("id", "")
-    cause, effect = _owner(inventory, edge.first), _owner(inventory, edge.then)
-    words = f"order {identifier} is mandatory: {effect} waits for {cause}"
-    if is_true(edge.element.get("symmetrical", "true")):
-        words += f" and stops before it{_interleave(inventory, cause, effect)}"
+    cause, effect = cib.top_level_id(edge.first), cib.top_level_id(edge.then)
+    message = f"order {identifier} is mandatory: {effect} waits for {cause}"
+    if boolean(edge.element.get("symmetrical", "true")):
+        message += f" and stops before it{_interleave_note(cib, cause, effect)}"
     else:
-        words += ", for its start alone"
-    yield Link(identifier, cause, effect, words)
+        message += ", on start only (symmetrical=false)"
+    yield Link(identifier, cause, effect, message)
 
 
-def _colocated(inventory: Inventory, edge: Edge) -> Iterator[Link]:
+def _colocation_links(cib: CibView, edge: Edge) -> Iterator[Link]:
     identifier = edge.element.get("id", "")
-    effect, cause = _owner(inventory, edge.first), _owner(inventory, edge.then)
+    effect, cause = cib.top_level_id(edge.first), cib.top_level_id(edge.then)
     strength = "stays" if edge.score < 0 else "must run" if edge.score >= INFINITY else "prefers to run"
     preposition = "away from" if edge.score < 0 else "with"
-    words = f"colocation {identifier}: {effect} {strength} {preposition} {cause} ({format_score(edge.score)})"
-    yield Link(identifier, cause, effect, words + _interleave(inventory, cause, effect))
-    yield Link(identifier, effect, cause, words)
+    message = f"colocation {identifier}: {effect} {strength} {preposition} {cause} ({format_score(edge.score)})"
+    yield Link(identifier, cause, effect, message + _interleave_note(cib, cause, effect))
+    yield Link(identifier, effect, cause, message)
 
 
-def _interleave(inventory: Inventory, cause: str, effect: str) -> str:
-    clones = ("clone", "promotable")
-    kinds = [inventory.services[name].kind if name in inventory.services else "" for name in (cause, effect)]
-    if not all(kind in clones for kind in kinds):
+def _interleave_note(cib: CibView, cause: str, effect: str) -> str:
+    if not all(name in cib.top_level and cib.top_level[name].is_clone for name in (cause, effect)):
         return ""
-    element = _element(inventory, effect)
-    if element is not None and is_true(meta(element, "interleave")):
+    if cib.container_by_id[effect].interleave:
         return f" ({effect} is interleaved: on the same node only)"
-    return f"; {effect} is not interleaved, so each of its instances depends on every one of {cause}, on all nodes"
-
-
-def _element(inventory: Inventory, identifier: str) -> etree._Element | None:
-    section = inventory.root.find("configuration/resources")
-    if section is None:
-        return None
-    return next((item for item in section if item.get("id") == identifier), None)
-
-
-def _owner(inventory: Inventory, name: str) -> str:
-    if name in inventory.resources:
-        return inventory.resources[name].owner
-    if name in inventory.services:
-        return name
-    for group in inventory.root.iterfind("configuration/resources//group"):
-        if group.get("id") == name:
-            member = group.find("primitive")
-            if member is not None and member.get("id") in inventory.resources:
-                return inventory.resources[member.get("id", "")].owner
-    return name
+    return f"; {effect} is not interleaved, so each of its instances depends on all instances of {cause}"

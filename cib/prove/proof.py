@@ -1,4 +1,4 @@
-"""What a proof found, as values."""
+"""The result types of a proof."""
 
 from __future__ import annotations
 
@@ -7,108 +7,130 @@ from dataclasses import dataclass, field
 
 from quorate.cib.prove.cases import Case
 from quorate.cib.prove.check import Violation
-from quorate.cib.prove.invariants import Promises
-from quorate.cib.scheduler.result import Planned
+from quorate.cib.prove.invariants import Invariants
+from quorate.cib.scheduler.result import PlannedAction
 
-HELD = "held"
-BROKEN = "broken"
-REMAINS = "remains"
-NOT_JUDGED = "not judged"
+VALID = "valid"
+INVALID = "invalid"
+NO_QUORUM = "no quorum"
+UNKNOWN = "unknown"
 
 Placement = Mapping[str, tuple[str, ...]]
-"""Resource (a primitive's id) → the nodes where it is active, sorted."""
+"""Maps a primitive's id to the sorted nodes on which it is active."""
 
 
 @dataclass(frozen=True)
-class Course:
-    """One phase in short: *what* happened, what was done about it, who was fenced."""
+class PhaseSummary:
+    """The scheduler's actions and the fenced nodes in one phase of a case."""
 
-    what: str
+    label: str
     quorate: bool
-    actions: tuple[Planned, ...]
+    actions: tuple[PlannedAction, ...]
     fenced: tuple[str, ...]
 
 
 @dataclass(frozen=True)
 class Result:
-    """One case. *weight* is the number of cases that it stands for, itself among them.
+    """The outcome of one case.
 
-    *verdict*: held, broken, remains (no partition has quorum: no promise about what is active, *active* says what
-    is left), or not judged (*because*). *active*, *promoted* and *counts* (service → instances) are those after the
-    last event; *back* is *active* when the faults are gone.
+    Attributes:
+        weight: The number of equivalent cases that this one represents, including itself.
+        verdict: VALID, INVALID, NO_QUORUM (nothing is violated, but no partition has quorum, so no instances are
+            required) or UNKNOWN (see *reason*).
+        active: The placement after the last event. *promoted* and *counts* (instances per service) describe the same
+            state.
+        recovered: The placement after all faults are healed.
     """
 
     case: Case
     weight: int
     verdict: str
-    because: str = ""
+    reason: str = ""
     violations: tuple[Violation, ...] = ()
-    course: tuple[Course, ...] = ()
+    phases: tuple[PhaseSummary, ...] = ()
     active: Placement = field(default_factory=dict)
     promoted: Placement = field(default_factory=dict)
     counts: Mapping[str, int] = field(default_factory=dict)
     fenced: tuple[str, ...] = ()
-    back: Placement = field(default_factory=dict)
+    recovered: Placement = field(default_factory=dict)
 
-    def broke(self, promise: str) -> bool:
-        """Whether *promise* is broken in this case."""
-        return any(breach.invariant == promise for breach in self.violations)
+    def violates(self, invariant: str) -> bool:
+        """Return whether this case violates *invariant*."""
+        return any(violation.invariant == invariant for violation in self.violations)
 
 
 @dataclass(frozen=True)
 class Counterexample:
-    """A broken promise: the shortest sequence that breaks it, and who is responsible.
+    """A violation with the shortest event sequence that reproduces it.
 
-    *actions* are the transition's; *because* sentences about constraints and options; *scores* lines about the
-    scheduler's figures. *cases* is the number of cases that break it in the same way. *healing*: it breaks when the
-    fault goes, not when it comes.
+    Attributes:
+        case: None if the invariant is violated without any fault.
+        cases: The number of cases that violate this invariant for the same service.
+        healing: The violation occurs when the fault is healed, not when it is injected.
+        actions: The scheduler's actions in the violating phase.
+        causes: Descriptions of the constraints and options responsible.
+        scores: The service's allocation scores, formatted for display.
     """
 
-    breach: Violation
+    violation: Violation
     case: Case | None
     cases: int
     healing: bool = False
-    actions: tuple[Planned, ...] = ()
-    because: tuple[str, ...] = ()
+    actions: tuple[PlannedAction, ...] = ()
+    causes: tuple[str, ...] = ()
     scores: tuple[str, ...] = ()
+
+    @property
+    def trigger(self) -> str:
+        """A description of when the violation occurs, and in how many cases."""
+        if self.case is None:
+            return "without any fault"
+        count = f"{self.cases} such case{'s' if self.cases != 1 else ''}"
+        return f"{'during recovery ' if self.healing else ''}after {self.case} ({count})"
 
 
 @dataclass(frozen=True)
 class Proof:
-    """The whole: *asked* cases stand for *of*. *rest* is what runs where with nothing wrong."""
+    """The results of all cases.
+
+    Attributes:
+        classes: The nodes, grouped into classes of interchangeable ones.
+        services: The number of instances per service in *baseline*, the placement without faults.
+        not_checked: A message for each fault that was skipped or has an unknown verdict.
+    """
 
     name: str
-    promises: Promises
+    invariants: Invariants
     nodes: tuple[str, ...]
     classes: tuple[tuple[str, ...], ...]
     services: Mapping[str, int]
-    rest: Placement
+    baseline: Placement
     results: tuple[Result, ...]
-    broken: tuple[Counterexample, ...]
+    counterexamples: tuple[Counterexample, ...]
     assumptions: tuple[str, ...]
-    not_judged: tuple[str, ...]
+    not_checked: tuple[str, ...]
     simulations: int
 
     @property
-    def asked(self) -> int:
-        """The cases that were put to the scheduler."""
+    def selected(self) -> int:
+        """The number of cases selected for simulation."""
         return len(self.results)
 
     @property
-    def of(self) -> int:
-        """The cases that those stand for."""
+    def covered(self) -> int:
+        """The number of cases that the selected ones represent by symmetry."""
         return sum(result.weight for result in self.results)
 
     @property
-    def judged(self) -> int:
-        """The asked cases that have a verdict."""
-        return self.asked - self.tally(NOT_JUDGED)
+    def checked(self) -> int:
+        """The number of selected cases whose verdict is known."""
+        return self.selected - self.tally(UNKNOWN)
 
     @property
     def proven(self) -> bool:
-        """Whether no promise is broken, and every case that was asked has a verdict: one left open proves nothing."""
-        return not self.broken and self.judged == self.asked > 0
+        """Whether at least one case was selected, all were checked, and no invariant is violated."""
+        return not self.counterexamples and self.checked == self.selected > 0
 
     def tally(self, verdict: str) -> int:
-        """How many of the asked cases have *verdict*."""
+        """Count the cases with *verdict*."""
         return sum(result.verdict == verdict for result in self.results)

@@ -1,70 +1,71 @@
-"""A proof as JSON-ready values: for programs, and for a test that compares with a real cluster."""
+"""Render a proof as JSON-compatible data and as a one-line summary."""
 
 from __future__ import annotations
 
 from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss, Split
 from quorate.cib.prove.check import Violation
 from quorate.cib.prove.invariants import NAMES
-from quorate.cib.prove.proof import BROKEN, NOT_JUDGED, Counterexample, Proof, Result
+from quorate.cib.prove.proof import INVALID, UNKNOWN, Counterexample, Proof, Result
 
 
 def document(proof: Proof) -> dict[str, object]:
-    """The whole proof. Resources are primitives' ids, services those of the outermost resource; nodes are sorted."""
+    """Return the JSON report. Placements are keyed by primitive id, instance counts by top-level resource id."""
     return {
         "file": proof.name,
         "proven": proof.proven,
-        "complete": proof.judged == proof.asked > 0,
-        "promises": {
-            "active": proof.promises.active,
-            "services": dict(proof.promises.services),
-            **{name: proof.promises.asks(name) for name in NAMES[1:]},
-            "even_split": proof.promises.even_split,
+        "complete": proof.checked == proof.selected > 0,
+        "invariants": {
+            "active": proof.invariants.active,
+            "services": dict(proof.invariants.services),
+            **{name: proof.invariants.is_enabled(name) for name in NAMES[1:]},
+            "even_split": proof.invariants.even_split,
         },
         "assumptions": list(proof.assumptions),
         "nodes": list(proof.nodes),
         "interchangeable": [list(members) for members in proof.classes],
-        "asked": proof.asked,
-        "of": proof.of,
+        "selected": proof.selected,
+        "covered": proof.covered,
         "simulations": proof.simulations,
         "services": dict(proof.services),
-        "rest": {resource: list(nodes) for resource, nodes in proof.rest.items()},
-        "cases": [case(result) for result in proof.results],
-        "broken": [_counterexample(example) for example in proof.broken],
-        "not_judged": list(proof.not_judged),
+        "baseline": {resource: list(nodes) for resource, nodes in proof.baseline.items()},
+        "cases": [_case(result) for result in proof.results],
+        "counterexamples": [_counterexample(example) for example in proof.counterexamples],
+        "not_checked": list(proof.not_checked),
     }
 
 
-def case(result: Result) -> dict[str, object]:
-    """One case: what is expected of the cluster in it, and the verdict."""
+def _case(result: Result) -> dict[str, object]:
+    """Return the predicted state and the verdict of one case."""
     return {
         "case": str(result.case),
         "kind": result.case.kind,
         "events": [_event(event) for event in result.case.events],
-        "stands_for": result.weight,
+        "covers": result.weight,
         "verdict": result.verdict,
-        "because": result.because,
+        "reason": result.reason,
         "active": {resource: list(nodes) for resource, nodes in result.active.items()},
         "promoted": {resource: list(nodes) for resource, nodes in result.promoted.items()},
         "instances": dict(result.counts),
         "fenced": list(result.fenced),
-        "back": {resource: list(nodes) for resource, nodes in result.back.items()},
-        "broken": [_breach(breach) for breach in result.violations],
+        "recovered": {resource: list(nodes) for resource, nodes in result.recovered.items()},
+        "violations": [_violation(violation) for violation in result.violations],
     }
 
 
 def summary(proof: Proof) -> str:
-    """One sentence. It never says of a case that was not judged that it is well."""
-    asked = f"{proof.asked} cases asked of the scheduler, standing for {proof.of}; {proof.simulations} simulations"
-    missed = proof.tally(NOT_JUDGED)
-    tail = f"; {len(proof.not_judged)} remarks on what is not judged" if proof.not_judged else ""
-    if proof.broken:
-        open_cases = f", {missed} not judged" if missed else ""
-        return f"{len(proof.broken)} promises broken, in {proof.tally(BROKEN)} of {asked}{open_cases}{tail}"
-    if not proof.judged:
-        return f"nothing is proven: no case was judged; {asked}{tail}"
-    if missed:
-        return f"not proven: {missed} of the cases are not judged, the others hold; {asked}{tail}"
-    return f"every promise is held: {asked}{tail}"
+    """Return a one-line verdict. It reports success only if every selected case was checked."""
+    scope = f"{proof.selected} cases (covering {proof.covered} by symmetry; {proof.simulations} simulations)"
+    unknown = proof.tally(UNKNOWN)
+    notes = f"; notes on unchecked faults: {len(proof.not_checked)}" if proof.not_checked else ""
+    if proof.counterexamples:
+        unchecked = f", {unknown} not checked" if unknown else ""
+        count = len(proof.counterexamples)
+        return f"invariant violations: {count}, in {proof.tally(INVALID)} of {scope}{unchecked}{notes}"
+    if not proof.checked:
+        return f"nothing is proven: checked none of {scope}{notes}"
+    if unknown:
+        return f"not proven: no violation found, but could not check {unknown} of {scope}{notes}"
+    return f"all invariants hold in {scope}{notes}"
 
 
 def _event(event: Event) -> dict[str, object]:
@@ -83,18 +84,23 @@ def _event(event: Event) -> dict[str, object]:
             }
 
 
-def _breach(breach: Violation) -> dict[str, object]:
-    return {"promise": breach.invariant, "subject": breach.subject, "node": breach.node, "words": breach.message}
+def _violation(violation: Violation) -> dict[str, object]:
+    return {
+        "invariant": violation.invariant,
+        "subject": violation.subject,
+        "node": violation.node,
+        "message": violation.message,
+    }
 
 
 def _counterexample(example: Counterexample) -> dict[str, object]:
     return {
-        **_breach(example.breach),
+        **_violation(example.violation),
         "case": None if example.case is None else str(example.case),
         "events": [] if example.case is None else [_event(event) for event in example.case.events],
         "cases": example.cases,
         "healing": example.healing,
         "actions": [str(action) for action in example.actions],
-        "because": list(example.because),
+        "causes": list(example.causes),
         "scores": list(example.scores),
     }

@@ -1,4 +1,4 @@
-"""Let events happen to a cluster and undo them, by asking the scheduler: from one state of rest to the next."""
+"""Inject and heal faults in a simulated cluster, running the scheduler until it settles after each step."""
 
 from __future__ import annotations
 
@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss, Split
-from quorate.cib.prove.invariants import Promises
-from quorate.cib.prove.inventory import Inventory
-from quorate.cib.scheduler.result import Simulation, base_id
+from quorate.cib.prove.invariants import Invariants
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.resources import base_id
+from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import (
-    TRANSITIONS,
+    MAX_TRANSITIONS,
     Injection,
     node_fail,
     node_up,
@@ -24,185 +25,208 @@ from quorate.cib.scheduler.runner import (
     quorum,
     settle,
 )
+from quorate.cib.scheduler.synthetic_status import remove_element
 from quorate.lib.errors import Failed
 
-_REMEMBERED = 64
-"""Answers that are kept: a state of a large cluster is a large text."""
+_CACHE_SIZE = 64
+"""The number of cached results. It is small because each contains complete CIBs."""
 
-_ATTEMPTS = 4
-"""Transitions that a start which fails for ever is followed for, once its failures are about to be too many."""
+_FINAL_START_ATTEMPTS = 4
+"""How many transitions of a repeatedly failing start are simulated once migration-threshold is almost reached."""
 
 
-class Exhausted(Failed):
-    """The number of simulations that was allowed is used up."""
+class SimulationLimitReached(Failed):
+    """The maximum number of simulations has been reached."""
 
 
 @dataclass(frozen=True)
 class Phase:
-    """What the scheduler does about one event (or about its end), seen from one partition.
+    """The scheduler's response to one event, or to healing, as seen from one partition.
 
-    *lost* are the nodes that this partition has lost by it, *failed* the (instance, node) that it hit.
-    *quorate*: whether the partition has quorum now. *healing*: the faults are gone. *own* are the nodes of this side
-    of a split network, empty for all else. *endless*: what fails goes on failing, and may be tried for ever.
+    Attributes:
+        lost: The nodes that this partition lost in the event.
+        failed: The (instance, node) pairs that failed in the event.
+        quorate: The partition has quorum after the event.
+        healing: This is the final phase, in which all faults are healed.
+        partition: The nodes on this side of a network partition; empty for other events.
+        may_retry_forever: The failure is persistent, so the cluster is not required to settle.
     """
 
-    what: str
+    label: str
     before: Simulation
     transitions: tuple[Simulation, ...]
     lost: frozenset[str] = frozenset()
     failed: frozenset[tuple[str, str]] = frozenset()
     quorate: bool = True
     healing: bool = False
-    own: frozenset[str] = frozenset()
-    endless: bool = False
+    partition: frozenset[str] = frozenset()
+    may_retry_forever: bool = False
 
     @property
     def final(self) -> Simulation:
-        """Where it ends."""
+        """The last transition."""
         return self.transitions[-1]
 
     @property
-    def at_rest(self) -> bool:
-        """Whether nothing was left to do in the end."""
-        return self.final.at_rest
+    def settled(self) -> bool:
+        """Whether the cluster settled by the end of the phase."""
+        return self.final.settled
 
     @property
     def fenced(self) -> frozenset[str]:
-        """The nodes that were cut off."""
+        """The nodes fenced during the phase."""
         return frozenset().union(*(transition.fenced for transition in self.transitions))
 
 
 @dataclass(frozen=True)
 class State:
-    """Where a sequence of events has led to: the CIB *after*, the nodes that are *lost*, the (instance, node) *failed*.
+    """The simulated cluster after a sequence of events.
 
-    *last* is the simulation that ended there. The nodes *apart* are up, but out of sight of those that it was asked of.
+    Attributes:
+        last: The most recent transition.
+        after: The current CIB as XML.
+        lost: The nodes that are down.
+        failed: The (instance, node) pairs with recorded failures.
+        partitioned: The nodes that are up but must rejoin after a network partition.
     """
 
     last: Simulation
     after: str
     lost: frozenset[str] = frozenset()
     failed: frozenset[tuple[str, str]] = frozenset()
-    apart: frozenset[str] = frozenset()
+    partitioned: frozenset[str] = frozenset()
 
 
 class Scheduler:
-    """:func:`settle`, with a memory and a limit. Safe to use from several threads."""
+    """A thread-safe wrapper of :func:`settle` with a cache and a limit on the number of simulations."""
 
     def __init__(self, limit: int | None = None, timeout: float = 60.0) -> None:
         self._limit = limit
         self._timeout = timeout
         self._lock = threading.Lock()
-        self._known: dict[tuple[object, ...], tuple[Simulation, ...]] = {}
+        self._cache: dict[tuple[object, ...], tuple[Simulation, ...]] = {}
         self.simulations = 0
-        """How many runs of crm_simulate there have been."""
+        """The number of transitions simulated so far."""
 
     def settle(
         self,
         cib: str,
         injections: Iterable[Injection] = (),
-        lasting: Iterable[Injection] = (),
-        most: int = TRANSITIONS,
+        persistent: Iterable[Injection] = (),
+        max_transitions: int = MAX_TRANSITIONS,
     ) -> tuple[Simulation, ...]:
-        """The transitions until rest, at *most* so many. Raises :class:`Exhausted` when the limit is reached."""
-        told, always = tuple(injections), tuple(lasting)
-        key = (hashlib.sha256(cib.encode()).digest(), told, always, most)
+        """Return the transitions until the cluster settles. Raises SimulationLimitReached."""
+        events, always = tuple(injections), tuple(persistent)
+        key = (hashlib.sha256(cib.encode()).digest(), events, always, max_transitions)
         with self._lock:
-            if key in self._known:
-                return self._known[key]
+            if key in self._cache:
+                return self._cache[key]
             if self._limit is not None and self.simulations >= self._limit:
-                raise Exhausted(f"the limit of {self._limit} simulations is reached")
-        found = settle(cib, told, lasting=always, timeout=self._timeout, limit=most)
+                raise SimulationLimitReached(f"the limit of {self._limit} simulations is reached")
+        transitions = settle(cib, events, persistent=always, timeout=self._timeout, limit=max_transitions)
         with self._lock:
-            self.simulations += len(found)
-            if len(self._known) >= _REMEMBERED:
-                self._known.pop(next(iter(self._known)))
-            self._known[key] = found
-        return found
+            self.simulations += len(transitions)
+            if len(self._cache) >= _CACHE_SIZE:
+                self._cache.pop(next(iter(self._cache)))
+            self._cache[key] = transitions
+        return transitions
 
 
-class World:
-    """One cluster that things happen to."""
+class FaultSimulator:
+    """Applies events to immutable cluster states."""
 
-    def __init__(self, inventory: Inventory, promises: Promises, scheduler: Scheduler) -> None:
-        self._inventory = inventory
-        self._promises = promises
+    def __init__(self, cib: CibView, invariants: Invariants, scheduler: Scheduler) -> None:
+        self._cib = cib
+        self._invariants = invariants
         self._scheduler = scheduler
 
-    def happen(self, state: State, event: Event) -> tuple[tuple[Phase, ...], State]:
-        """The phases of *event* (two for a split, of the side that goes on first), and the state it leads to."""
+    def inject(self, state: State, event: Event) -> tuple[tuple[Phase, ...], State]:
+        """Return the phases of *event* and the resulting state. A split has two phases, that of ``side`` first."""
         match event:
             case NodeLoss(nodes):
-                return self._lose(state, frozenset(nodes), str(event))
+                return self._lose_nodes(state, frozenset(nodes), str(event))
             case Split():
                 return self._split(state, event)
             case Failure() | FailedStart():
                 return self._fail(state, event)
 
     def heal(self, state: State) -> tuple[Phase, State]:
-        """All faults gone: lost nodes boot and join, failures are cleaned up."""
+        """Heal all faults: lost nodes reboot and rejoin, and failures are cleaned up."""
         root = parse(state.after)
         for node in state.lost:
-            _boot(root, node)
+            _reboot(root, node)
         for instance, node in state.failed:
-            _clean(root, instance, node, state.last)
-        told = [*(node_up(node) for node in sorted(state.lost | state.apart)), quorum(True)]
-        transitions = self._scheduler.settle(_text(root), told)
-        phase = Phase("the fault is gone", state.last, transitions, healing=True)
+            _cleanup(root, instance, node, state.last)
+        events = [*(node_up(node) for node in sorted(state.lost | state.partitioned)), quorum(True)]
+        transitions = self._scheduler.settle(_text(root), events)
+        phase = Phase("recovery", state.last, transitions, healing=True)
         return phase, State(phase.final, phase.final.after)
 
-    def _lose(self, state: State, nodes: frozenset[str], what: str) -> tuple[tuple[Phase, ...], State]:
+    def _lose_nodes(self, state: State, nodes: frozenset[str], label: str) -> tuple[tuple[Phase, ...], State]:
         lost = state.lost | nodes
-        present = len([node for node in self._inventory.nodes if node not in lost])
-        holds = self._inventory.quorate(present)
-        if holds is None:
-            holds = self._promises.half_goes_on(len(self._inventory.nodes))
-        transitions = self._scheduler.settle(state.after, [*(node_fail(node) for node in sorted(nodes)), quorum(holds)])
-        phase = Phase(what, state.last, transitions, lost=nodes, quorate=holds)
+        present = len([node for node in self._cib.members if node not in lost])
+        total = len(self._cib.members)
+        quorate = self._invariants.half_keeps_quorum(total) if 2 * present == total else 2 * present > total
+        transitions = self._scheduler.settle(
+            state.after, [*(node_fail(node) for node in sorted(nodes)), quorum(quorate)]
+        )
+        phase = Phase(label, state.last, transitions, lost=nodes, quorate=quorate)
         return (phase,), State(phase.final, phase.final.after, lost, state.failed)
 
     def _fail(self, state: State, event: Failure | FailedStart) -> tuple[tuple[Phase, ...], State]:
-        endless = isinstance(event, FailedStart)
-        if endless:
+        may_retry_forever = isinstance(event, FailedStart)
+        if may_retry_forever:
             transitions = self._fail_to_start(state, event)
         else:
-            told = [op_failed(event.instance, "monitor", event.node, event.rc, interval=event.interval)]
-            transitions = self._scheduler.settle(state.after, told)
-        hit = frozenset({(event.instance, event.node)})
-        phase = Phase(str(event), state.last, transitions, failed=hit, quorate=state.last.quorum, endless=endless)
-        # A node that is fenced for a failure comes back by itself.
-        return (phase,), State(phase.final, phase.final.after, state.lost | phase.fenced, state.failed | hit)
+            events = [op_failed(event.instance, "monitor", event.node, event.rc, interval=event.interval)]
+            transitions = self._scheduler.settle(state.after, events)
+        failed = frozenset({(event.instance, event.node)})
+        phase = Phase(
+            str(event),
+            state.last,
+            transitions,
+            failed=failed,
+            quorate=state.last.quorum,
+            may_retry_forever=may_retry_forever,
+        )
+        # A node that was fenced because of the failure rejoins when the faults are healed.
+        return (phase,), State(phase.final, phase.final.after, state.lost | phase.fenced, state.failed | failed)
 
     def _fail_to_start(self, state: State, event: Failure | FailedStart) -> tuple[Simulation, ...]:
-        """The start fails until the cluster gives up; the attempts between the first and the last are skipped."""
-        told = [op_failed(event.instance, "monitor", event.node, interval=event.interval)]
-        lasting = [op_will_fail(event.instance, "start", event.node, event.rc)]
-        first = self._scheduler.settle(state.after, told, lasting, 1)
+        """Fail the start until migration-threshold is reached, raising the fail count to skip intermediate retries."""
+        events = [op_failed(event.instance, "monitor", event.node, interval=event.interval)]
+        persistent = [op_will_fail(event.instance, "start", event.node, event.rc)]
+        first = self._scheduler.settle(state.after, events, persistent, 1)
         root = parse(first[-1].after)
         resource = base_id(event.instance)
-        threshold = self._inventory.meta(resource, "migration-threshold")
-        if threshold is not None and threshold.isdecimal() and int(threshold) > 1:
-            for pair in _failures(root, resource, event.instance, event.node):
+        setting = self._cib.meta(resource, "migration-threshold")
+        threshold = setting.value if setting else ""
+        if threshold.isdecimal() and int(threshold) > 1:
+            for pair in _failure_attributes(root, resource, event.instance, event.node):
                 if pair.get("name", "").startswith("fail-count") and pair.get("value", "").isdecimal():
                     pair.set("value", str(max(int(pair.get("value", "0")), int(threshold) - 1)))
-        return (*first, *self._scheduler.settle(_text(root), (), lasting, _ATTEMPTS))
+        return (*first, *self._scheduler.settle(_text(root), (), persistent, _FINAL_START_ATTEMPTS))
 
     def _split(self, state: State, event: Split) -> tuple[tuple[Phase, ...], State]:
         side, other = frozenset(event.side), frozenset(event.other)
-        (mine,), here = self._part(state, other, event, event.quorate)
-        (theirs,), there = self._part(state, side, event, False)
-        cut = mine.fenced | theirs.fenced
-        root, elsewhere = parse(here.after), parse(there.after)
+        (side_phase,), side_state = self._simulate_partition(state, other, event, event.quorate)
+        (other_phase,), other_state = self._simulate_partition(state, side, event, False)
+        fenced = side_phase.fenced | other_phase.fenced
+        root, other_root = parse(side_state.after), parse(other_state.after)
         for node in event.other:
-            _replace_state(root, elsewhere, node)
-        return (mine, theirs), State(here.last, _text(root), cut, state.failed, (side | other) - cut)
+            _replace_state(root, other_root, node)
+        return (side_phase, other_phase), State(
+            side_state.last, _text(root), fenced, state.failed, (side | other) - fenced
+        )
 
-    def _part(self, state: State, others: frozenset[str], event: Split, quorate: bool) -> tuple[tuple[Phase], State]:
-        told = [*(node_fail(node) for node in sorted(others)), quorum(quorate)]
-        transitions = self._scheduler.settle(state.after, told)
-        own = event.side if others == frozenset(event.other) else event.other
-        what = f"{event}: {' '.join(own)}"
-        phase = Phase(what, state.last, transitions, lost=others, quorate=quorate, own=frozenset(own))
+    def _simulate_partition(
+        self, state: State, others: frozenset[str], event: Split, quorate: bool
+    ) -> tuple[tuple[Phase], State]:
+        events = [*(node_fail(node) for node in sorted(others)), quorum(quorate)]
+        transitions = self._scheduler.settle(state.after, events)
+        partition = event.side if others == frozenset(event.other) else event.other
+        label = f"{event}: {' '.join(partition)}"
+        phase = Phase(label, state.last, transitions, lost=others, quorate=quorate, partition=frozenset(partition))
         return (phase,), State(phase.final, phase.final.after, others, state.failed)
 
 
@@ -214,8 +238,8 @@ def _states(root: etree._Element, node: str) -> list[etree._Element]:
     return [state for state in root.iterfind("status/node_state") if state.get("uname") == node]
 
 
-def _boot(root: etree._Element, node: str) -> None:
-    """What the cluster remembers of *node* when it joins anew: nothing."""
+def _reboot(root: etree._Element, node: str) -> None:
+    """Clear the history and transient attributes of *node*, as a reboot does."""
     for state in _states(root, node):
         for child in list(state):
             state.remove(child)
@@ -229,23 +253,23 @@ def _replace_state(root: etree._Element, source: etree._Element, node: str) -> N
     status.extend(_states(source, node))
 
 
-def _clean(root: etree._Element, instance: str, node: str, last: Simulation) -> None:
-    """As ``crm_resource --cleanup``: the failure is forgotten; where it left nothing running, it is probed again."""
+def _cleanup(root: etree._Element, instance: str, node: str, last: Simulation) -> None:
+    """Emulate ``crm_resource --cleanup``: clear the failure, and force a probe unless the instance has recovered."""
     resource = base_id(instance)
     healthy = any(active.resource == resource and active.node == node and not active.failed for active in last.active)
-    for pair in _failures(root, resource, instance, node):
-        _remove(pair)
+    for pair in _failure_attributes(root, resource, instance, node):
+        remove_element(pair)
     for state in _states(root, node):
         for history in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
             if history.get("id") in (resource, instance):
                 if not healthy:
-                    _remove(history)
+                    remove_element(history)
                 for operation in list(history):
                     if operation.get("id", "").endswith("_last_failure_0"):
-                        _remove(operation)
+                        remove_element(operation)
 
 
-def _failures(root: etree._Element, resource: str, instance: str, node: str) -> list[etree._Element]:
+def _failure_attributes(root: etree._Element, resource: str, instance: str, node: str) -> list[etree._Element]:
     names = {f"{kind}-{name}" for kind in ("fail-count", "last-failure") for name in (resource, instance)}
     return [
         pair
@@ -253,9 +277,3 @@ def _failures(root: etree._Element, resource: str, instance: str, node: str) -> 
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
         if pair.get("name", "").partition("#")[0] in names
     ]
-
-
-def _remove(element: etree._Element) -> None:
-    parent = element.getparent()
-    if parent is not None:
-        parent.remove(element)

@@ -1,8 +1,8 @@
-"""Which nodes are interchangeable, so that one of them is asked for all.
+"""Find interchangeable nodes, so that only one of them needs to be simulated.
 
-Conservative: nodes are alike only if nothing in the configuration names one of them (a resource's parameter aside, when
-it names them all), their own attributes and utilisation are equal, and at rest the same runs on them.
-The scheduler breaks ties by the nodes' order and names: nodes are alike only if no other stands between them there.
+The test is conservative. Nodes are interchangeable only if the configuration does not name them (except in resource
+parameters that list all of them), their attributes and utilization are equal, and they run the same resources in the
+baseline. The scheduler breaks ties by node order and name, so they must also be adjacent in both.
 """
 
 from __future__ import annotations
@@ -16,129 +16,133 @@ from collections.abc import Iterator, Sequence
 from lxml import etree
 
 from quorate.cib.prove.cases import NodeLoss, Split
-from quorate.cib.prove.invariants import Promises
-from quorate.cib.prove.inventory import Inventory
+from quorate.cib.prove.invariants import Invariants
+from quorate.cib.query.cluster import CibView
 from quorate.cib.scheduler.result import Simulation
 
 Classes = tuple[tuple[str, ...], ...]
-"""The nodes, in order, in classes of interchangeable ones."""
+"""The nodes in CIB order, grouped into classes of interchangeable ones."""
 
-MOST_SPLITS = 400
-"""Splits of the network that are asked about; of more, as many are drawn by lot."""
+MAX_SPLITS = 400
+"""The maximum number of network partitions to check. If there are more, they are sampled."""
 
-_ORDERED = ("lt", "gt", "lte", "gte")
-
-
-def no_classes(inventory: Inventory) -> Classes:
-    """Every node for itself."""
-    return tuple((node,) for node in inventory.nodes)
+_ORDERING_OPERATIONS = ("lt", "gt", "lte", "gte")
 
 
-def classes(inventory: Inventory, rest: Simulation) -> Classes:
-    """The classes of interchangeable nodes of a cluster that is at rest in *rest*."""
-    root = inventory.root
+def no_classes(cib: CibView) -> Classes:
+    """Put each node in its own class, which disables the reduction."""
+    return tuple((node,) for node in cib.members)
+
+
+def classes(cib: CibView, baseline: Simulation) -> Classes:
+    """Return the classes of interchangeable nodes, given the fault-free steady state *baseline*."""
+    root = cib.root
     if any(
-        expression.get("attribute") in ("#uname", "#id") and expression.get("operation") in _ORDERED
+        expression.get("attribute") in ("#uname", "#id") and expression.get("operation") in _ORDERING_OPERATIONS
         for expression in root.iter("expression")
     ):
-        return no_classes(inventory)
-    named, lists = _references(root, inventory.nodes)
+        return no_classes(cib)
+    named, lists = _references(root, cib.members)
     signatures = {
         node: None
         if node in named
         else (
             tuple(node in hosts for hosts in lists),
-            _attributes(root, node),
+            _attributes(cib.node_by_name[node].element),
             frozenset(
-                (item.instance, item.role, item.failed, item.managed) for item in rest.active if item.node == node
+                (item.instance, item.role, item.failed, item.managed) for item in baseline.active if item.node == node
             ),
-            tuple((n.online, n.standby, n.maintenance, n.unclean) for n in rest.nodes if n.name == node),
+            tuple((n.online, n.standby, n.maintenance, n.unclean) for n in baseline.nodes if n.name == node),
         )
-        for node in inventory.nodes
+        for node in cib.members
     }
-    found: list[tuple[str, ...]] = []
-    for signature, run in itertools.groupby(inventory.nodes, key=lambda node: signatures[node]):
-        alike = tuple(run)
-        if signature is None or not _together(alike, inventory.nodes):
-            found += [(node,) for node in alike]
+    node_classes: list[tuple[str, ...]] = []
+    for signature, run in itertools.groupby(cib.members, key=lambda node: signatures[node]):
+        equivalent = tuple(run)
+        if signature is None or not _are_adjacent(equivalent, cib.members):
+            node_classes += [(node,) for node in equivalent]
         else:
-            found.append(alike)
-    return tuple(found)
+            node_classes.append(equivalent)
+    return tuple(node_classes)
 
 
-def choices(found: Classes, count: int) -> Iterator[tuple[tuple[str, ...], int]]:
-    """The ways to choose *count* nodes that differ: the first of its kind, and for how many choices it stands."""
-    for numbers in _numbers([len(members) for members in found], count):
-        chosen = tuple(node for members, number in zip(found, numbers, strict=True) for node in members[:number])
-        yield chosen, math.prod(math.comb(len(members), n) for members, n in zip(found, numbers, strict=True))
+def choices(node_classes: Classes, count: int) -> Iterator[tuple[tuple[str, ...], int]]:
+    """Yield each distinct way to choose *count* nodes, as (representative, number of equivalent choices)."""
+    for numbers in _distributions([len(members) for members in node_classes], count):
+        chosen = tuple(node for members, number in zip(node_classes, numbers, strict=True) for node in members[:number])
+        yield chosen, math.prod(math.comb(len(members), n) for members, n in zip(node_classes, numbers, strict=True))
 
 
-def losses(found: Classes, count: int) -> Iterator[tuple[NodeLoss, int]]:
-    """The losses of *count* nodes that differ and leave a node, each with the number that it stands for."""
-    if count < sum(len(members) for members in found):
-        yield from ((NodeLoss(chosen), weight) for chosen, weight in choices(found, count))
+def losses(node_classes: Classes, count: int) -> Iterator[tuple[NodeLoss, int]]:
+    """Yield (event, weight) for each distinct loss of *count* nodes that leaves at least one node."""
+    if count < sum(len(members) for members in node_classes):
+        yield from ((NodeLoss(chosen), weight) for chosen, weight in choices(node_classes, count))
 
 
-def splits(found: Classes, nodes: Sequence[str], promises: Promises, seed: int) -> tuple[list[tuple[Split, int]], int]:
-    """The splits into two that differ, each with the number that it stands for; and how many there are in all.
+def splits(
+    node_classes: Classes, nodes: Sequence[str], invariants: Invariants, seed: int
+) -> tuple[list[tuple[Split, int]], int]:
+    """Return (event, weight) for each distinct two-way partition, and the total number of partitions.
 
-    The side that goes on comes first; of an even split with ``even_split: one`` either half goes on.
+    With ``even_split: one``, an even split counts twice, because either half may keep quorum.
     """
     total = len(nodes)
-    half = promises.half_goes_on(total)
-    # A choice of the smaller side is a split; of an even one each is chosen twice, as itself and as its complement.
-    everything = sum(math.comb(total, size) for size in range(1, (total + 1) // 2))
+    half = invariants.half_keeps_quorum(total)
+    # A partition is identified by its smaller side. An even split appears twice, once for each half.
+    total_splits = sum(math.comb(total, size) for size in range(1, (total + 1) // 2))
     if total % 2 == 0:
-        everything += math.comb(total, total // 2) // (1 if half else 2)
-    drawn = math.prod(len(members) + 1 for members in found) > 2 * MOST_SPLITS + 2
-    smaller = _drawn(nodes, seed) if drawn else _every(found, total)
+        total_splits += math.comb(total, total // 2) // (1 if half else 2)
+    sampled = math.prod(len(members) + 1 for members in node_classes) > 2 * MAX_SPLITS + 2
+    smaller = _sampled_sides(nodes, seed) if sampled else _all_sides(node_classes, total)
     split: dict[tuple[str, ...], tuple[Split, int]] = {}
     for chosen, weight in smaller:
-        rest = tuple(node for node in nodes if node not in chosen)
-        if len(chosen) < len(rest):
-            split[chosen] = Split(rest, chosen, True), weight
+        others = tuple(node for node in nodes if node not in chosen)
+        if len(chosen) < len(others):
+            split[chosen] = Split(others, chosen, True), weight
         elif half:
-            split[chosen] = Split(chosen, rest, True), weight
-        elif (mirror := _mirror(found, rest)) not in split:
-            # Its complement is the same split, and of the same kind or another.
-            split[chosen] = Split(chosen, rest, False), weight if mirror != chosen else weight // 2
-    return list(split.values()), everything
+            split[chosen] = Split(chosen, others, True), weight
+        elif (complement := _representative(node_classes, others)) not in split:
+            # The complement is the same partition. If it has the same representative, the weight counts it twice.
+            split[chosen] = Split(chosen, others, False), weight if complement != chosen else weight // 2
+    return list(split.values()), total_splits
 
 
-def _every(found: Classes, total: int) -> Iterator[tuple[tuple[str, ...], int]]:
+def _all_sides(node_classes: Classes, total: int) -> Iterator[tuple[tuple[str, ...], int]]:
     for size in range(1, total // 2 + 1):
-        yield from choices(found, size)
+        yield from choices(node_classes, size)
 
 
-def _drawn(nodes: Sequence[str], seed: int) -> Iterator[tuple[tuple[str, ...], int]]:
-    # Single nodes first: a cable is likelier than anything else.
-    lot = random.Random(f"splits-{seed}")
+def _sampled_sides(nodes: Sequence[str], seed: int) -> Iterator[tuple[tuple[str, ...], int]]:
+    # Always include the isolation of each single node, which is the most likely partition.
+    rng = random.Random(f"splits-{seed}")
     seen = {frozenset([node]) for node in nodes}
     yield from (((node,), 1) for node in nodes)
-    for _ in range(20 * MOST_SPLITS):
-        if len(seen) >= MOST_SPLITS:
+    for _ in range(20 * MAX_SPLITS):
+        if len(seen) >= MAX_SPLITS:
             return
-        chosen = frozenset(lot.sample(list(nodes), lot.randint(2, len(nodes) // 2)))
+        chosen = frozenset(rng.sample(list(nodes), rng.randint(2, len(nodes) // 2)))
         if chosen not in seen:
             seen.add(chosen)
             yield tuple(node for node in nodes if node in chosen), 1
 
 
-def _mirror(found: Classes, chosen: Sequence[str]) -> tuple[str, ...]:
-    numbers = [sum(node in chosen for node in members) for members in found]
-    return tuple(node for members, number in zip(found, numbers, strict=True) for node in members[:number])
+def _representative(node_classes: Classes, chosen: Sequence[str]) -> tuple[str, ...]:
+    numbers = [sum(node in chosen for node in members) for members in node_classes]
+    return tuple(node for members, number in zip(node_classes, numbers, strict=True) for node in members[:number])
 
 
-def _numbers(sizes: list[int], count: int) -> Iterator[tuple[int, ...]]:
+def _distributions(sizes: list[int], count: int) -> Iterator[tuple[int, ...]]:
+    """Yield each way to take *count* items from classes of the given *sizes*, as a count per class."""
     if not sizes:
         if count == 0:
             yield ()
         return
     for first in range(min(sizes[0], count), -1, -1):
-        yield from ((first, *others) for others in _numbers(sizes[1:], count - first))
+        yield from ((first, *others) for others in _distributions(sizes[1:], count - first))
 
 
 def _references(root: etree._Element, nodes: Sequence[str]) -> tuple[set[str], list[frozenset[str]]]:
+    """Return the nodes named outside resource parameters, and the set of nodes that each parameter names."""
     named: set[str] = set()
     lists: list[frozenset[str]] = []
     pattern = re.compile("|".join(rf"(?<![\w.-]){re.escape(node)}(?![\w.-])" for node in nodes) or r"(?!)")
@@ -147,33 +151,30 @@ def _references(root: etree._Element, nodes: Sequence[str]) -> tuple[set[str], l
             continue
         for element in section.iter(etree.Element):
             values = [str(value) for key, value in element.items() if key != "id"]
-            found = {name for text in (*values, element.text or "") for name in pattern.findall(text)}
+            mentioned = {name for text in (*values, element.text or "") for name in pattern.findall(text)}
             parent = element.getparent()
             if element.tag == "nvpair" and parent is not None and parent.tag == "instance_attributes":
-                # A parameter is the agent's: the scheduler does not read it. One that lists all nodes sets none apart.
-                lists.append(frozenset(found))
+                # The scheduler does not interpret parameters, so nodes listed in the same ones stay interchangeable.
+                lists.append(frozenset(mentioned))
             else:
-                named |= found
+                named |= mentioned
     return named, lists
 
 
-def _attributes(root: etree._Element, node: str) -> tuple[object, ...]:
-    element = next((item for item in root.iterfind("configuration/nodes/node") if item.get("uname") == node), None)
-    if element is None:
-        return ()
+def _attributes(element: etree._Element) -> tuple[object, ...]:
     return tuple(
         (item.tag, *sorted((str(k), str(v)) for k, v in item.items() if k not in ("id", "uname")))
         for item in element.iter(etree.Element)
     )
 
 
-def _together(alike: Sequence[str], nodes: Sequence[str]) -> bool:
-    for key in (str, _natural):
-        places = [place for place, node in enumerate(sorted(nodes, key=key)) if node in alike]
-        if places[-1] - places[0] != len(places) - 1:
+def _are_adjacent(equivalent: Sequence[str], nodes: Sequence[str]) -> bool:
+    for key in (str, _natural_sort_key):
+        positions = [position for position, node in enumerate(sorted(nodes, key=key)) if node in equivalent]
+        if positions[-1] - positions[0] != len(positions) - 1:
             return False
     return True
 
 
-def _natural(name: str) -> tuple[tuple[int, str], ...]:
+def _natural_sort_key(name: str) -> tuple[tuple[int, str], ...]:
     return tuple((int(part), "") if part.isdigit() else (-1, part) for part in re.split(r"(\d+)", name))

@@ -1,10 +1,11 @@
-"""Everything that rules and reports ask of a CIB, read once: :func:`read_cib`."""
+"""The entry point of the query layer: :func:`read_cib` returns a read-only :class:`CibView`."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from functools import cached_property
 
 from lxml import etree
@@ -13,14 +14,14 @@ from quorate.cib.duration import milliseconds
 from quorate.cib.query import constraints, fencing
 from quorate.cib.query.constraints import Edge, Location
 from quorate.cib.query.fencing import Device, Level
-from quorate.cib.query.nvpairs import Pairs, References, merged, value
-from quorate.cib.query.resources import Container, Primitive, ResourceReader, container_option
+from quorate.cib.query.nvpairs import Pair, Pairs, Resolver, value
+from quorate.cib.query.resources import Container, Primitive, ResourceReader, TopLevelResource, container_option
 from quorate.cib.query.values import boolean, number
 
 
 @dataclass(frozen=True)
 class Node:
-    """A member of the cluster, or a remote node that has an entry of its own."""
+    """An entry of the nodes section, with its permanent attributes."""
 
     name: str
     id: str
@@ -32,11 +33,11 @@ class Node:
 
 @dataclass(frozen=True)
 class CibView:
-    """What a CIB says. Lists keep the CIB's order, and duplicates of an id are all in them."""
+    """A read-only view of a CIB. Tuples are in document order and include elements with duplicate ids."""
 
     root: etree._Element
     configuration: etree._Element
-    references: References
+    resolver: Resolver
     properties: Pairs
     rsc_defaults: Pairs
     op_defaults: Pairs
@@ -50,18 +51,19 @@ class CibView:
 
     @cached_property
     def schema(self) -> tuple[int, int] | None:
-        """The version that ``validate-with`` names; None for none, ``pacemaker-next`` and what is no version."""
+        """The (major, minor) version in ``validate-with``, or None if it has none (``none``, ``pacemaker-next``)."""
         match = re.fullmatch(r"pacemaker-(\d+)\.(\d+)", self.root.get("validate-with", ""))
         return None if match is None else (int(match[1]), int(match[2]))
 
     @cached_property
     def members(self) -> tuple[str, ...]:
-        """The names of the cluster's own nodes (neither remote nor guest)."""
-        return tuple(node.name for node in self.nodes if not node.remote and node.name not in self.remotes)
+        """The names of the full cluster nodes, which have quorum votes."""
+        voters = [node.name for node in self.nodes if not node.remote and node.element.get("type") != "ping"]
+        return tuple(name for name in voters if name not in self.remotes)
 
     @cached_property
     def remotes(self) -> Mapping[str, Primitive]:
-        """The remote, guest and bundle nodes that resources make, by name (a bundle's: its primitive)."""
+        """The primitives that define remote and guest nodes, by node name."""
         found: dict[str, Primitive] = {}
         for primitive in self.primitives:
             if primitive.agent == "ocf:pacemaker:remote":
@@ -73,9 +75,9 @@ class CibView:
 
     @cached_property
     def node_names(self) -> frozenset[str]:
-        """Every name that a constraint may call a node."""
+        """Every node name that a constraint may refer to, including bundle nodes."""
         names = {node.name for node in self.nodes} | set(self.remotes)
-        names.update(state.get("uname", "") for state in self.root.iterfind("status/node_state"))
+        names.update(self.node_states)
         for container in self.containers:
             if container.kind == "bundle":
                 names.update(f"{container.id}-{replica}" for replica in range(replicas(container)))
@@ -83,12 +85,33 @@ class CibView:
 
     @cached_property
     def hosts(self) -> tuple[str, ...]:
-        """The names of all the nodes that can run resources: members, remote and guest nodes."""
+        """The names of all cluster, remote and guest nodes."""
         return tuple(dict.fromkeys([node.name for node in self.nodes] + list(self.remotes)))
 
     @cached_property
+    def node_by_name(self) -> Mapping[str, Node]:
+        """The entries of the nodes section by name."""
+        return {node.name: node for node in self.nodes}
+
+    @cached_property
+    def node_states(self) -> Mapping[str, etree._Element]:
+        """The ``node_state`` elements of the status section by node name."""
+        return {state.get("uname", ""): state for state in self.root.iterfind("status/node_state")}
+
+    def transient_attributes(self, node: str) -> Pairs:
+        """Return the attributes of *node* from the status section."""
+        state = self.node_states.get(node)
+        sets = () if state is None else state.iterfind("transient_attributes/instance_attributes")
+        return self.resolver.effective(sets)
+
+    def node_attributes(self, node: str) -> Pairs:
+        """Return all attributes of *node*. Permanent attributes take precedence over transient ones."""
+        entry = self.node_by_name.get(node)
+        return self.resolver.effective((), entry.attributes if entry else {}, self.transient_attributes(node))
+
+    @cached_property
     def by_id(self) -> Mapping[str, Primitive]:
-        """The primitives by id (the first of each)."""
+        """The primitives by id. If an id is duplicated, the first one wins."""
         found: dict[str, Primitive] = {}
         for primitive in self.primitives:
             found.setdefault(primitive.id, primitive)
@@ -103,6 +126,29 @@ class CibView:
         return found
 
     @cached_property
+    def resources(self) -> Mapping[str, Primitive | Container]:
+        """All resources by id."""
+        return {**self.container_by_id, **self.by_id}
+
+    @cached_property
+    def top_level(self) -> Mapping[str, TopLevelResource]:
+        """The resources without a parent by id, in document order."""
+        ids = [element.get("id", "") for element in self.configuration.iterfind("resources/*")]
+        return {
+            name: TopLevelResource.of(self.resources[name], list(self.primitives_of(name)))
+            for name in ids
+            if name in self.resources
+        }
+
+    @cached_property
+    def tags(self) -> Mapping[str, tuple[str, ...]]:
+        """The ids that each tag refers to."""
+        return {
+            tag.get("id", ""): tuple(reference.get("id", "") for reference in tag.iterfind("obj_ref"))
+            for tag in self.configuration.iterfind("tags/tag")
+        }
+
+    @cached_property
     def resource_ids(self) -> frozenset[str]:
         """Every id that a constraint may name: resources, templates, tags."""
         others = self.configuration.xpath("resources/template/@id | tags/tag/@id")
@@ -112,40 +158,65 @@ class CibView:
     @cached_property
     def devices(self) -> tuple[Device, ...]:
         """The fencing devices."""
-        return tuple(fencing.device(primitive) for primitive in self.primitives if primitive.fences)
+        return tuple(fencing.device(primitive) for primitive in self.primitives if primitive.is_fence_device)
 
     @cached_property
     def services(self) -> tuple[Primitive, ...]:
         """The primitives that are not fencing devices."""
-        return tuple(primitive for primitive in self.primitives if not primitive.fences)
+        return tuple(primitive for primitive in self.primitives if not primitive.is_fence_device)
 
     @cached_property
     def fencing_enabled(self) -> bool:
-        """Whether Pacemaker fences at all; it does unless it is told not to."""
+        """The effective value of ``stonith-enabled``, true by default."""
         return boolean(value(self.properties, "stonith-enabled", "stonith_enabled")) is not False
 
     @cached_property
     def watchdog(self) -> bool:
-        """Whether nodes are fenced by their own watchdog (sbd)."""
+        """Whether watchdog self-fencing (sbd) is configured."""
         timeout = value(self.properties, "stonith-watchdog-timeout")
         return timeout is not None and (timeout.strip().startswith("-") or bool(milliseconds(timeout)))
 
+    @property
+    def has_fencing_method(self) -> bool:
+        """Whether a fencing device or watchdog self-fencing is configured."""
+        return self.watchdog or bool(self.devices)
+
+    @property
+    def no_quorum_policy(self) -> str:
+        """The effective ``no-quorum-policy``."""
+        return value(self.properties, "no-quorum-policy") or "stop"
+
+    def meta(self, resource: str, name: str) -> Pair | None:
+        """Return the effective meta attribute *name*, or None if it is unset or *resource* is not configured."""
+        return self.resources[resource].meta.get(name) if resource in self.resources else None
+
+    def lineage(self, resource: str) -> tuple[str, ...]:
+        """Return the id *resource* followed by the ids of its parents, innermost first."""
+        if resource in self.by_id:
+            return (resource, *self.by_id[resource].containers)
+        container = self.container_by_id.get(resource)
+        return (resource, container.parent) if container and container.parent else (resource,)
+
+    def top_level_id(self, resource: str) -> str:
+        """Return the id of the outermost parent of *resource*, or *resource* itself if it has none."""
+        return self.lineage(resource)[-1]
+
+    def constraint_names(self, resource: str) -> set[str]:
+        """Return the ids through which a constraint can apply to *resource*: its own, its parents' and their tags."""
+        names = set(self.lineage(resource))
+        return names | {tag for tag, members in self.tags.items() if names.intersection(members)}
+
     def clone_of(self, resource: str) -> Container | None:
-        """The clone or bundle that *resource* is, or is in."""
-        own = self.container_by_id.get(resource)
-        if own is not None and own.kind in ("clone", "bundle"):
-            return own
-        parent = own.parent if own is not None else None
-        primitive = self.by_id.get(resource)
-        above = primitive.containers if primitive is not None else ((parent,) if parent else ())
-        for name in above:
-            container = self.container_by_id[name]
-            if container.kind in ("clone", "bundle"):
-                return container
-        return None
+        """Return the clone or bundle that is or contains *resource*."""
+        containers = (self.container_by_id.get(name) for name in self.lineage(resource))
+        return next((each for each in containers if each and each.kind in ("clone", "bundle")), None)
+
+    def primitive_ids(self, name: str) -> tuple[str, ...]:
+        """Return the ids of the primitives in the resource or tag *name*."""
+        return tuple(each.id for resource in self.tags.get(name, (name,)) for each in self.primitives_of(resource))
 
     def primitives_of(self, resource: str) -> Iterator[Primitive]:
-        """The primitives that *resource* is or has in it."""
+        """Yield the primitives in *resource*, or *resource* itself if it is a primitive."""
         if resource in self.by_id:
             yield self.by_id[resource]
         elif resource in self.container_by_id:
@@ -155,31 +226,33 @@ class CibView:
 
 
 def replicas(bundle: Container) -> int:
-    """How many replicas a bundle has; each is a node too when it holds a primitive."""
+    """Return the number of replicas of *bundle*. If it contains a primitive, each replica is also a node."""
     given = number(container_option(bundle.element, "replicas"))
     promoted = number(container_option(bundle.element, "promoted-max", "masters"))
     return max(1, min(10_000, given or promoted or 1))
 
 
-def read_cib(root: etree._Element) -> CibView:
-    """The facts of the whole ``<cib>`` *root*, which must have a configuration. The CIB is not changed."""
-    configuration = root.find("configuration")
-    assert configuration is not None
-    references = References(configuration)
+def read_cib(root: etree._Element, now: datetime | None = None) -> CibView:
+    """Return a view of the ``<cib>`` element *root*, which is not modified and need not be valid.
+
+    If *now* is given, the rules of nvpair sets are evaluated at that time; see :class:`Resolver`.
+    """
+    configuration = next(root.iterfind("configuration"), etree.Element("configuration"))
+    resolver = Resolver(configuration, now)
 
     def sets(path: str) -> Pairs:
-        return merged(configuration.iterfind(path), references)
+        return resolver.effective(configuration.iterfind(path))
 
-    rsc, op = sets("rsc_defaults/meta_attributes"), sets("op_defaults/meta_attributes")
-    reader = ResourceReader(configuration, references, rsc, op)
+    rsc_defaults, op_defaults = sets("rsc_defaults/meta_attributes"), sets("op_defaults/meta_attributes")
+    reader = ResourceReader(configuration, resolver, rsc_defaults, op_defaults)
     return CibView(
         root=root,
         configuration=configuration,
-        references=references,
+        resolver=resolver,
         properties=sets("crm_config/cluster_property_set"),
-        rsc_defaults=rsc,
-        op_defaults=op,
-        nodes=tuple(_nodes(configuration, references)),
+        rsc_defaults=rsc_defaults,
+        op_defaults=op_defaults,
+        nodes=tuple(_nodes(configuration, resolver)),
         primitives=tuple(reader.primitives),
         containers=tuple(reader.containers),
         locations=tuple(constraints.locations(configuration)),
@@ -189,13 +262,13 @@ def read_cib(root: etree._Element) -> CibView:
     )
 
 
-def _nodes(configuration: etree._Element, references: References) -> Iterator[Node]:
+def _nodes(configuration: etree._Element, resolver: Resolver) -> Iterator[Node]:
     for element in configuration.iterfind("nodes/node"):
         yield Node(
             name=element.get("uname", ""),
             id=element.get("id", ""),
             element=element,
             remote=element.get("type") == "remote",
-            attributes=merged(element.iterfind("instance_attributes"), references),
-            utilization=merged(element.iterfind("utilization"), references),
+            attributes=resolver.effective(element.iterfind("instance_attributes")),
+            utilization=resolver.effective(element.iterfind("utilization")),
         )

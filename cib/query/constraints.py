@@ -1,9 +1,9 @@
-"""The constraints of a CIB, their sets of resources taken apart into what relates to what."""
+"""Read location, order and colocation constraints, expanding resource sets into edges."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
@@ -11,13 +11,17 @@ from lxml import etree
 
 from quorate.cib.query.values import INFINITY, as_score, boolean, score
 
-JOINT = "\0"
-"""Starts the name of a joint: it stands for 'all of this set', so that n + m edges say what n * m would."""
+JUNCTION = "\0"
+"""Name prefix of a virtual vertex between two unordered resource sets. It reduces n * m edges to n + m."""
 
 
 @dataclass(frozen=True)
 class Edge:
-    """*first* before *then* (an order), or *first* with *then* (a colocation), by the constraint *element*."""
+    """A relation between two resources, defined by the constraint *element*.
+
+    In an order, *first* acts before *then*, and the details are their actions. In a colocation, *first* is placed
+    relative to *then*, and the details are their roles.
+    """
 
     first: str
     then: str
@@ -29,7 +33,7 @@ class Edge:
 
 @dataclass(frozen=True)
 class Location:
-    """One preference. *score* is None where a rule or an attribute gives it; *rules* are the rules' elements."""
+    """A location constraint. *node* and *score* are None if it uses *rules*."""
 
     element: etree._Element
     id: str
@@ -40,9 +44,14 @@ class Location:
     role: str
     rules: tuple[etree._Element, ...]
 
+    @property
+    def discovery(self) -> str:
+        """The ``resource-discovery`` mode: always, never or exclusive."""
+        return self.element.get("resource-discovery", "always")
+
 
 def locations(configuration: etree._Element) -> Iterator[Location]:
-    """The location constraints."""
+    """Yield the location constraints."""
     for element in configuration.iterfind("constraints/rsc_location"):
         rsc = element.get("rsc")
         named = (rsc,) if rsc is not None else tuple(_members(element))
@@ -59,7 +68,7 @@ def locations(configuration: etree._Element) -> Iterator[Location]:
 
 
 def orders(configuration: etree._Element) -> Iterator[Edge]:
-    """What starts before what; the score is 0 for Optional, and INFINITY for Mandatory and Serialize."""
+    """Yield the edges of all order constraints. The score is 0 for Optional, otherwise INFINITY."""
     for element in configuration.iterfind("constraints/rsc_order"):
         kind = (element.get("kind") or "").lower()
         weight = score(element.get("score"))
@@ -68,11 +77,11 @@ def orders(configuration: etree._Element) -> Iterator[Edge]:
         if first is not None and then is not None:
             before, after = element.get("first-action", "start"), element.get("then-action")
             yield Edge(first, then, element, strength, before, after or before)
-        yield from _chain(element, strength, "action")
+        yield from _ordered_sets(element, strength)
 
 
 def colocations(configuration: etree._Element) -> Iterator[Edge]:
-    """What runs where what else runs."""
+    """Yield the edges of all colocation constraints."""
     for element in configuration.iterfind("constraints/rsc_colocation"):
         strength = as_score(element.get("score"))
         first, then = element.get("rsc"), element.get("with-rsc")
@@ -81,21 +90,20 @@ def colocations(configuration: etree._Element) -> Iterator[Edge]:
         yield from _colocated_sets(element, strength)
 
 
-def direct(read: Callable[[etree._Element], Iterable[Edge]], cib: etree._Element) -> Iterator[Edge]:
-    """What *read* (:func:`orders`, :func:`colocations`) finds in the whole *cib*, without joints: each resource of one
-    set to each of the next."""
+def direct_edges(edges: Iterable[Edge]) -> Iterator[Edge]:
+    """Yield *edges*, replacing each junction by edges from every resource before it to every resource after it."""
     before: dict[str, list[Edge]] = defaultdict(list)
-    for edge in (edge for configuration in cib.iterfind("configuration") for edge in read(configuration)):
-        if edge.then.startswith(JOINT):
+    for edge in edges:
+        if edge.then.startswith(JUNCTION):
             before[edge.then].append(edge)
-        elif edge.first.startswith(JOINT):
+        elif edge.first.startswith(JUNCTION):
             yield from (replace(edge, first=each.first) for each in before[edge.first])
         else:
             yield edge
 
 
 def kind_of(order: etree._Element) -> str:
-    """``Mandatory``, ``Optional`` or ``Serialize``."""
+    """Return the kind of an order constraint: ``Mandatory``, ``Optional`` or ``Serialize``."""
     kind = order.get("kind")
     if kind is not None:
         return kind.capitalize()
@@ -103,7 +111,7 @@ def kind_of(order: etree._Element) -> str:
 
 
 def referenced_resources(constraint: etree._Element) -> Iterator[tuple[str, etree._Element]]:
-    """Every resource that a constraint names, and the element that does."""
+    """Yield (resource id, referring element) for each resource that *constraint* names."""
     for name in ("rsc", "with-rsc", "first", "then"):
         identifier = constraint.get(name)
         if identifier is not None:
@@ -117,55 +125,55 @@ def _members(element: etree._Element) -> Iterator[str]:
         yield reference.get("id", "")
 
 
-def _sequential(holder: etree._Element) -> bool:
-    return boolean(holder.get("sequential")) is not False
+def _is_sequential(resource_set: etree._Element) -> bool:
+    return boolean(resource_set.get("sequential")) is not False
 
 
-def _chain(element: etree._Element, strength: int, kind: str) -> Iterator[Edge]:
+def _ordered_sets(element: etree._Element, strength: int) -> Iterator[Edge]:
     previous: list[str] = []
     details = ("", "")
-    for number, holder in enumerate(element.iterfind("resource_set")):
-        names = [each.get("id", "") for each in holder.iterfind("resource_ref")]
+    for number, resource_set in enumerate(element.iterfind("resource_set")):
+        names = [each.get("id", "") for each in resource_set.iterfind("resource_ref")]
         if not names:
             continue
-        detail = holder.get(kind, "start")
+        detail = resource_set.get("action", "start")
         details = (details[1], detail)
-        if _sequential(holder):
+        if _is_sequential(resource_set):
             for first, then in pairwise(names):
                 yield Edge(first, then, element, strength, detail, detail)
-        starts, ends = (names[:1], names[-1:]) if _sequential(holder) else (names, names)
-        yield from _joined(previous, starts, Edge("", "", element, strength, *details), number)
+        starts, ends = (names[:1], names[-1:]) if _is_sequential(resource_set) else (names, names)
+        yield from _connect_sets(previous, starts, Edge("", "", element, strength, *details), number)
         previous = ends
 
 
 def _colocated_sets(element: etree._Element, strength: int) -> Iterator[Edge]:
     previous: list[str] = []
     roles = ("", "")
-    for number, holder in enumerate(element.iterfind("resource_set")):
-        names = [each.get("id", "") for each in holder.iterfind("resource_ref")]
+    for number, resource_set in enumerate(element.iterfind("resource_set")):
+        names = [each.get("id", "") for each in resource_set.iterfind("resource_ref")]
         if not names:
             continue
-        role = holder.get("role", "")
+        role = resource_set.get("role", "")
         roles = (roles[1], role)
-        if _sequential(holder):
-            # Within a set, each follows the one before it, as strongly as the set says.
-            inner = as_score(holder.get("score"), strength)
+        if _is_sequential(resource_set):
+            # Within a set, each resource is colocated with its predecessor, using the set's score.
+            inner = as_score(resource_set.get("score"), strength)
             for leader, follower in pairwise(names):
                 yield Edge(follower, leader, element, inner, role, role)
-        others = names[-1:] if _sequential(holder) else names
-        yield from _joined(previous, others, Edge("", "", element, strength, *roles), number)
-        previous = names[:1] if _sequential(holder) else names
+        others = names[-1:] if _is_sequential(resource_set) else names
+        yield from _connect_sets(previous, others, Edge("", "", element, strength, *roles), number)
+        previous = names[:1] if _is_sequential(resource_set) else names
 
 
-def _joined(left: list[str], right: list[str], edge: Edge, number: int) -> Iterator[Edge]:
-    """*edge* from each of *left* to each of *right*, through a joint where both are several."""
+def _connect_sets(left: list[str], right: list[str], edge: Edge, number: int) -> Iterator[Edge]:
+    """Yield a copy of *edge* from each of *left* to each of *right*, through a junction if both have several."""
     if len(left) <= 1 or len(right) <= 1:
         for first in left:
             for then in right:
                 yield replace(edge, first=first, then=then)
         return
-    joint = f"{JOINT}{edge.element.get('id')} {number}"
+    junction = f"{JUNCTION}{edge.element.get('id')} {number}"
     for first in left:
-        yield replace(edge, first=first, then=joint)
+        yield replace(edge, first=first, then=junction)
     for then in right:
-        yield replace(edge, first=joint, then=then)
+        yield replace(edge, first=junction, then=then)

@@ -1,4 +1,4 @@
-"""Who can fence whom, as far as the CIB tells."""
+"""Fencing devices, their targets, and fencing topology levels."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
 
 WATCHDOG = "watchdog"
-"""The device that Pacemaker makes by itself for sbd."""
+"""The id of the implicit device that Pacemaker registers for sbd."""
 
 
 @dataclass(frozen=True)
 class Device:
-    """A fencing device. *hosts* are the nodes that it says it fences; None when only the device itself knows."""
+    """A fencing device. *hosts* is its static target list, or None if the targets are determined at run time."""
 
     primitive: Primitive
     hosts: frozenset[str] | None
@@ -28,13 +28,13 @@ class Device:
         return self.primitive.id
 
     def can_fence(self, node: str) -> bool | None:
-        """Whether it fences *node*; None when not known."""
+        """Return whether the device can fence *node*, or None if the CIB does not specify it."""
         return None if self.hosts is None else node in self.hosts
 
 
 @dataclass(frozen=True)
 class Level:
-    """One level of the fencing topology. *target* is a node's name, or None for a pattern or an attribute."""
+    """A fencing topology level. Its target is given by node name (*target*), *pattern* or node *attribute*."""
 
     element: etree._Element
     id: str
@@ -46,21 +46,21 @@ class Level:
 
     @property
     def key(self) -> tuple[str, ...]:
-        """What its index must be unique among."""
+        """The target specification. Levels with the same key must have different indexes."""
         return (self.target or "", self.pattern or "", *(self.attribute or ()))
 
 
 def device(primitive: Primitive) -> Device:
-    """The device that *primitive* is.
+    """Read the target list of a stonith primitive.
 
-    ``pcmk_host_check`` decides where the list comes from: without it, from ``pcmk_host_list`` or ``pcmk_host_map``
-    if there is one, and from the device otherwise.
+    ``pcmk_host_check`` selects the source. By default it is ``pcmk_host_list`` or ``pcmk_host_map`` if either is set;
+    otherwise Pacemaker queries the device.
     """
     parameters = primitive.parameters
     listed = value(parameters, "pcmk_host_list", "hostlist")
     mapped = value(parameters, "pcmk_host_map")
     check = (value(parameters, "pcmk_host_check") or "").lower()
-    hosts = _words(listed or "") | _mapped(mapped or "")
+    hosts = _parse_host_list(listed or "") | _parse_host_map(mapped or "")
     if check == "none":
         return Device(primitive, None)
     if check in ("dynamic-list", "status") or (not check and listed is None and mapped is None):
@@ -68,25 +68,25 @@ def device(primitive: Primitive) -> Device:
     return Device(primitive, frozenset(hosts))
 
 
-def _words(text: str) -> set[str]:
-    return {word for word in re.split(r"[\s,;]+", text) if word}
+def _parse_host_list(text: str) -> set[str]:
+    return {name for name in re.split(r"[\s,;]+", text) if name}
 
 
-def _mapped(text: str) -> set[str]:
-    """The names before the colon (or the equals sign) in ``n1:1;n2:2,3``."""
+def _parse_host_map(text: str) -> set[str]:
+    """Return the node names in a map such as ``n1:1;n2:2,3``. ``=`` may replace ``:``."""
     return {match[1] for match in re.finditer(r"(?:^|[;\s])\s*([^\s;:=]+)\s*[:=]", text)}
 
 
 def levels(configuration: etree._Element) -> Iterator[Level]:
-    """The levels, in the order of the CIB."""
+    """Yield the fencing levels in document order."""
     for element in configuration.iterfind("fencing-topology/fencing-level"):
-        name, wanted = element.get("target-attribute"), element.get("target-value")
+        name, target_value = element.get("target-attribute"), element.get("target-value")
         yield Level(
             element,
             element.get("id", ""),
             element.get("index", ""),
             element.get("target"),
             element.get("target-pattern"),
-            (name, wanted or "") if name is not None else None,
+            (name, target_value or "") if name is not None else None,
             tuple(name.strip() for name in element.get("devices", "").split(",") if name.strip()),
         )

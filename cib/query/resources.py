@@ -1,35 +1,46 @@
-"""The resources of a CIB: primitives with what holds for them after templates, containers and defaults."""
+"""Read resources with their effective settings, after applying templates, parent resources and defaults."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from lxml import etree
 
 from quorate.cib.duration import milliseconds
-from quorate.cib.query.nvpairs import Pairs, References, merged, value
+from quorate.cib.query.nvpairs import Pairs, Resolver, value
 from quorate.cib.query.values import boolean, number
 
 DEFAULT_TIMEOUT = 20_000
-"""Milliseconds that an operation has when nothing says otherwise."""
+"""Pacemaker's default operation timeout in milliseconds."""
 
 CONTAINERS = ("group", "clone", "master", "bundle")
+PROMOTED_ROLES = ("Promoted", "Master")
+
+_INSTANCE_NUMBER = re.compile(r":\d+$")
+
+
+def base_id(instance: str) -> str:
+    """Strip the clone instance number from a resource id: ``galera:1`` becomes ``galera``."""
+    return _INSTANCE_NUMBER.sub("", instance)
 
 
 @dataclass(frozen=True)
 class Operation:
-    """One operation of a primitive. Times are milliseconds; None is no valid time.
+    """An operation of a primitive. Durations are in milliseconds, or None if invalid.
 
-    *given_timeout* is what the operation or the defaults say, None where neither does. *inherited* says that it is
-    a template's.
+    Attributes:
+        configured_timeout: From the operation or op_defaults; None if neither sets it.
+        values: The operation's meta attributes.
+        inherited: The operation is defined in the primitive's template.
     """
 
     element: etree._Element
     name: str
     interval: int | None
     role: str
-    given_timeout: int | None
+    configured_timeout: int | None
     enabled: bool
     on_fail: str
     values: Pairs
@@ -37,24 +48,29 @@ class Operation:
     inherited: bool
 
     @property
+    def id(self) -> str:
+        """The id of the ``op`` element."""
+        return self.element.get("id", "")
+
+    @property
     def timeout(self) -> int:
-        """The time that Pacemaker gives it."""
-        return DEFAULT_TIMEOUT if self.given_timeout is None else self.given_timeout
+        """The effective timeout."""
+        return DEFAULT_TIMEOUT if self.configured_timeout is None else self.configured_timeout
 
     @property
     def recurring(self) -> bool:
-        """Whether it is a monitor that is run again and again."""
+        """Whether this is an enabled recurring monitor."""
         return self.name == "monitor" and self.enabled and bool(self.interval)
 
     @property
     def level(self) -> int:
-        """Its OCF check level; 0 where none is given."""
+        """The OCF_CHECK_LEVEL, 0 by default."""
         return number(value(self.parameters, "OCF_CHECK_LEVEL") or value(self.values, "OCF_CHECK_LEVEL")) or 0
 
 
 @dataclass(frozen=True)
 class Container:
-    """A group, a clone (also the old ``master``) or a bundle. *members* are the ids inside it, at any depth."""
+    """A group, clone (including the legacy ``master``) or bundle. *members* are the ids of all its descendants."""
 
     id: str
     kind: str
@@ -66,7 +82,7 @@ class Container:
 
     @property
     def promotable(self) -> bool:
-        """Whether its instances have roles."""
+        """Whether instances can be promoted."""
         if self.element.tag == "master":
             return True
         if self.kind == "bundle":
@@ -75,25 +91,28 @@ class Container:
 
     @property
     def unique(self) -> bool:
-        """Whether its instances are distinct."""
+        """Whether the clone is globally unique."""
         return boolean(value(self.meta, "globally-unique")) is True
 
     @property
     def interleave(self) -> bool:
-        """Whether an instance waits only for the other clone's instance on its own node."""
+        """Whether an instance depends only on the other clone's instance on the same node."""
         return boolean(value(self.meta, "interleave")) is True
 
     @property
     def per_node(self) -> int:
-        """Instances on one node."""
+        """The maximum number of instances per node."""
         return number(value(self.meta, "clone-node-max")) or 1
 
 
 @dataclass(frozen=True)
 class Primitive:
-    """One primitive. *meta* is what holds in the end, *own_meta* what it or its template says itself.
+    """A primitive resource.
 
-    *containers* are the ids of what it is in, from the inside out.
+    Attributes:
+        meta: The effective meta attributes, including those inherited from parents and rsc_defaults.
+        own_meta: The meta attributes set on the primitive or its template.
+        containers: The ids of its parents, innermost first.
     """
 
     id: str
@@ -115,27 +134,81 @@ class Primitive:
         return ":".join(part for part in (self.standard, self.provider, self.type) if part)
 
     @property
-    def fences(self) -> bool:
+    def is_fence_device(self) -> bool:
         """Whether it is a fencing device."""
         return self.standard == "stonith"
 
     @property
-    def top(self) -> str:
-        """The id of the outermost resource that it is part of."""
+    def top_level_id(self) -> str:
+        """The id of the outermost parent, or the primitive's own id if it has no parent."""
         return self.containers[-1] if self.containers else self.id
 
-    def operation(self, name: str) -> Iterator[Operation]:
-        """Its operations of that name."""
+    @property
+    def group(self) -> str | None:
+        """The id of the primitive's group, if any."""
+        return next((group.get("id") for group in self.element.iterancestors("group")), None)
+
+    def operations_named(self, name: str) -> Iterator[Operation]:
+        """Yield the operations for the action *name*."""
         return (each for each in self.operations if each.name == name)
 
     @property
     def monitored(self) -> bool:
-        """Whether any recurring monitor looks at it."""
+        """Whether the primitive has an enabled recurring monitor."""
         return any(each.recurring for each in self.operations)
+
+    def monitor_interval(self, role: str) -> int | None:
+        """Return the shortest monitor interval (ms) of an active instance in *role*, or None if it is unmonitored."""
+        monitors = [each for each in self.operations if each.recurring and each.role != "Stopped"]
+        matching = [each for each in monitors if (each.role in PROMOTED_ROLES) == (role in PROMOTED_ROLES)]
+        return min((each.interval for each in matching if each.interval), default=None)
+
+
+@dataclass(frozen=True)
+class TopLevelResource:
+    """A resource without a parent, and the limits on its instances.
+
+    Attributes:
+        kind: primitive, group, clone, promotable or bundle.
+        primitives: The ids of the primitives in it.
+        promoted_max: 0 unless the kind is promotable.
+    """
+
+    id: str
+    kind: str
+    primitives: tuple[str, ...]
+    has_fence_device: bool
+    unique: bool = False
+    per_node: int = 1
+    promoted_max: int = 0
+
+    @classmethod
+    def of(cls, resource: Primitive | Container, primitives: list[Primitive]) -> TopLevelResource:
+        """Summarise *resource*, which consists of *primitives*."""
+        ids = tuple(each.id for each in primitives)
+        has_device = any(each.is_fence_device for each in primitives)
+        if isinstance(resource, Primitive):
+            return cls(resource.id, "primitive", ids, has_device)
+        kind, promoted_max = resource.kind, 0
+        if kind == "clone" and resource.promotable:
+            configured = number(value(resource.meta, "promoted-max", "master-max"))
+            kind, promoted_max = "promotable", 1 if configured is None else configured
+        per_node = resource.per_node if resource.unique else 1
+        return cls(resource.id, kind, ids, has_device, resource.unique, per_node, promoted_max)
+
+    @property
+    def is_clone(self) -> bool:
+        """Whether this is a clone, promotable or not."""
+        return self.kind in ("clone", "promotable")
+
+    @property
+    def is_singleton(self) -> bool:
+        """Whether the resource may be active on only one node at a time."""
+        return self.kind in ("primitive", "group")
 
 
 def container_option(bundle: etree._Element, *names: str) -> str | None:
-    """An option of a bundle's container (``image``, ``replicas``)."""
+    """Return the first of the container options *names* (such as ``replicas``) that *bundle* sets."""
     for child in bundle:
         if child.tag in ("docker", "podman", "rkt"):
             return next((child.get(name) for name in names if child.get(name) is not None), None)
@@ -143,48 +216,52 @@ def container_option(bundle: etree._Element, *names: str) -> str | None:
 
 
 class ResourceReader:
-    """Reads the resources section, once."""
+    """Reads the resources section into ``primitives`` and ``containers``, in document order."""
 
-    def __init__(self, configuration: etree._Element, references: References, rsc: Pairs, op: Pairs) -> None:
-        self._references = references
-        self._rsc_defaults = rsc
-        self._op_defaults = op
+    def __init__(
+        self, configuration: etree._Element, resolver: Resolver, rsc_defaults: Pairs, op_defaults: Pairs
+    ) -> None:
+        self._resolver = resolver
+        self._rsc_defaults = rsc_defaults
+        self._op_defaults = op_defaults
         self.primitives: list[Primitive] = []
         self.containers: list[Container] = []
-        self._templates = {each.get("id", ""): each for each in configuration.iterfind("resources/template")}
         for element in configuration.iterfind("resources/*"):
             self._read(element, (), ())
 
-    def _read(self, element: etree._Element, above: tuple[str, ...], metas: tuple[Pairs, ...]) -> tuple[str, ...]:
-        """Read *element*; the ids in it, itself first."""
+    def _read(
+        self, element: etree._Element, parents: tuple[str, ...], parent_meta: tuple[Pairs, ...]
+    ) -> tuple[str, ...]:
+        """Read a resource recursively. Return its id followed by those of its descendants."""
         identifier = element.get("id", "")
         if element.tag == "primitive":
-            self.primitives.append(self._primitive(element, above, metas))
+            self.primitives.append(self._primitive(element, parents, parent_meta))
             return (identifier,)
         if element.tag not in CONTAINERS:
             return ()
-        own = merged(element.iterfind("meta_attributes"), self._references)
-        inside = (*((own,) if own else ()), *metas)
-        place = len(self.containers)
+        own = self._resolver.effective(element.iterfind("meta_attributes"))
+        child_meta = (*((own,) if own else ()), *parent_meta)
+        position = len(self.containers)
         members: list[str] = []
         for child in element:
             if isinstance(child.tag, str):
-                members.extend(self._read(child, (identifier, *above), inside))
+                members.extend(self._read(child, (identifier, *parents), child_meta))
         kind = "clone" if element.tag == "master" else str(element.tag)
-        meta = merged((), self._references, own, *metas, self._rsc_defaults)
-        parent = above[0] if above else None
-        self.containers.insert(place, Container(identifier, kind, element, meta, own, tuple(members), parent))
+        meta = self._resolver.effective((), own, *parent_meta, self._rsc_defaults)
+        parent = parents[0] if parents else None
+        self.containers.insert(position, Container(identifier, kind, element, meta, own, tuple(members), parent))
         return (identifier, *members)
 
-    def _primitive(self, element: etree._Element, above: tuple[str, ...], metas: tuple[Pairs, ...]) -> Primitive:
-        template = self._templates.get(element.get("template", ""))
-        sources = [element] if template is None else [element, template]
+    def _primitive(
+        self, element: etree._Element, parents: tuple[str, ...], parent_meta: tuple[Pairs, ...]
+    ) -> Primitive:
+        sources = self._resolver.with_template(element)
 
         def attribute(name: str) -> str:
             return next((each.get(name, "") for each in sources if each.get(name)), "")
 
         def sets(tag: str) -> Pairs:
-            return merged((each for source in sources for each in source.iterfind(tag)), self._references)
+            return self._resolver.effective(each for source in sources for each in source.iterfind(tag))
 
         own = sets("meta_attributes")
         return Primitive(
@@ -195,52 +272,50 @@ class ResourceReader:
             type=attribute("type"),
             template=element.get("template"),
             parameters=sets("instance_attributes"),
-            meta=merged((), self._references, own, *metas, self._rsc_defaults),
+            meta=self._resolver.effective((), own, *parent_meta, self._rsc_defaults),
             own_meta=own,
             utilization=sets("utilization"),
-            operations=tuple(self._operations(element, template)),
-            containers=above,
+            operations=tuple(self._operations(*sources)),
+            containers=parents,
         )
 
-    def _operations(self, element: etree._Element, template: etree._Element | None) -> Iterator[Operation]:
-        """A template's operation holds unless the primitive has one of the same name and role."""
-        seen = set()
+    def _operations(self, element: etree._Element, template: etree._Element | None = None) -> Iterator[Operation]:
+        """Yield the primitive's operations, then those of the template that it does not override by name and role."""
+        overridden = set()
         for each in self._elements(element):
-            made = self._operation(each, inherited=False)
-            seen.add(_merge_key(made))
-            yield made
+            operation = self._operation(each, inherited=False)
+            overridden.add(_merge_key(operation))
+            yield operation
         for each in self._elements(template) if template is not None else ():
-            made = self._operation(each, inherited=True)
-            if _merge_key(made) not in seen:
-                yield made
+            operation = self._operation(each, inherited=True)
+            if _merge_key(operation) not in overridden:
+                yield operation
 
     def _elements(self, element: etree._Element) -> Iterator[etree._Element]:
         for holder in element.iterfind("operations"):
-            target = self._references.follow(holder)
-            others = () if target is None or target is holder else target.iterfind("op")
-            for each in (*holder.iterfind("op"), *others):
-                found = self._references.follow(each)
-                if found is not None:
-                    yield found
+            target = self._resolver.follow(holder)
+            referenced = () if target is holder else target.iterfind("op")
+            for each in map(self._resolver.follow, (*holder.iterfind("op"), *referenced)):
+                if each.get("id-ref") is None:
+                    yield each
 
     def _operation(self, element: etree._Element, inherited: bool) -> Operation:
-        meta = merged(element.iterfind("meta_attributes"), self._references)
-        parameters = merged(element.iterfind("instance_attributes"), self._references)
+        meta = self._resolver.effective(element.iterfind("meta_attributes"))
+        parameters = self._resolver.effective(element.iterfind("instance_attributes"))
 
-        def of(name: str) -> str | None:
+        def setting(name: str) -> str | None:
             given = element.get(name)
             return given if given is not None else value(meta, name) or value(self._op_defaults, name)
 
-        # Before 1.1 a timeout stood among the parameters; Pacemaker still looks there.
-        timeout = of("timeout")
+        timeout = setting("timeout")
         return Operation(
             element=element,
             name=element.get("name", ""),
             interval=milliseconds(element.get("interval") or value(meta, "interval") or "0"),
             role=element.get("role") or value(meta, "role") or "",
-            given_timeout=None if timeout is None else milliseconds(timeout),
-            enabled=boolean(of("enabled")) is not False,
-            on_fail=(of("on-fail") or "").lower(),
+            configured_timeout=None if timeout is None else milliseconds(timeout),
+            enabled=boolean(setting("enabled")) is not False,
+            on_fail=(setting("on-fail") or "").lower(),
             values=meta,
             parameters=parameters,
             inherited=inherited,

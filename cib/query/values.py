@@ -1,42 +1,42 @@
-"""Values as Pacemaker reads them: booleans, scores, numbers. Times: :mod:`quorate.cib.duration`."""
+"""Parse booleans, scores and integers as Pacemaker does. For durations see :mod:`quorate.cib.duration`."""
 
 from __future__ import annotations
 
 import re
 
 INFINITY = 1_000_000
-"""The infinite score as a number. Pacemaker knows the word in capitals only."""
+"""The numeric value of an infinite score. Pacemaker accepts the keyword in upper case only."""
 _TRUE = ("true", "on", "yes", "y", "1")
 _FALSE = ("false", "off", "no", "n", "0")
 
 
 def boolean(text: str | None) -> bool | None:
-    """*text* as a boolean; None for what Pacemaker takes for none."""
+    """Parse a boolean. Return None if *text* is missing or invalid."""
     lower = (text or "").strip().lower()
     return True if lower in _TRUE else False if lower in _FALSE else None
 
 
 def score(text: str | None) -> int | None:
-    """*text* as a score between -1000000 and 1000000; None for what is no number."""
-    word = (text or "").strip()
-    if word.lstrip("+-") == "INFINITY":
-        return -INFINITY if word.startswith("-") else INFINITY
-    if not re.fullmatch(r"[+-]?\d+", word, re.ASCII):
+    """Parse a score and clamp it to ±INFINITY. Return None if *text* is missing or invalid."""
+    stripped = (text or "").strip()
+    if stripped.lstrip("+-") == "INFINITY":
+        return -INFINITY if stripped.startswith("-") else INFINITY
+    if not re.fullmatch(r"[+-]?\d+", stripped, re.ASCII):
         return None
-    return max(-INFINITY, min(INFINITY, int(word)))
+    return max(-INFINITY, min(INFINITY, int(stripped)))
 
 
-def as_score(text: str | None, otherwise: int = 0) -> int:
-    """What Pacemaker counts for the score *text*: *otherwise* where there is none, 0 where it is no number."""
-    return (score(text) or 0) if text else otherwise
+def as_score(text: str | None, default: int = 0) -> int:
+    """Return the score that Pacemaker uses for *text*: *default* if it is missing, 0 if it is invalid."""
+    return (score(text) or 0) if text else default
 
 
-def format_score(points: int) -> str:
-    """A score as a CIB writes it."""
-    return {INFINITY: "INFINITY", -INFINITY: "-INFINITY"}.get(points, str(points))
+def format_score(value: int) -> str:
+    """Format a score as it is written in a CIB."""
+    return {INFINITY: "INFINITY", -INFINITY: "-INFINITY"}.get(value, str(value))
 
 
 def number(text: str | None) -> int | None:
-    """*text* as a whole number."""
-    word = (text or "").strip()
-    return int(word) if re.fullmatch(r"[+-]?\d{1,12}", word) else None
+    """Parse an integer. Return None if *text* is missing or invalid."""
+    stripped = (text or "").strip()
+    return int(stripped) if re.fullmatch(r"[+-]?\d{1,12}", stripped) else None

@@ -1,0 +1,1 @@
+"""Offline simulation of a CIB with Pacemaker's scheduler (``crm_simulate``)."""

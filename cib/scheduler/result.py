@@ -1,6 +1,6 @@
-"""What Pacemaker's scheduler said it would do, as values: the XML that ``crm_simulate --output-as=xml`` prints.
+"""Parse the output of ``crm_simulate --output-as=xml``.
 
-Its form is described by ``/usr/share/pacemaker/api/crm_simulate-*.rng``; seen with Pacemaker 2.1.5.
+The format is defined by ``/usr/share/pacemaker/api/crm_simulate-*.rng``. Tested with Pacemaker 2.1.5.
 """
 
 from __future__ import annotations
@@ -11,29 +11,28 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from quorate.cib.query.values import as_score
+from quorate.cib.query.resources import base_id
+from quorate.cib.query.values import as_score, boolean
 from quorate.cib.safe_xml import parse_xml
 from quorate.lib.errors import Failed
 
-_INSTANCE = re.compile(r":\d+$")
 _FENCE = re.compile(r"Fence \((\S+)\)")
-_CUTS = ("reboot", "off", "poweroff")
-
-
-def base_id(instance: str) -> str:
-    """The id of the primitive behind the id of a clone's instance: ``galera`` for ``galera:1``."""
-    return _INSTANCE.sub("", instance)
+_POWER_OFF_ACTIONS = ("reboot", "off", "poweroff")
 
 
 @dataclass(frozen=True)
-class Planned:
-    """One line of the scheduler's plan.
+class PlannedAction:
+    """One entry of the scheduler's transition summary.
 
-    *kind* is its word: start, stop, restart, recover, reload, move, migrate, promote, demote, fence, unfence,
-    shutdown. *resource* is the primitive's id, *instance* the one with the number that the scheduler gave it in
-    this run (``galera:1``); both are empty for what is done to a node. *node* is where it happens or comes from,
-    *to* where it goes if that is another node. *role* → *next_role* are those of an instance of a promotable clone.
-    A *blocked* action cannot be carried out. *reason* is the scheduler's own, often empty.
+    Attributes:
+        kind: start, stop, restart, recover, reload, move, migrate, promote, demote, fence, unfence or shutdown.
+        resource: The primitive's id; empty for a node action.
+        instance: The id with the clone instance number assigned in this run (``galera:1``).
+        node: The node of the action, or the source of a move.
+        to: The destination, if it differs from *node*.
+        role: The current role of a promotable instance; *next_role* is its role after the action.
+        reason: The scheduler's explanation, often empty.
+        blocked: The action is unrunnable.
     """
 
     kind: str
@@ -47,18 +46,21 @@ class Planned:
     blocked: bool = False
 
     def __str__(self) -> str:
-        what = f"{self.kind} {self.instance or self.node}"
+        action = f"{self.kind} {self.instance or self.node}"
         where = f" from {self.node} to {self.to}" if self.to and self.node else f" on {self.node or self.to}"
         role = f" ({self.role} to {self.next_role})" if self.role and self.next_role else ""
-        because = f": {self.reason}" if self.reason else ""
-        return f"{what}{where if self.instance else ''}{role}{because}{' (blocked)' if self.blocked else ''}"
+        reason = f": {self.reason}" if self.reason else ""
+        return f"{action}{where if self.instance else ''}{role}{reason}{' (blocked)' if self.blocked else ''}"
 
 
 @dataclass(frozen=True)
 class Step:
-    """One thing that was carried out, in order. *kind*: resource, fence, pseudo or cluster.
+    """One executed action of a transition.
 
-    *task* is the operation (``start``, ``monitor``; for fence ``reboot``); *interval* is in milliseconds.
+    Attributes:
+        kind: resource, fence, pseudo or cluster.
+        task: The operation, such as ``start``, ``monitor`` or ``reboot``.
+        interval: In milliseconds.
     """
 
     kind: str
@@ -69,12 +71,14 @@ class Step:
 
 
 @dataclass(frozen=True)
-class Active:
-    """One resource instance that runs (or is believed to) on one node.
+class ActiveInstance:
+    """A resource instance that Pacemaker considers active on a node. A multiply active one appears once per node.
 
-    *resource* is the primitive's id; *instance* the id shown (numbered only for unique clones); *owner* the outermost
-    clone, group or bundle, or the primitive itself. *role* is Started, Promoted, Unpromoted, Starting, …
-    An instance active on two nodes gives two values.
+    Attributes:
+        resource: The primitive's id.
+        instance: The id that crm_mon shows, which is numbered only for globally unique clones.
+        owner: The id of the top-level resource.
+        role: Started, Promoted, Unpromoted, Starting, etc.
     """
 
     resource: str
@@ -90,7 +94,7 @@ class Active:
 
 @dataclass(frozen=True)
 class NodeState:
-    """One node. *kind* is member, remote or ping; a guest node (a container of a bundle, say) has *guest* set."""
+    """The state of a node. *kind* is member, remote or ping; *guest* is true for guest and bundle nodes."""
 
     name: str
     online: bool
@@ -103,7 +107,7 @@ class NodeState:
 
 @dataclass(frozen=True)
 class Score:
-    """What *function* of the scheduler gave *resource* (instance or clone) for *node*; infinite is ±1,000,000."""
+    """The score of an instance or clone on *node*, as reported by the scheduler's *function*."""
 
     function: str
     resource: str
@@ -113,15 +117,18 @@ class Score:
 
 @dataclass(frozen=True)
 class Simulation:
-    """One run of the scheduler. *active* and *nodes* are those after the transition (before it, with ``run=False``).
+    """The result of one scheduler run.
 
-    *fenced* are the nodes that the transition really cuts off; *after* is the CIB that it leads to, fit for
-    the next run; *errors* are the tool's complaints, empty as a rule.
+    Attributes:
+        active: The instances after the transition, or before it if it was only planned. The same applies to *nodes*.
+        fenced: The nodes that the transition reboots or powers off.
+        after: The resulting CIB as XML, usable as input for the next run.
+        errors: Error output of crm_simulate, normally empty.
     """
 
-    actions: tuple[Planned, ...]
+    actions: tuple[PlannedAction, ...]
     steps: tuple[Step, ...]
-    active: frozenset[Active]
+    active: frozenset[ActiveInstance]
     scores: tuple[Score, ...]
     fenced: frozenset[str]
     nodes: tuple[NodeState, ...]
@@ -130,8 +137,8 @@ class Simulation:
     errors: str = ""
 
     @property
-    def at_rest(self) -> bool:
-        """Whether nothing was done that could lead to more: at most monitors were started."""
+    def settled(self) -> bool:
+        """Whether the transition did no more than start recurring monitors, so that no further one follows."""
         return all(
             step.kind == "pseudo" or (step.kind == "resource" and step.task == "monitor" and step.interval > 0)
             for step in self.steps
@@ -139,21 +146,21 @@ class Simulation:
 
     @property
     def online(self) -> frozenset[str]:
-        """The nodes that are online, remote and guest nodes too."""
+        """The online nodes, including remote and guest nodes."""
         return frozenset(node.name for node in self.nodes if node.online)
 
     @property
     def offline(self) -> frozenset[str]:
-        """The nodes that are not online, those whose state is not known (unclean) among them."""
+        """The nodes that are not online, including unclean ones."""
         return frozenset(node.name for node in self.nodes if not node.online)
 
     def where(self, resource: str) -> tuple[str, ...]:
-        """The nodes where *resource* (a primitive's id) is active, sorted."""
+        """Return the sorted nodes on which the primitive *resource* is active."""
         return tuple(sorted({active.node for active in self.active if active.resource == resource}))
 
 
-def parse_simulation(output: str, after: str, complaints: str = "") -> Simulation:
-    """The value of what crm_simulate printed. *after* is the CIB that it saved. Raises Failed on other output."""
+def parse_simulation(output: str, after: str, stderr: str = "") -> Simulation:
+    """Parse crm_simulate's *output*, given the CIB that it saved (*after*). Raises Failed if it is malformed."""
     try:
         root = parse_xml(output)
     except etree.XMLSyntaxError as error:
@@ -161,13 +168,13 @@ def parse_simulation(output: str, after: str, complaints: str = "") -> Simulatio
     revised = root.find("revised_cluster_status")
     state = revised if revised is not None else root.find("cluster_status")
     if state is None:
-        raise Failed(f"crm_simulate printed no cluster status: {' '.join(complaints.split()) or 'no reason given'}")
+        raise Failed(f"crm_simulate printed no cluster status: {' '.join(stderr.split()) or 'no reason given'}")
     actions = tuple(_planned(root))
     steps = tuple(_steps(root))
-    fenced = {step.node for step in steps if step.kind == "fence" and step.task in _CUTS}
+    fenced = {step.node for step in steps if step.kind == "fence" and step.task in _POWER_OFF_ACTIONS}
     if revised is None:
         fenced = {action.node for action in actions if action.kind == "fence"}
-    words = [complaints.strip(), *((error.text or "").strip() for error in root.iterfind("status/errors/error"))]
+    messages = [stderr.strip(), *((error.text or "").strip() for error in root.iterfind("status/errors/error"))]
     return Simulation(
         actions=actions,
         steps=steps,
@@ -177,23 +184,29 @@ def parse_simulation(output: str, after: str, complaints: str = "") -> Simulatio
         nodes=tuple(_nodes(state)),
         quorum=_has_quorum(after),
         after=after,
-        errors="\n".join(word for word in words if word),
+        errors="\n".join(message for message in messages if message),
     )
 
 
-def _planned(root: etree._Element) -> Iterator[Planned]:
+def _planned(root: etree._Element) -> Iterator[PlannedAction]:
     for element in root.iterfind("actions/*"):
         reason = element.get("reason", "")
         if element.tag == "node_action":
             task = element.get("task", "")
             fence = _FENCE.match(task)
-            kind = task.split(" ")[0].lower() if fence is None else "fence" if fence[1] in _CUTS else "unfence"
-            yield Planned(kind, "", "", element.get("node", ""), reason=reason)
+            kind = (
+                task.split(" ")[0].lower()
+                if fence is None
+                else "fence"
+                if fence[1] in _POWER_OFF_ACTIONS
+                else "unfence"
+            )
+            yield PlannedAction(kind, "", "", element.get("node", ""), reason=reason)
         elif element.tag == "rsc_action":
             instance = element.get("resource", "")
             source = element.get("source") or element.get("node") or ""
             target = element.get("dest", "")
-            yield Planned(
+            yield PlannedAction(
                 kind=element.get("action", "").lower(),
                 resource=base_id(instance),
                 instance=instance,
@@ -219,12 +232,12 @@ def _steps(root: etree._Element) -> Iterator[Step]:
             yield Step(kind, element.get("task", ""), element.get("id", ""), node)
 
 
-def _active(state: etree._Element) -> Iterator[Active]:
+def _active(state: etree._Element) -> Iterator[ActiveInstance]:
     for top in state.iterfind("resources/*"):
         for element in top.iter("resource"):
             instance = element.get("id", "")
             for node in element.iterfind("node"):
-                yield Active(
+                yield ActiveInstance(
                     resource=base_id(instance),
                     instance=instance,
                     owner=base_id(top.get("id", "")),
@@ -265,4 +278,4 @@ def _scores(root: etree._Element) -> Iterator[Score]:
 def _has_quorum(cib: str) -> bool:
     start = re.search(r"<cib\b[^>]*>", cib)
     found = re.search(r"""\bhave-quorum=["'](\w+)["']""", start[0]) if start else None
-    return found is not None and found[1] in ("1", "true", "yes", "on", "y")
+    return found is not None and boolean(found[1]) is True

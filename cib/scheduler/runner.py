@@ -1,7 +1,6 @@
-"""Ask Pacemaker's own scheduler, offline, what it would do: one run of ``crm_simulate`` on one CIB.
+"""Run Pacemaker's scheduler offline with ``crm_simulate``.
 
-Nothing of the machine plays a part: neither a cluster that runs on it, nor its clock (rules are judged at
-:data:`NOON`), nor the environment. A run costs 50-100 ms for a small cluster.
+Results do not depend on the host's cluster, clock or environment. One run takes 50-100 ms for a small cluster.
 """
 
 from __future__ import annotations
@@ -21,12 +20,12 @@ from lxml import etree
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.result import Simulation, parse_simulation
 from quorate.cib.scheduler.synthetic_status import (
-    FEATURES,
+    FEATURE_SET,
+    add_failure_digests,
     add_promotion_scores,
-    complete_failures,
+    clear_failures,
     drop_cancelled,
-    forget,
-    forgive,
+    prune_history,
     set_running_status,
 )
 from quorate.lib.errors import Failed, Problem, Unavailable
@@ -34,35 +33,35 @@ from quorate.lib.version import version_tuple
 
 PACKAGE = "pacemaker-cli-utils"
 TIMEOUT = 60.0
-"""Seconds for one run, unless told otherwise."""
+"""Default timeout of one crm_simulate run, in seconds."""
 
-NOON = "2024-01-02T12:00:00Z"
-"""When it is, for the rules of a CIB: a Tuesday's noon, the same for every run."""
+DEFAULT_TIME = "2024-01-02T12:00:00Z"
+"""The fixed time (noon on a Tuesday) at which rules are evaluated, so that results are reproducible."""
 
-TRANSITIONS = 8
-"""How many transitions a cluster may need to come to rest after one event: more is a cluster that never does."""
+MAX_TRANSITIONS = 8
+"""A cluster that has not settled this many transitions after an event is assumed to be in a transition loop."""
 
-_SINCE = re.compile(r'\b(in_ccm|crmd)="[1-9]\d+"')
-_WRITTEN_BY = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_feature_set=")([\d.]+)')
-_HELD = {"in_ccm": "true", "crmd": "online"}
+_MEMBERSHIP_TIMESTAMP = re.compile(r'\b(in_ccm|crmd)="[1-9]\d+"')
+_FEATURE_SET_ATTRIBUTE = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_feature_set=")([\d.]+)')
+_LEGACY_MEMBERSHIP = {"in_ccm": "true", "crmd": "online"}
 _NODE_OPTIONS = {"--node-up": "online", "--node-down": "offline", "--node-fail": "failing"}
 _FAILURE = "--op-inject"
 
 
-class TooLong(Failed):
-    """The scheduler gave no answer in time."""
+class SimulationTimeout(Failed):
+    """crm_simulate did not finish within its timeout."""
 
 
 @dataclass(frozen=True)
 class Injection:
-    """One thing that crm_simulate is told to have happened: its *option* and *value*. Made by the functions below."""
+    """A synthetic cluster event, as a crm_simulate option and its value."""
 
     option: str
     value: str
 
     @property
     def node(self) -> str:
-        """The node that it happens to; empty when it is not about one."""
+        """The affected node, or an empty string for a cluster-wide event."""
         if self.option in _NODE_OPTIONS:
             return self.value
         if self.option in (_FAILURE, "--op-fail"):
@@ -71,47 +70,42 @@ class Injection:
 
 
 def node_up(node: str) -> Injection:
-    """*node* joins, or comes back."""
+    """Bring *node* online."""
     return Injection("--node-up", node)
 
 
 def node_down(node: str) -> Injection:
-    """*node* has left in an orderly way: it needs no fencing."""
+    """Take *node* offline cleanly, so that it needs no fencing."""
     return Injection("--node-down", node)
 
 
 def node_fail(node: str) -> Injection:
-    """*node* is lost without a word."""
+    """Mark *node* as lost unexpectedly (unclean)."""
     return Injection("--node-fail", node)
 
 
-def quorum(held: bool) -> Injection:
-    """Whether the partition that is asked about has quorum."""
-    return Injection("--quorum", "true" if held else "false")
-
-
-def watchdog(present: bool) -> Injection:
-    """Whether the cluster has an active watchdog device."""
-    return Injection("--watchdog", "true" if present else "false")
+def quorum(quorate: bool) -> Injection:
+    """Set whether the simulated partition has quorum."""
+    return Injection("--quorum", "true" if quorate else "false")
 
 
 def op_failed(resource: str, operation: str, node: str, rc: int = 7, *, interval: int = 0) -> Injection:
-    """The operation has ended with *rc* on *node*; *interval* in milliseconds. The failure count goes up."""
+    """Record an operation result *rc* on *node* and increment the fail count. *interval* is in milliseconds."""
     return Injection(_FAILURE, f"{resource}_{operation}_{interval}@{node}={rc}")
 
 
 def op_will_fail(resource: str, operation: str, node: str, rc: int = 1, *, interval: int = 0) -> Injection:
-    """If the transition comes to this operation, it ends with *rc*: the transition stops there."""
+    """Make the operation return *rc* if the transition executes it, which aborts the transition."""
     return Injection("--op-fail", f"{resource}_{operation}_{interval}@{node}={rc}")
 
 
 def ticket_grant(ticket: str) -> Injection:
-    """The site is granted *ticket*."""
+    """Grant *ticket* to this site."""
     return Injection("--ticket-grant", ticket)
 
 
 def ticket_revoke(ticket: str) -> Injection:
-    """The site loses *ticket*."""
+    """Revoke *ticket* from this site."""
     return Injection("--ticket-revoke", ticket)
 
 
@@ -122,82 +116,86 @@ def simulate(
     scores: bool = False,
     run: bool = True,
     timeout: float = TIMEOUT,
-    now: str = NOON,
+    now: str = DEFAULT_TIME,
 ) -> Simulation:
-    """One transition: what the scheduler does with the whole *cib* (not changed) once *injections* have happened.
+    """Simulate one transition after applying *injections* to a copy of *cib*. See :func:`settle` for several.
 
-    With *run* it is carried out, every action succeeding but those that :func:`op_will_fail` names; without, it is
-    only planned. *now* is the time (ISO 8601) for rules and expiry. Often more than one transition is needed until
-    nothing is left to do: see :func:`settle`.
+    Args:
+        scores: Also collect allocation and promotion scores.
+        run: Execute the transition instead of only planning it. Every action succeeds, except those named by
+            :func:`op_will_fail`.
+        now: The time (ISO 8601) used for rules and failure expiry.
 
-    Raises :class:`Problem` for a node that the CIB does not have, :class:`Failed` with the tool's words when it
-    refuses the CIB (:class:`TooLong` after *timeout* seconds), :class:`Unavailable` when it is not installed.
+    Raises:
+        Problem: An injection names an unknown node.
+        Failed: crm_simulate rejected the CIB, or ran for more than *timeout* seconds (SimulationTimeout).
+        Unavailable: crm_simulate is not installed.
     """
     program = shutil.which("crm_simulate")
     if program is None:
         raise Unavailable(f"crm_simulate is not installed; install it with: apt-get install {PACKAGE}")
-    told = tuple(injections)
-    _check_nodes(cib, told)
-    text = _plain(cib if isinstance(cib, str) else etree.tostring(cib, encoding="unicode"))
-    tool = _Tool(program, now, timeout)
-    complaints: list[str] = []
-    failures = [injection for injection in told if injection.option == _FAILURE]
+    events = tuple(injections)
+    _check_nodes(cib, events)
+    text = _downgrade(cib if isinstance(cib, str) else etree.tostring(cib, encoding="unicode"))
+    tool = _CrmSimulate(program, now, timeout)
+    errors: list[str] = []
+    failures = [injection for injection in events if injection.option == _FAILURE]
     if failures:
-        # Injected in a run of their own, so that what is wrong with them can be put right before it is acted upon.
-        printed, text = tool.run(text, failures, "--save-input")
-        complaints.append(parse_simulation(printed.out, text, printed.err).errors)
+        # Inject failures in a separate run, so that their history entries can be completed before scheduling.
+        output, text = tool.run(text, failures, "--save-input")
+        errors.append(parse_simulation(output.out, text, output.err).errors)
         root = parse(text)
-        complete_failures(root)
+        add_failure_digests(root)
         text = etree.tostring(root, encoding="unicode")
-    others = [injection for injection in told if injection.option != _FAILURE]
+    others = [injection for injection in events if injection.option != _FAILURE]
     flags = ["--simulate" if run else "--run", *(["--show-scores"] if scores else [])]
-    printed, after = tool.run(text, others, "--save-output", *flags)
-    result = parse_simulation(printed.out, after, printed.err)
-    complaints.append(result.errors)
+    output, after = tool.run(text, others, "--save-output", *flags)
+    result = parse_simulation(output.out, after, output.err)
+    errors.append(result.errors)
     if run:
-        result = _as_cluster_would(tool, result)
-    return replace(result, errors="\n".join(filter(None, complaints)))
+        result = _prune_status(tool, result)
+    return replace(result, errors="\n".join(filter(None, errors)))
 
 
-def _as_cluster_would(tool: _Tool, run: Simulation) -> Simulation:
-    """*run* with the state that a cluster would be in after it, where crm_simulate keeps more than that."""
+def _prune_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
+    """Remove the status entries that a real cluster deletes during a transition but crm_simulate keeps."""
     done = {
         task: {(step.resource, step.node) for step in run.steps if step.kind == "resource" and step.task == task}
         for task in ("delete", "start")
     }
-    forgiven = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
+    cleared = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
     cancelled = 'operation="cancel"' in run.after
-    if not (cancelled or forgiven or any(done.values())):
+    if not (cancelled or cleared or any(done.values())):
         return run
     root = parse(run.after)
-    forget(root, done["delete"], done["start"])
-    forgive(root, forgiven)
+    prune_history(root, done["delete"], done["start"])
+    clear_failures(root, cleared)
     if cancelled:
         drop_cancelled(root)
     after = etree.tostring(root, encoding="unicode")
     if not cancelled:
         return replace(run, after=after)
-    printed, _ = tool.run(after, (), "--save-input")
-    state = parse_simulation(printed.out, after)
+    output, _ = tool.run(after, (), "--save-input")
+    state = parse_simulation(output.out, after)
     return replace(run, active=state.active, nodes=state.nodes, after=after)
 
 
 @dataclass(frozen=True)
-class _Printed:
+class _Output:
     out: str
     err: str
 
 
 @dataclass(frozen=True)
-class _Tool:
+class _CrmSimulate:
     program: str
     now: str
     timeout: float
 
-    def run(self, cib: str, told: Iterable[Injection], save: str, *flags: str) -> tuple[_Printed, str]:
-        """What it printed, and the CIB that it saved by the option *save*."""
-        with tempfile.TemporaryDirectory(prefix="quorate-simulate-") as folder:
-            before, after = Path(folder, "cib.xml"), Path(folder, "after.xml")
+    def run(self, cib: str, events: Iterable[Injection], save: str, *flags: str) -> tuple[_Output, str]:
+        """Run crm_simulate. Return its output and the CIB written by the option *save*."""
+        with tempfile.TemporaryDirectory(prefix="quorate-simulate-") as directory:
+            before, after = Path(directory, "cib.xml"), Path(directory, "after.xml")
             before.write_text(cib, encoding="utf-8")
             argv = [
                 self.program,
@@ -206,7 +204,7 @@ class _Tool:
                 f"--xml-file={before}",
                 f"{save}={after}",
                 *flags,
-                *(f"{injection.option}={injection.value}" for injection in told),
+                *(f"{injection.option}={injection.value}" for injection in events),
             ]
             try:
                 done = subprocess.run(
@@ -216,54 +214,54 @@ class _Tool:
                     errors="replace",
                     timeout=self.timeout,
                     check=False,
-                    cwd=folder,
+                    cwd=directory,
                     stdin=subprocess.DEVNULL,
-                    env=_environment(folder),
+                    env=_environment(directory),
                 )
             except subprocess.TimeoutExpired:
-                raise TooLong(f"crm_simulate gave no answer within {self.timeout:g} s") from None
+                raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
             if done.returncode != 0:
-                raise Failed(f"crm_simulate refuses: {_refusal(done, folder)}")
+                raise Failed(f"crm_simulate failed: {_failure_message(done, directory)}")
             saved = after.read_text(encoding="utf-8") if after.exists() else cib
-            return _Printed(done.stdout, _complaints(done.stderr, folder)), saved
+            return _Output(done.stdout, _clean_stderr(done.stderr, directory)), saved
 
 
 def settle(
     cib: str | etree._Element,
     injections: Iterable[Injection] = (),
     *,
-    lasting: Iterable[Injection] = (),
+    persistent: Iterable[Injection] = (),
     scores: bool = False,
     timeout: float = TIMEOUT,
-    limit: int = TRANSITIONS,
+    limit: int = MAX_TRANSITIONS,
 ) -> tuple[Simulation, ...]:
-    """:func:`simulate`, and again until nothing is left to do: the transitions.
+    """Simulate transitions until the cluster settles, and return them in order.
 
-    What no scheduler can know is what an agent says of its instances: each running instance of a promotable clone
-    is taken to be fit for promotion. *lasting* injections are told at every run, the others at the first alone.
-    At most *limit* runs: when the last one still does something, the cluster does not come to rest.
+    *injections* apply to the first transition, *persistent* ones to all. No agent runs, so every active instance of a
+    promotable clone is assumed to be eligible for promotion. The simulation ends after *limit* transitions; check
+    ``settled`` on the last one.
     """
-    always = tuple(lasting)
+    always = tuple(persistent)
     done = [simulate(cib, (*injections, *always), scores=scores, timeout=timeout)]
     while len(done) < limit:
         last = done[-1]
         root = parse(last.after)
-        fresh = add_promotion_scores(root, ((active.resource, active.node) for active in last.active))
-        if last.at_rest and not fresh:
+        scores_changed = add_promotion_scores(root, ((active.resource, active.node) for active in last.active))
+        if last.settled and not scores_changed:
             break
-        done.append(simulate(root if fresh else last.after, always, scores=scores, timeout=timeout))
+        done.append(simulate(root if scores_changed else last.after, always, scores=scores, timeout=timeout))
     return tuple(done)
 
 
-def running(cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT) -> Simulation:
-    """The configuration of *cib* at rest, every node online with quorum; its own status section plays no part."""
+def steady_state(cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT) -> Simulation:
+    """Return the state in which *cib* settles with every node online. Its status section is ignored."""
     root = parse(cib) if isinstance(cib, str) else copy.deepcopy(cib)
     set_running_status(root)
     return settle(root, scores=scores, timeout=timeout)[-1]
 
 
 def parse(cib: str) -> etree._Element:
-    """The text of a CIB as an element. Raises :class:`Problem` when it is none."""
+    """Parse CIB XML. Raises Problem if it is malformed or its root is not ``<cib>``."""
     try:
         root = parse_xml(cib)
     except etree.XMLSyntaxError as error:
@@ -273,35 +271,35 @@ def parse(cib: str) -> etree._Element:
     return root
 
 
-def _plain(cib: str) -> str:
-    """*cib* in words that every release understands.
+def _downgrade(cib: str) -> str:
+    """Make a CIB written by a newer Pacemaker usable by an older crm_simulate.
 
-    From 2.1.7 on Pacemaker writes since when a node is a member, which an older crm_simulate takes for not at all; and
-    it changes no CIB of a newer release than its own.
+    Since 2.1.7, ``in_ccm`` and ``crmd`` are timestamps, which older versions read as "offline". crm_simulate also
+    refuses to modify a CIB whose feature set is newer than its own.
     """
-    cib = _SINCE.sub(lambda found: f'{found[1]}="{_HELD[found[1]]}"', cib)
-    written = _WRITTEN_BY.match(cib)
-    if written is None or version_tuple(written[2]) <= version_tuple(FEATURES):
+    cib = _MEMBERSHIP_TIMESTAMP.sub(lambda found: f'{found[1]}="{_LEGACY_MEMBERSHIP[found[1]]}"', cib)
+    written = _FEATURE_SET_ATTRIBUTE.match(cib)
+    if written is None or version_tuple(written[2]) <= version_tuple(FEATURE_SET):
         return cib
-    return f"{written[1]}{FEATURES}{cib[written.end() :]}"
+    return f"{written[1]}{FEATURE_SET}{cib[written.end() :]}"
 
 
-def _environment(folder: str) -> dict[str, str]:
-    # No CIB_file, CIB_shadow or PCMK_*: those would turn the tool to a live cluster or another CIB. It works on a
-    # shadow copy, which belongs in the private folder and not among the cluster's own.
+def _environment(directory: str) -> dict[str, str]:
+    # Do not inherit CIB_file, CIB_shadow or PCMK_*, which could select a live cluster or another CIB. Keep
+    # crm_simulate's shadow copy in the temporary directory, away from the cluster's files.
     return {
         "PATH": os.environ.get("PATH", os.defpath),
         "LC_ALL": "C",
         "TZ": "UTC",
-        "HOME": folder,
-        "TMPDIR": folder,
-        "CIB_shadow_dir": folder,
+        "HOME": directory,
+        "TMPDIR": directory,
+        "CIB_shadow_dir": directory,
         "PCMK_logfile": "none",
     }
 
 
 def _check_nodes(cib: str | etree._Element, injections: tuple[Injection, ...]) -> None:
-    # crm_simulate aborts on a failure of a node that it does not know, and makes one up for --node-up.
+    # For an unknown node, crm_simulate aborts on an injected failure and silently creates the node on --node-up.
     named = {injection.node for injection in injections if injection.node}
     if not named:
         return
@@ -314,18 +312,18 @@ def _check_nodes(cib: str | etree._Element, injections: tuple[Injection, ...]) -
             raise Problem(f"the CIB has no node {name!r}")
 
 
-def _refusal(done: subprocess.CompletedProcess[str], folder: str) -> str:
-    words = _complaints(done.stderr, folder)
-    if not words:
+def _failure_message(done: subprocess.CompletedProcess[str], directory: str) -> str:
+    message = _clean_stderr(done.stderr, directory)
+    if not message:
         try:
             status = parse_xml(done.stdout).find("status")
-            words = "" if status is None else " ".join([status.get("message", ""), *status.itertext()])
+            message = "" if status is None else " ".join([status.get("message", ""), *status.itertext()])
         except etree.XMLSyntaxError:
-            words = done.stdout
-    return " ".join(words.split())[:600] or f"exit code {done.returncode}"
+            message = done.stdout
+    return " ".join(message.split())[:600] or f"exit code {done.returncode}"
 
 
-def _complaints(text: str, folder: str) -> str:
-    # The schema's complaints come once for every schema that is tried, and name our own temporary file.
-    lines = (line.replace(f"{folder}/", "").strip() for line in text.splitlines())
+def _clean_stderr(text: str, directory: str) -> str:
+    # Validation errors are repeated for every schema tried, and contain the path of the temporary file.
+    lines = (line.replace(f"{directory}/", "").strip() for line in text.splitlines())
     return "\n".join(dict.fromkeys(line for line in lines if line))

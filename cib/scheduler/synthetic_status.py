@@ -1,45 +1,42 @@
-"""The status section of a CIB: one in which all is well, made for those who ask about the configuration alone."""
+"""Build a healthy status section, and correct the status that crm_simulate writes. All edits are in place."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable
 
 from lxml import etree
 
-from quorate.cib.query.values import boolean
-from quorate.cib.scheduler.result import base_id
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.resources import base_id
+from quorate.cib.query.status import FAILURE_ATTRIBUTE
 
-PROMOTION = "100"
-"""The promotion score that an agent is taken to give an instance that runs."""
+PROMOTION_SCORE = "100"
+"""The promotion score that an agent is assumed to set for a running instance."""
 
-FEATURES = "3.16.1"
-"""The feature set of Pacemaker 2.1.5, whose status we write."""
+FEATURE_SET = "3.16.1"
+"""The CRM feature set of Pacemaker 2.1.5, whose status format this module writes."""
 
-Places = Collection[tuple[str, str]]
-"""Instances: (primitive's id, node's name)."""
+Instances = Collection[tuple[str, str]]
+"""Resource instances as (primitive id, node name)."""
 
-_OF_RESTARTS = ("op-restart-digest", "op-force-restart")
-"""What a record of a start says of the parameters whose change needs a restart."""
-
-_COUNTED = re.compile(r"(?:fail-count|last-failure)-([^#]+)(?:#.*)?")
-"""The attributes of a node that count the failures of a resource there."""
+_RESTART_ATTRIBUTES = ("op-restart-digest", "op-force-restart")
+"""The attributes of a start's history entry that describe the non-reloadable parameters."""
 
 
 def set_running_status(root: etree._Element) -> None:
-    """Replace the state of the cluster in *root* by one in which every node is an online member with quorum.
+    """Replace the status section with one in which every cluster node is online and the partition has quorum.
 
-    Otherwise the scheduler would speak of a node that is down or an action that once failed, not of the
-    configuration. Remote nodes have no state of their own here: their connection resources bring it. A watchdog that
-    the configuration waits for is one that sbd has found: Pacemaker notes that in the CIB by itself.
+    The scheduler's decisions then depend only on the configuration. Remote nodes get no entry: they come online when
+    their connection resources start. If watchdog fencing is configured, ``have-watchdog`` is set, as Pacemaker does
+    when it detects sbd.
     """
     for old in root.findall("status"):
         root.remove(old)
     status = etree.SubElement(root, "status")
     root.set("have-quorum", "1")
-    # A cluster writes it, a configuration has none: without, the scheduler looks for failure counts under the names
-    # that they had before 3.0.13, finds none, and never gives up.
-    root.set("crm_feature_set", FEATURES)
+    # Without a feature set, the scheduler looks for fail counts under their pre-3.0.13 names and finds none, so
+    # migration-threshold is never reached.
+    root.set("crm_feature_set", FEATURE_SET)
     for node in root.iterfind("configuration/nodes/node"):
         if node.get("type", "member") != "remote":
             etree.SubElement(
@@ -54,54 +51,58 @@ def set_running_status(root: etree._Element) -> None:
                     "expected": "member",
                 },
             )
-    for options in root.iterfind("configuration/crm_config/cluster_property_set"):
-        if options.find("nvpair[@name='stonith-watchdog-timeout']") is not None:
-            for old in options.findall("nvpair[@name='have-watchdog']"):
-                options.remove(old)
-            name = f"{options.get('id', '')}-have-watchdog"
-            etree.SubElement(options, "nvpair", {"id": name, "name": "have-watchdog", "value": "true"})
+    properties = read_cib(root).properties
+    if timeout := properties.get("stonith-watchdog-timeout"):
+        if "have-watchdog" in properties:
+            properties["have-watchdog"].element.set("value", "true")
+        else:
+            timeout.element.addnext(
+                etree.Element("nvpair", id=f"{timeout.id}-have-watchdog", name="have-watchdog", value="true")
+            )
 
 
 def add_promotion_scores(root: etree._Element, active: Iterable[tuple[str, str]]) -> bool:
-    """Give every running instance of a promotable clone a promotion score in *root*, as its agent would.
+    """Give each active instance of a promotable clone a promotion score, and return whether *root* changed.
 
-    Returns whether anything changed. *active* are (primitive's id, node's name). Scores that are there stay, as
-    what the agent has said; those of an instance that is gone go, as the controller and the agent see to. Instances
-    in bundles are left out: their scores belong to a guest node that this does not know.
+    *active* contains (primitive id, node name). Existing scores of active instances are kept; those of inactive
+    instances are removed. Bundles are skipped, because their scores belong to bundle nodes.
     """
-    there = set(active)
-    names = [name for name in _promotable(root) if any(resource == name for resource, _ in there)]
+    instances = set(active)
+    clones = [each for each in read_cib(root).top_level.values() if each.kind == "promotable"]
+    names = [
+        name for clone in clones for name in clone.primitives if any(resource == name for resource, _ in instances)
+    ]
     changed = False
     for state in root.iterfind("status/node_state"):
         for name in names:
             attribute = f"master-{name}"
-            held = [
+            existing = [
                 pair
                 for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
                 if pair.get("name") == attribute
             ]
-            if (name, state.get("uname", "")) not in there:
-                for pair in held:
-                    parent = pair.getparent()
-                    assert parent is not None, "it was found below its state"
-                    parent.remove(pair)
+            if (name, state.get("uname", "")) not in instances:
+                for pair in existing:
+                    remove_element(pair)
                     changed = True
-            elif not held:
+            elif not existing:
                 identifier = state.get("id", "")
-                transient = _child(state, "transient_attributes", identifier)
-                holder = _child(transient, "instance_attributes", f"status-{identifier}")
+                transient = _ensure_child(state, "transient_attributes", identifier)
+                holder = _ensure_child(transient, "instance_attributes", f"status-{identifier}")
                 etree.SubElement(
-                    holder, "nvpair", {"id": f"status-{identifier}-{attribute}", "name": attribute, "value": PROMOTION}
+                    holder,
+                    "nvpair",
+                    {"id": f"status-{identifier}-{attribute}", "name": attribute, "value": PROMOTION_SCORE},
                 )
                 changed = True
     return changed
 
 
-def complete_failures(root: etree._Element) -> None:
-    """Give each failed operation in the history of *root* the digest of its parameters, where crm_simulate left it out.
+def add_failure_digests(root: etree._Element) -> None:
+    """Add the parameter digest that crm_simulate omits from injected failures.
 
-    Without, the scheduler believes that the operation was defined otherwise when it failed: it forgets the failure,
-    and restarts an instance for ever.
+    Without it, the scheduler concludes that the operation's definition has changed, ignores the failure and restarts
+    the instance in every transition.
     """
     for resource in root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         digests = {
@@ -116,72 +117,70 @@ def complete_failures(root: etree._Element) -> None:
 
 
 def drop_cancelled(root: etree._Element) -> None:
-    """Take the cancelled monitors out of the history of *root*, as the cluster does.
+    """Remove cancelled monitors from the operation history, as a real cluster does.
 
-    crm_simulate keeps them, and beside each the cancelling as an operation that succeeded, which it would take for a
-    sign of life the next time.
+    crm_simulate keeps them and records each cancellation as a successful operation, which the next run would take as
+    evidence that the resource is active.
     """
     for resource in root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         operations = resource.findall("lrm_rsc_op")
-        cancelled = {each.get("interval"): _call(each) for each in operations if each.get("operation") == "cancel"}
+        cancelled = {each.get("interval"): _call_id(each) for each in operations if each.get("operation") == "cancel"}
         for operation in operations:
             kind, interval = operation.get("operation"), operation.get("interval")
-            # One that began anew after the cancelling stays.
-            gone = kind == "monitor" and interval in cancelled and _call(operation) <= cancelled[interval]
-            if gone or kind == "cancel":
+            # Keep a monitor that was started again after the cancellation.
+            obsolete = kind == "monitor" and interval in cancelled and _call_id(operation) <= cancelled[interval]
+            if obsolete or kind == "cancel":
                 resource.remove(operation)
 
 
-def forget(root: etree._Element, deleted: Places, started: Places) -> None:
-    """Take out of the history of *root* what the cluster takes out, and crm_simulate does not.
+def prune_history(root: etree._Element, deleted: Instances, started: Instances) -> None:
+    """Remove the history of *deleted* instances and the restart digests of *started* ones.
 
-    That is the history of what was *deleted*, which would be deleted again for ever; and, of what was *started*, what
-    the record says of the parameters that need a restart: crm_simulate writes the new start over the old one's record
-    and leaves the old digest in it, so that what was restarted for a changed parameter would be restarted for ever.
+    crm_simulate keeps both, so every later transition would repeat the deletion, or the restart for a changed
+    parameter.
     """
     for state in root.iterfind("status/node_state"):
         for resources in state.iterfind("lrm/lrm_resources"):
             for resource in list(resources):
-                # An instance of a clone has a number behind its name.
                 primitive = base_id(resource.get("id", ""))
-                place = (primitive, state.get("uname", ""))
-                if place in started:
-                    if place in deleted:
-                        _begin_anew(resource, root.find(f"configuration/resources//primitive[@id='{primitive}']"))
+                instance = (primitive, state.get("uname", ""))
+                if instance in started:
+                    if instance in deleted:
+                        _reset_history(resource, root.find(f"configuration/resources//primitive[@id='{primitive}']"))
                     for operation in resource.iterfind("lrm_rsc_op[@operation='start']"):
-                        for name in _OF_RESTARTS:
+                        for name in _RESTART_ATTRIBUTES:
                             operation.attrib.pop(name, None)
-                elif place in deleted:
+                elif instance in deleted:
                     resources.remove(resource)
 
 
-def forgive(root: etree._Element, places: Places) -> None:
-    """Take out of *root* the failures of the resources in *places* that the cluster has cleared.
+def clear_failures(root: etree._Element, instances: Instances) -> None:
+    """Remove the failed operations and fail counts of *instances*.
 
-    It does so when a parameter has changed since, before it tries again. crm_simulate says so and keeps them, and would
-    clear them for ever.
+    The cluster clears failures when a parameter has changed. crm_simulate reports that action without applying it, and
+    would repeat it in every transition.
     """
     for state in root.iterfind("status/node_state"):
-        # An instance of a globally unique clone is named by its number, and has failures of its own.
-        names = {resource for resource, node in places if node == state.get("uname")}
+        # Instances of a globally unique clone are numbered and have separate fail counts.
+        names = {resource for resource, node in instances if node == state.get("uname")}
         for failure in state.xpath("lrm/lrm_resources/lrm_resource/lrm_rsc_op[contains(@id, '_last_failure_')]"):
-            if names & _called(failure.getparent().get("id", "")):
+            if names & _history_ids(failure.getparent().get("id", "")):
                 failure.getparent().remove(failure)
         for pair in state.xpath("transient_attributes/instance_attributes/nvpair"):
-            counted = _COUNTED.fullmatch(pair.get("name", ""))
-            if counted and names & _called(counted[1]):
+            match = FAILURE_ATTRIBUTE.fullmatch(pair.get("name", ""))
+            if match and names & _history_ids(match["resource"]):
                 pair.getparent().remove(pair)
 
 
-def _called(resource: str) -> set[str]:
+def _history_ids(resource: str) -> set[str]:
     return {resource, base_id(resource)}
 
 
-def _begin_anew(resource: etree._Element, primitive: etree._Element | None) -> None:
-    """The history of one that was deleted and then started, by another agent: that one's, and from that start on."""
-    begun = max((_call(each) for each in resource.iterfind("lrm_rsc_op[@operation='start']")), default=0)
+def _reset_history(resource: etree._Element, primitive: etree._Element | None) -> None:
+    """Drop the history from before the last start and record the new agent, for a resource whose agent changed."""
+    last_start = max((_call_id(each) for each in resource.iterfind("lrm_rsc_op[@operation='start']")), default=0)
     for operation in list(resource):
-        if _call(operation) < begun:
+        if _call_id(operation) < last_start:
             resource.remove(operation)
     for name in ("class", "provider", "type"):
         resource.attrib.pop(name, None)
@@ -189,37 +188,19 @@ def _begin_anew(resource: etree._Element, primitive: etree._Element | None) -> N
             resource.set(name, value)
 
 
-def _call(operation: etree._Element) -> int:
-    """The place of *operation* in the order of what was done."""
+def _call_id(operation: etree._Element) -> int:
+    """Return the call id, which orders the operations on a node."""
     text = operation.get("call-id", "")
     return int(text) if text.lstrip("-").isdecimal() else 0
 
 
-def meta(element: etree._Element, name: str) -> str | None:
-    """The meta attribute *name* that *element* itself gives, whatever rules guard it."""
-    for pair in element.iterfind("meta_attributes/nvpair"):
-        if pair.get("name") == name:
-            return pair.get("value")
-    return None
+def remove_element(element: etree._Element) -> None:
+    """Detach *element* from its parent."""
+    parent = element.getparent()
+    if parent is not None:
+        parent.remove(element)
 
 
-def is_true(value: str | None) -> bool:
-    """Whether Pacemaker takes *value* for true."""
-    return boolean(value) is True
-
-
-def _promotable(root: etree._Element) -> list[str]:
-    resources = root.find("configuration/resources")
-    if resources is None:
-        return []
-    return [
-        primitive.get("id", "")
-        for clone in resources.iter("clone", "master")
-        if clone.tag == "master" or is_true(meta(clone, "promotable"))
-        for primitive in clone.iter("primitive")
-    ]
-
-
-def _child(parent: etree._Element, tag: str, identifier: str) -> etree._Element:
+def _ensure_child(parent: etree._Element, tag: str, identifier: str) -> etree._Element:
     found = parent.find(tag)
     return found if found is not None else etree.SubElement(parent, tag, {"id": identifier})

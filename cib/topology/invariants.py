@@ -1,4 +1,4 @@
-"""The ``promises`` of a topology: what ``quorate cib prove`` holds it to."""
+"""The ``invariants`` of a topology: what ``quorate cib prove`` holds it to."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from quorate.cib.yaml_source import Entry, suggest
 DEFAULT = "default"
 
 
-def read_promises(entry: Entry, most: Mapping[str, int]) -> Invariants:
-    """The promises under *entry*. *most* has every service and resource, with the number of its instances."""
-    items = keys.PROMISES.read(entry)
+def read_invariants(entry: Entry, most: Mapping[str, int]) -> Invariants:
+    """The invariants under *entry*. *most* has every service and resource, with the number of its instances."""
+    items = keys.INVARIANTS.read(entry)
     active: dict[str, int] = {}
     for name, item in items["active"].mapping().items() if "active" in items else ():
         if name != DEFAULT and name not in most:

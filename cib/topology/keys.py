@@ -199,7 +199,7 @@ ALERT = Record(
         "recipients": Key(Sequence(Either((VALUE, RECIPIENT)))),
     }
 )
-PROMISES = Record(
+INVARIANTS = Record(
     {
         "active": Key(Table(_COUNT), "The least number of instances after a fault, by service, and `default`."),
         "undisturbed": Key(_FLAG, "No healthy instance is restarted or moved."),
@@ -246,7 +246,7 @@ TOPOLOGY = Record(
         "defaults": Key(Sequence(DEFAULTS), "Defaults that hold at some times or for some resources."),
         "tags": Key(Table(Sequence(TEXT, least=1)), "Names for several resources."),
         "alerts": Key(Sequence(ALERT), "Programs that are told of events."),
-        "promises": Key(PROMISES, "What `quorate cib prove` holds this topology to."),
+        "invariants": Key(INVARIANTS, "What `quorate cib prove` holds this topology to."),
         "extra": Key(
             Record({"resources": Key(Scalar()), "constraints": Key(Scalar())}, "place"), "XML for what is not modelled."
         ),

@@ -17,7 +17,7 @@ from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
 from quorate.cib.topology.frontend import read_frontend
 from quorate.cib.topology.ids import refuse_duplicate_ids
 from quorate.cib.topology.interleave import refuse_unpaired
-from quorate.cib.topology.invariants import read_promises
+from quorate.cib.topology.invariants import read_invariants
 from quorate.cib.topology.model import Invariants, Node, Resource, Service, Topology
 from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import read_nodes, read_remotes
@@ -82,7 +82,7 @@ def _topology(root: Entry) -> Topology:
         defaults=read_defaults(items["defaults"]) if "defaults" in items else (),
         tags=read_tags(items["tags"], known) if "tags" in items else (),
         alerts=read_alerts(items["alerts"]) if "alerts" in items else (),
-        invariants=_promises(items.get("promises"), nodes, services, resources),
+        invariants=_invariants(items.get("invariants"), nodes, services, resources),
         fenced=fencing.enabled,
         warnings=(*_warnings(items, members, fencing, cluster.get("options")), *doubts),
     )
@@ -115,12 +115,12 @@ def _options(entry: Entry | None, fencing: Fencing) -> Pairs:
     return options.merge(options.CLUSTER_DEFAULTS, (*given, (WATCHDOG_TIMEOUT, fencing.watchdog)))
 
 
-def _promises(
+def _invariants(
     entry: Entry | None, nodes: Nodes, services: tuple[Service, ...], resources: tuple[Resource, ...]
 ) -> Invariants:
     most = {service.name: len(matching(service.placement, nodes)) for service in services}
     most |= {each.name: 1 if each.clone is None else len(matching(each.placement, nodes)) for each in resources}
-    return read_promises(entry, most) if entry is not None else Invariants()
+    return read_invariants(entry, most) if entry is not None else Invariants()
 
 
 def _pairs(entry: Entry | None, kinds: options.Kinds, what: str) -> Pairs:

@@ -68,7 +68,7 @@ ordering: optional
 #   memcached: {agent: "systemd:memcached", clone: true}
 
 # What must still hold after a fault: `quorate cib prove` tries every one.
-# promises: {active: {default: 1, galera: 2}}
+# invariants: {active: {default: 1, galera: 2}}
 
 # docs/topology.md has more: levels, defaults with times, tags, alerts, roles, utilization, and overlays (`base: FILE`).
 

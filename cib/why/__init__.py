@@ -1,9 +1,9 @@
-"""Why a resource runs where it does, or does not: causes in sentences, and the smallest change that would alter it."""
+"""Explain why a resource is or is not running on a node, and propose the smallest change that alters this."""
 
 from __future__ import annotations
 
-from quorate.cib.why.answer import HERE, NOT_RUNNING, NOT_THERE, Answer, why
+from quorate.cib.why.answer import NOT_ON_NODE, NOT_RUNNING, RUNNING, Answer, why
 from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.propose import Proposal
 
-__all__ = ["HERE", "NOT_RUNNING", "NOT_THERE", "Answer", "Cause", "Change", "Proposal", "why"]
+__all__ = ["NOT_ON_NODE", "NOT_RUNNING", "RUNNING", "Answer", "Cause", "Change", "Proposal", "why"]

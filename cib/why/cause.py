@@ -1,4 +1,4 @@
-"""What an answer is made of: causes in sentences, and changes that can be applied to a copy and simulated."""
+"""The parts of an explanation: causes, and the changes that would remove them."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ Edit = Callable[[etree._Element], None]
 
 @dataclass(frozen=True)
 class Change:
-    """One change of the cluster: in words, and as a command of crmsh and of pcs.
+    """A change to the cluster, with a description and the equivalent crmsh and pcs commands.
 
-    *edit* makes it on a whole CIB; *injections* are what else it brings about (a node that joins).
+    To simulate it, call *edit* on a copy of the ``<cib>`` and pass *injections* to the scheduler.
     """
 
     text: str
@@ -28,19 +28,25 @@ class Change:
 
 @dataclass(frozen=True)
 class Cause:
-    """One reason: its *kind* (a word of the list), a *sentence*, the ids of the *elements* behind it.
+    """One reason for a resource's placement.
 
-    *node* is where it counts, empty when everywhere. *changes* would each take it away; *because* are the causes of
-    what it comes from (why the resource that this one goes with does not run).
+    Attributes:
+        kind: A stable identifier for programs, such as ``standby``.
+        elements: The ids of the CIB elements responsible.
+        node: The node concerned; empty if the cause applies to all nodes.
+        changes: Alternative ways to remove the cause.
+        underlying: The causes of this cause.
+        dependency: The id of a stopped resource whose causes the registry adds as *underlying*.
     """
 
     kind: str
-    sentence: str
+    message: str
     elements: tuple[str, ...] = ()
     node: str = ""
     changes: tuple[Change, ...] = ()
-    because: tuple[Cause, ...] = ()
+    underlying: tuple[Cause, ...] = ()
+    dependency: str = ""
 
     def all_changes(self) -> tuple[Change, ...]:
-        """Its own changes, then those of what is behind it."""
-        return (*self.changes, *(change for cause in self.because for change in cause.all_changes()))
+        """Return this cause's changes, followed by those of its underlying causes."""
+        return (*self.changes, *(change for cause in self.underlying for change in cause.all_changes()))

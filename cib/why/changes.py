@@ -1,4 +1,4 @@
-"""The changes that can be proposed: how each is made on a CIB, and said to crmsh and to pcs."""
+"""The changes that can be proposed, each as a CIB edit and as crmsh and pcs commands."""
 
 from __future__ import annotations
 
@@ -7,69 +7,66 @@ from shlex import quote
 
 from lxml import etree
 
-from quorate.cib.scheduler.result import base_id
-from quorate.cib.scheduler.runner import node_down, node_up, quorum, ticket_grant
+from quorate.cib.query.nvpairs import Pair
+from quorate.cib.query.resources import base_id
+from quorate.cib.query.status import FAILURE_ATTRIBUTE
+from quorate.cib.scheduler.runner import Injection, node_down, node_up, quorum, ticket_grant
+from quorate.cib.scheduler.synthetic_status import remove_element
 from quorate.cib.why.cause import Change
-from quorate.cib.why.facts import Facts, Value
 
 
 def set_meta(resource: str, name: str, value: str, text: str, crm: str = "", pcs: str = "") -> Change:
-    """Give *resource* a meta attribute."""
+    """Set a meta attribute. *crm* and *pcs* override the generic commands."""
     return Change(
         text,
         crm or f"crm resource meta {quote(resource)} set {quote(name)} {quote(value)}",
         pcs or f"pcs resource meta {quote(resource)} {quote(name)}={quote(value)}",
-        lambda root: _put(_resource(root, resource), "meta_attributes", name, value),
+        lambda root: _set_nvpair(_resource(root, resource), "meta_attributes", name, value),
     )
 
 
-def start(holder: str) -> Change:
-    """Let *holder* (a resource whose target-role is Stopped) run."""
+def start(resource: str) -> Change:
+    """Set target-role=Started."""
     return set_meta(
-        holder,
+        resource,
         "target-role",
         "Started",
-        f"start {holder}",
-        f"crm resource start {quote(holder)}",
-        f"pcs resource enable {quote(holder)}",
+        f"start {resource}",
+        f"crm resource start {quote(resource)}",
+        f"pcs resource enable {quote(resource)}",
     )
 
 
-def manage(holder: str) -> Change:
+def manage(resource: str) -> Change:
+    """Set is-managed=true."""
     return set_meta(
-        holder,
+        resource,
         "is-managed",
         "true",
-        f"let Pacemaker manage {holder}",
-        f"crm resource manage {quote(holder)}",
-        f"pcs resource manage {quote(holder)}",
+        f"let Pacemaker manage {resource}",
+        f"crm resource manage {quote(resource)}",
+        f"pcs resource manage {quote(resource)}",
     )
 
 
-def unmaintain(holder: str) -> Change:
+def end_maintenance(resource: str) -> Change:
+    """Take a resource out of maintenance mode."""
     return set_meta(
-        holder,
+        resource,
         "maintenance",
         "false",
-        f"end the maintenance of {holder}",
-        f"crm resource maintenance {quote(holder)} off",
+        f"take {resource} out of maintenance mode",
+        f"crm resource maintenance {quote(resource)} off",
     )
 
 
 def set_property(name: str, value: str, text: str) -> Change:
-    """Give the cluster a property."""
+    """Set a cluster property."""
 
     def edit(root: etree._Element) -> None:
         section = root.find("configuration/crm_config")
         assert section is not None, "a CIB has a crm_config"
-        for pair in list(section.iterfind("cluster_property_set/nvpair")):
-            if pair.get("name") == name:
-                pair.set("value", value)
-                return
-        found = section.find("cluster_property_set")
-        if found is None:
-            found = etree.SubElement(section, "cluster_property_set", {"id": "cib-bootstrap-options"})
-        etree.SubElement(found, "nvpair", {"id": f"{found.get('id')}-{name}", "name": name, "value": value})
+        _set_nvpair(section, "cluster_property_set", name, value)
 
     return Change(
         text,
@@ -80,7 +77,7 @@ def set_property(name: str, value: str, text: str) -> Change:
 
 
 def delete_constraint(id: str) -> Change:
-    """Take the constraint *id* away."""
+    """Delete a constraint."""
     return Change(
         f"delete the constraint {id}",
         f"crm configure delete {quote(id)}",
@@ -90,9 +87,9 @@ def delete_constraint(id: str) -> Change:
 
 
 def clear(id: str, resource: str, node: str) -> Change:
-    """Take away what a ban or a move has left behind."""
+    """Remove the constraint *id* that a ban or move command created."""
     return Change(
-        f"clear {id}, which a ban or move left behind",
+        f"clear {id}, which was created by a ban or move command",
         f"crm resource clear {quote(resource)} {node and quote(node)}".rstrip(),
         f"pcs resource clear {quote(resource)} {node and quote(node)}".rstrip(),
         lambda root: _remove(root, (id,)),
@@ -100,7 +97,7 @@ def clear(id: str, resource: str, node: str) -> Change:
 
 
 def allow(resource: str, node: str) -> Change:
-    """A location constraint that lets *resource* run on *node*."""
+    """Add a location constraint that enables *node* for *resource* in an opt-in cluster."""
     return _location(
         f"allow {resource} on {node}",
         f"{resource}-may-run-on-{node}",
@@ -113,7 +110,7 @@ def allow(resource: str, node: str) -> Change:
 
 
 def move(resource: str, node: str) -> Change:
-    """Prefer *node* above everything else."""
+    """Move *resource* to *node* with an INFINITY location constraint."""
     return _location(
         f"move {resource} to {node}",
         f"cli-prefer-{resource}",
@@ -126,7 +123,7 @@ def move(resource: str, node: str) -> Change:
 
 
 def ban(resource: str, node: str) -> Change:
-    """Never *resource* on *node*."""
+    """Ban *resource* from *node* with a -INFINITY location constraint."""
     return _location(
         f"ban {resource} from {node}",
         f"cli-ban-{resource}-on-{node}",
@@ -143,48 +140,43 @@ def _location(text: str, id: str, resource: str, node: str, score: str, crm: str
         section = root.find("configuration/constraints")
         assert section is not None, "a CIB has constraints"
         _remove(root, (id,))
-        given = {"id": id, "rsc": resource, "node": node, "score": score}
-        etree.SubElement(section, "rsc_location", given)
+        attributes = {"id": id, "rsc": resource, "node": node, "score": score}
+        etree.SubElement(section, "rsc_location", attributes)
 
     return Change(text, crm, pcs, edit)
 
 
-def drop_attribute(node: str, name: str, value: Value, text: str, crm: str = "", pcs: str = "") -> Change:
-    """Take the attribute *name* from *node*."""
-    kept = "attribute" if value.holds == "forever" else "status-attr"
-    lifetime = "" if value.holds == "forever" else " --lifetime reboot"
-    return Change(
-        text,
-        crm or f"crm node {kept} {quote(node)} delete {quote(name)}",
-        pcs
-        or (
-            f"pcs node attribute {quote(node)} {quote(name)}="
-            if not lifetime
-            else f"crm_attribute --node {quote(node)} --name {quote(name)} --delete{lifetime}"
-        ),
-        lambda root: _remove(root, (value.id,)),
-    )
+def delete_attribute(node: str, attribute: Pair, text: str, crm: str = "", pcs: str = "") -> Change:
+    """Delete a node attribute. *crm* and *pcs* override the generic commands."""
+    name = quote(attribute.name)
+    if attribute.is_transient:
+        crm = crm or f"crm node status-attr {quote(node)} delete {name}"
+        pcs = pcs or f"crm_attribute --node {quote(node)} --name {name} --delete --lifetime reboot"
+    else:
+        crm = crm or f"crm node attribute {quote(node)} delete {name}"
+        pcs = pcs or f"pcs node attribute {quote(node)} {name}="
+    return Change(text, crm, pcs, lambda root: _remove(root, (attribute.id,)))
 
 
 def cleanup(resource: str, node: str = "", text: str = "") -> Change:
-    """Forget the failures of *resource*, on *node* only when it is given."""
+    """Clean up the failures of *resource* on *node*, or on all nodes."""
 
     def edit(root: etree._Element) -> None:
         for state in root.iterfind("status/node_state"):
             if not node or state.get("uname") == node:
-                _forget(state, resource)
+                _clear_history(state, resource)
 
     return Change(
-        text or f"forget the failures of {resource}{f' on {node}' if node else ''}",
+        text or f"clean up the failures of {resource}{f' on {node}' if node else ''}",
         f"crm resource cleanup {quote(resource)} {node and quote(node)}".rstrip(),
         f"pcs resource cleanup {quote(resource)}{f' node={quote(node)}' if node else ''}",
         edit,
     )
 
 
-def join(node: str, held: bool) -> Change:
-    """Let *node* join; with *held*, the cluster has quorum then."""
-    injections = (node_up(node), quorum(True)) if held else (node_up(node),)
+def join(node: str, restores_quorum: bool) -> Change:
+    """Start the cluster on *node*."""
+    injections = (node_up(node), quorum(True)) if restores_quorum else (node_up(node),)
     return Change(
         f"start the cluster on {node}",
         f"crm cluster start {quote(node)}",
@@ -195,9 +187,9 @@ def join(node: str, held: bool) -> Change:
 
 
 def confirm(node: str) -> Change:
-    """Tell the cluster that *node* is off."""
+    """Manually confirm that *node* has been fenced."""
     return Change(
-        f"make sure that {node} is off, and say so",
+        f"verify that {node} is powered off, then confirm the fencing manually",
         f"crm node clearstate {quote(node)}",
         f"pcs stonith confirm {quote(node)}",
         lambda root: None,
@@ -206,27 +198,26 @@ def confirm(node: str) -> Change:
 
 
 def grant(ticket: str) -> Change:
-    """Give this site *ticket*."""
+    """Grant *ticket* to this site."""
     command = f"crm_ticket --ticket {quote(ticket)} --grant"
     return Change(f"grant the ticket {ticket}", command, command, lambda root: None, (ticket_grant(ticket),))
 
 
+def activate(ticket: str) -> Change:
+    """Take *ticket* out of standby."""
+    command = f"crm_ticket --ticket {quote(ticket)} --activate"
+    injection = Injection("--ticket-activate", ticket)
+    return Change(f"activate the ticket {ticket}", command, command, lambda root: None, (injection,))
+
+
 def capacity(node: str, name: str, value: int) -> Change:
-    """Say that *node* has *value* of the resource *name*."""
+    """Set the utilization attribute *name* of *node*."""
     return Change(
-        f"give {node} {name}={value}, if it has that much",
+        f"set utilization {name}={value} on {node}, if the node has that capacity",
         f"crm node utilization {quote(node)} set {quote(name)} {value}",
         f"pcs node utilization {quote(node)} {quote(name)}={value}",
-        lambda root: _put(_node(root, node), "utilization", name, str(value)),
+        lambda root: _set_nvpair(_node(root, node), "utilization", name, str(value)),
     )
-
-
-def held_by(value: Value, facts: Facts, id: str) -> str:
-    """The resource on which a meta attribute is to be set so that it counts for *id*: the one that has *value*."""
-    if value.holds in facts.resources:
-        return value.holds
-    # The defaults hold for everything: only this one resource is meant.
-    return facts.chain(id)[-1].get("id", id)
 
 
 def _resource(root: etree._Element, id: str) -> etree._Element:
@@ -237,16 +228,17 @@ def _node(root: etree._Element, name: str) -> etree._Element:
     return next(each for each in root.iterfind("configuration/nodes/node") if each.get("uname") == name)
 
 
-def _put(holder: etree._Element, sets: str, name: str, value: str) -> None:
-    for pair in list(holder.iterfind(f"{sets}/nvpair")):
-        if pair.get("name") == name:
-            pair.set("value", value)
-            return
-    found = holder.find(sets)
-    if found is None:
-        found = etree.Element(sets, {"id": f"{holder.get('id')}-{sets}"})
-        holder.insert(0, found)
-    etree.SubElement(found, "nvpair", {"id": f"{found.get('id')}-{name}", "name": name, "value": value})
+def _set_nvpair(parent: etree._Element, tag: str, name: str, value: str) -> None:
+    """Set *name* in every nvpair set of *parent* that has it, so that precedence does not matter, or else add it."""
+    existing = [pair for pair in parent.iterfind(f"{tag}/nvpair") if pair.get("name") == name]
+    for pair in existing:
+        pair.set("value", value)
+    if not existing:
+        nvset = parent.find(tag)
+        if nvset is None:
+            nvset = etree.Element(tag, id=f"{parent.get('id', 'cluster')}-{tag}")
+            parent.insert(0, nvset)
+        etree.SubElement(nvset, "nvpair", id=f"{nvset.get('id')}-{name}", name=name, value=value)
 
 
 def _remove(root: etree._Element, ids: Iterable[str]) -> None:
@@ -257,17 +249,12 @@ def _remove(root: etree._Element, ids: Iterable[str]) -> None:
             parent.remove(element)
 
 
-def _forget(state: etree._Element, resource: str) -> None:
-    """What a cleanup does: failed results go, and with them the history, so that it is probed again."""
-    for pair in list(state.iterfind("transient_attributes/instance_attributes/nvpair")):
-        kind, _, rest = pair.get("name", "").partition("-")
-        count, _, name = rest.partition("-")
-        if (kind, count) in (("fail", "count"), ("last", "failure")) and base_id(name.partition("#")[0]) == resource:
-            parent = pair.getparent()
-            assert parent is not None, "it was found below its state"
-            parent.remove(pair)
-    for found in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
-        if base_id(found.get("id", "")) == resource:
-            parent = found.getparent()
-            assert parent is not None, "it was found below its state"
-            parent.remove(found)
+def _clear_history(state: etree._Element, resource: str) -> None:
+    """Remove the fail counts and history of *resource* from a ``node_state``, so that it is probed again."""
+    for pair in state.findall("transient_attributes/instance_attributes/nvpair"):
+        match = FAILURE_ATTRIBUTE.fullmatch(pair.get("name", ""))
+        if match and base_id(match["resource"]) == resource:
+            remove_element(pair)
+    for history in state.findall("lrm/lrm_resources/lrm_resource"):
+        if base_id(history.get("id", "")) == resource:
+            remove_element(history)

@@ -1,4 +1,4 @@
-"""The smallest change that would alter what was asked about, tried on a copy before it is proposed."""
+"""Search for the smallest set of changes that reaches a goal, by simulating each on a copy of the CIB."""
 
 from __future__ import annotations
 
@@ -12,77 +12,76 @@ from quorate.cib.why.cause import Change
 from quorate.cib.why.situation import Situation
 from quorate.lib.errors import Failed
 
-TRANSITIONS = 3
-"""How many transitions a change gets to take effect."""
-MOST = 6
-"""Changes that are tried together at most."""
+MAX_TRANSITIONS = 3
+"""The number of transitions within which a change must take effect."""
+MAX_CANDIDATES = 6
+"""The maximum number of candidate changes that are simulated."""
 
-Wanted = Callable[[Simulation], bool]
+Goal = Callable[[Simulation], bool]
 
 
 @dataclass(frozen=True)
 class Proposal:
-    """*changes* that together have the effect, which a simulation showed.
-
-    *actions* are what the scheduler did then and would not have done anyway.
-    """
+    """Changes that together reached the goal in a simulation, and the additional scheduler *actions* they caused."""
 
     changes: tuple[Change, ...]
     actions: tuple[str, ...] = field(default=())
 
 
 def proposals(
-    s: Situation, candidates: Iterable[Change], last: Change | None, wanted: Wanted, most: int = 2
+    situation: Situation, candidates: Iterable[Change], last_resort: Change | None, goal: Goal, limit: int = 2
 ) -> tuple[Proposal, ...]:
-    """Up to *most* single changes of *candidates* that lead to what is *wanted*; else the fewest that do together.
+    """Return up to *limit* single *candidates* that reach *goal*, or else one minimal combination of them.
 
-    *last* is a change that decides between nodes which are possible: it is added when the others are not enough.
+    *last_resort* (a forced move) is added to the combination only if the candidates are not sufficient.
     """
-    every = tuple({change.crm: change for change in candidates}.values())[:MOST]
+    distinct = tuple({change.crm: change for change in candidates}.values())[:MAX_CANDIDATES]
     found: list[Proposal] = []
-    for change in every:
-        tried = _try(s, (change,), wanted)
-        if tried:
-            found.append(tried)
-        if len(found) == most:
+    for change in distinct:
+        verified = _simulate_changes(situation, (change,), goal)
+        if verified:
+            found.append(verified)
+        if len(found) == limit:
             break
     if found:
         return tuple(found)
-    ends = (last,) if last is not None and last.crm not in {change.crm for change in every} else ()
-    for together in (every, (*every, *ends)):
-        if len(together) > len(found) and (tried := _try(s, together, wanted)):
-            return (_reduced(s, tried, wanted),)
+    extra = (
+        (last_resort,) if last_resort is not None and last_resort.crm not in {change.crm for change in distinct} else ()
+    )
+    for combination in (distinct, (*distinct, *extra)):
+        if len(combination) > len(found) and (verified := _simulate_changes(situation, combination, goal)):
+            return (_minimize(situation, verified, goal),)
     return ()
 
 
-def _reduced(s: Situation, proposal: Proposal, wanted: Wanted) -> Proposal:
-    """The same with every change left out that is not needed."""
+def _minimize(situation: Situation, proposal: Proposal, goal: Goal) -> Proposal:
+    """Remove the changes that *proposal* does not need to reach *goal*."""
     best = proposal
-    # The last ones first: where there is a choice, a cause puts what it would rather have first.
+    # Causes list their preferred change first, so try to drop the later ones first.
     for change in reversed(proposal.changes):
         rest = tuple(each for each in best.changes if each is not change)
-        if rest and (tried := _try(s, rest, wanted)):
-            best = tried
+        if rest and (verified := _simulate_changes(situation, rest, goal)):
+            best = verified
     return best
 
 
-def _try(s: Situation, changes: Sequence[Change], wanted: Wanted) -> Proposal | None:
-    root = copy.deepcopy(s.root)
+def _simulate_changes(situation: Situation, changes: Sequence[Change], goal: Goal) -> Proposal | None:
+    root = copy.deepcopy(situation.cib.root)
     for change in changes:
         change.edit(root)
     injections = [each for change in changes for each in change.injections]
     actions: list[str] = []
-    anyway = {str(action) for action in s.now.actions}
+    baseline = {str(action) for action in situation.current.actions}
     try:
-        for _ in range(TRANSITIONS):
-            done = simulate(root, injections, now=s.moment)
-            actions += [str(action) for action in done.actions if str(action) not in anyway]
-            if wanted(done):
+        for _ in range(MAX_TRANSITIONS):
+            result = simulate(root, injections, now=situation.timestamp)
+            actions += [str(action) for action in result.actions if str(action) not in baseline]
+            if goal(result):
                 return Proposal(tuple(changes), tuple(dict.fromkeys(actions)))
-            if not done.steps:
+            if not result.steps:
                 return None
-            root, injections = parse(done.after), []
+            root, injections = parse(result.after), []
     except Failed:
-        # The scheduler does not take what came of it: no proposal.
+        # crm_simulate rejected the changed CIB.
         return None
     return None

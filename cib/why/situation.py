@@ -1,86 +1,97 @@
-"""A CIB, what the scheduler says of it, and the resource that is asked about: what every cause looks at."""
+"""The input of the cause finders: a CIB with its simulation results, and the resource to explain."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from lxml import etree
 
 from quorate.cib.document import Document
-from quorate.cib.query.values import INFINITY, boolean
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.placement import Preference, preferences
+from quorate.cib.query.resources import Primitive, base_id
+from quorate.cib.query.rules import parse_time
+from quorate.cib.query.status import recorded_resources
+from quorate.cib.query.values import INFINITY
 from quorate.cib.safe_xml import parse_xml
-from quorate.cib.scheduler.result import Active, NodeState, Simulation, base_id
-from quorate.cib.scheduler.runner import NOON, running, simulate
-from quorate.cib.why.facts import Facts
-from quorate.cib.why.failures import recorded
-from quorate.cib.why.rules import moment
+from quorate.cib.scheduler.result import ActiveInstance, NodeState, Simulation
+from quorate.cib.scheduler.runner import DEFAULT_TIME, simulate, steady_state
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
 
 @dataclass(frozen=True)
 class Situation:
-    """*now* is the state that the CIB describes, with scores and what is planned; *then* what the plan leads to.
+    """A CIB and the scheduler's view of it.
 
-    *made_up*: the CIB has no state, so that of its configuration at rest was made.
+    Attributes:
+        current: The state in the CIB, with scores and the pending transition.
+        planned: The state after that transition.
+        timestamp: The time for rules and failure expiry, as passed to crm_simulate. *time* is its parsed form.
+        synthetic: The CIB had no status section, so its steady state was simulated.
     """
 
-    root: etree._Element
-    facts: Facts
-    now: Simulation
-    then: Simulation
-    moment: str
-    made_up: bool
+    cib: CibView
+    current: Simulation
+    planned: Simulation
+    timestamp: str
+    time: datetime
+    synthetic: bool
 
     def node(self, name: str) -> NodeState | None:
-        return next((node for node in self.now.nodes if node.name == name), None)
+        """Return the current state of a node, or None if it is unknown."""
+        return next((node for node in self.current.nodes if node.name == name), None)
 
-    def active(self, id: str) -> tuple[Active, ...]:
-        """Where the primitives of the resource *id* are active now."""
-        wanted = self.facts.primitives(id) or (id,)
-        found = [each for each in self.now.active if (each.resource in wanted or each.owner == id) and _runs(each)]
+    def active(self, id: str) -> tuple[ActiveInstance, ...]:
+        """Return the currently active instances of the primitives in the resource or tag *id*."""
+        primitives = self.cib.primitive_ids(id) or (id,)
+        found = [
+            each
+            for each in self.current.active
+            if (each.resource in primitives or each.owner == id) and _is_running(each)
+        ]
         return tuple(sorted(found, key=lambda each: (each.resource, each.node)))
 
     def where(self, id: str) -> tuple[str, ...]:
+        """Return the sorted nodes on which the resource *id* is currently active."""
         return tuple(sorted({each.node for each in self.active(id)}))
 
     def scores(self, id: str) -> Mapping[str, int]:
-        """The best score of any instance of the primitive *id* per node, as the scheduler used it in the end."""
+        """Return the final allocation score of the primitive *id* per node, taking the highest among instances."""
         found: dict[str, int] = {}
-        for each in self.now.scores:
+        for each in self.current.scores:
             if base_id(each.resource) == id and each.function.endswith("primitive_assign") and each.node:
                 found[each.node] = max(found.get(each.node, -INFINITY), each.score)
         return found
 
-    @property
-    def fencing(self) -> bool:
-        """Whether the cluster fences at all."""
-        enabled = self.facts.option("stonith-enabled")
-        return enabled is None or boolean(enabled.value) is not False
+    def preferences(self, id: str, node: str) -> Iterator[Preference]:
+        """Yield the location scores of the resource *id* on *node*."""
+        return preferences(self.cib, id, node, self.time)
 
 
-def situation(document: Document, at: str | None = None) -> Situation:
-    """The situation of *document*. *at* (ISO 8601) is the moment for rules and expiry: else when the CIB was written.
+def read_situation(document: Document, at: str | None = None) -> Situation:
+    """Run the scheduler on *document* at the time *at* (ISO 8601; by default when the CIB was last written).
 
-    Raises :class:`Problem` for a moment that is none, and what :func:`quorate.cib.scheduler.runner.simulate` raises.
+    Raises Problem for an invalid time, and the errors of :func:`quorate.cib.scheduler.runner.simulate`.
     """
     root = document.root
-    made_up = next(root.iterfind("status/node_state"), None) is None
-    if at is not None and moment(at) is None:
-        raise Problem(f"{at!r} is not a moment such as 2024-01-02T12:00:00Z")
-    when = at or (NOON if made_up else _written(root))
-    if made_up:
-        root = parse_xml(running(root).after)
-    now = simulate(root, scores=True, run=False, now=when)
-    then = simulate(root, now=when) if now.actions else now
-    return Situation(root, Facts(root, moment(when) or datetime.now(UTC)), now, then, when, made_up)
+    synthetic = next(root.iterfind("status/node_state"), None) is None
+    if at is not None and parse_time(at) is None:
+        raise Problem(f"{at!r} is not a valid time; use ISO 8601, such as 2024-01-02T12:00:00Z")
+    when = at or (DEFAULT_TIME if synthetic else _last_change_time(root))
+    if synthetic:
+        root = parse_xml(steady_state(root).after)
+    current = simulate(root, scores=True, run=False, now=when)
+    planned = simulate(root, now=when) if current.actions else current
+    time = parse_time(when) or datetime.current(UTC)
+    return Situation(read_cib(root, time), current, planned, when, time, synthetic)
 
 
-def _written(root: etree._Element) -> str:
-    """When the newest thing in *root* happened."""
+def _last_change_time(root: etree._Element) -> str:
+    """Return the time of the last CIB write or operation result, whichever is later."""
     text = re.sub(r"\s+", " ", root.get("cib-last-written", ""))
     found = []
     try:
@@ -90,70 +101,74 @@ def _written(root: etree._Element) -> str:
     changes = [op.get("last-rc-change", "") for op in root.iter("lrm_rsc_op")]
     stamps = [int(text) for text in changes if text.isdecimal() and len(text) <= 10]
     found += [datetime.fromtimestamp(max(stamps), UTC)] if stamps else []
-    return max(found).isoformat().replace("+00:00", "Z") if found else NOON
+    return max(found).isoformat().replace("+00:00", "Z") if found else DEFAULT_TIME
 
 
 @dataclass(frozen=True)
 class Resource:
-    """The primitive *id* that is looked at for the one that was *asked* about.
+    """The primitive *id* that is analysed to explain the *requested* resource.
 
-    *chain* is its element and those around it, innermost first. *trail* are the resources that led to it, when it is
-    looked at since another one depends on it.
+    Attributes:
+        primitive: Its configuration; None for an orphan.
+        lineage: Its id followed by those of its parents, innermost first.
+        clone: The id of its clone, if any.
+        bundle: The id of its bundle, if any.
+        dependents: The resources whose explanation led to this one, used to detect cycles.
     """
 
-    asked: str
+    requested: str
     id: str
-    chain: tuple[etree._Element, ...]
-    trail: tuple[str, ...] = ()
+    primitive: Primitive | None
+    lineage: tuple[str, ...]
+    clone: str | None
+    bundle: str | None
+    dependents: tuple[str, ...]
+
+    @classmethod
+    def of(cls, cib: CibView, requested: str, id: str, dependents: tuple[str, ...] = ()) -> Resource:
+        """Look up the primitive *id* in *cib*."""
+        lineage = cib.lineage(id)
+        parents = {cib.container_by_id[name].kind: name for name in lineage[1:]}
+        return cls(requested, id, cib.by_id.get(id), lineage, parents.get("clone"), parents.get("bundle"), dependents)
 
     @property
     def owner(self) -> str:
-        """The outermost resource: what operators and constraints name."""
-        return self.chain[-1].get("id", self.id) if self.chain else self.id
-
-    @property
-    def clone(self) -> etree._Element | None:
-        return next((each for each in self.chain if each.tag in ("clone", "master")), None)
-
-    @property
-    def group(self) -> etree._Element | None:
-        return next((each for each in self.chain if each.tag == "group"), None)
-
-    @property
-    def names(self) -> tuple[str, ...]:
-        return tuple(each.get("id", "") for each in self.chain)
+        """The id of the top-level resource, which commands and constraints refer to."""
+        return self.lineage[-1]
 
 
-def find_resource(situation: Situation, asked: str, node: str = "") -> Resource:
-    """The primitive to look at for *asked*: of a group the first member that does not run (on *node*), else the first.
+def find_resource(situation: Situation, requested: str, node: str = "") -> Resource:
+    """Select the first primitive in *requested* that is not running (on *node*, if given), or else its first one.
 
-    Raises :class:`Problem` that suggests a name.
+    Raises Problem, suggesting a similar name, if the resource does not exist.
     """
-    facts, id = situation.facts, base_id(asked)
-    primitives = facts.primitives(id)
+    cib, id = situation.cib, base_id(requested)
+    primitives = cib.primitive_ids(id)
     if not primitives:
-        known_to_status = {name for name, _ in recorded(facts)} | {each.resource for each in situation.now.active}
+        known_to_status = {name for name, _ in recorded_resources(cib)} | {
+            each.resource for each in situation.current.active
+        }
         if id in known_to_status:
-            return Resource(asked, id, ())
-        known = [*facts.resources, *sorted(known_to_status - set(facts.resources))]
+            return Resource.of(cib, requested, id)
+        known = [*cib.resources, *sorted(known_to_status - set(cib.resources))]
         if not known:
-            raise Problem(f"there is no resource {asked!r}: the CIB has none")
-        raise Problem(f"there is no resource {asked!r}{suggest(asked, known)}")
-    idle = [
+            raise Problem(f"there is no resource {requested!r}: the CIB has none")
+        raise Problem(f"there is no resource {requested!r}{suggest(requested, known)}")
+    stopped = [
         each for each in primitives if not any(active.node == node or not node for active in situation.active(each))
     ]
-    chosen = (idle or list(primitives))[0]
-    return Resource(asked, chosen, facts.chain(chosen))
+    chosen = (stopped or list(primitives))[0]
+    return Resource.of(cib, requested, chosen)
 
 
-def find_node(situation: Situation, asked: str) -> str:
-    """The name of the node *asked*. Raises :class:`Problem` that suggests one."""
-    names = [node.name for node in situation.now.nodes]
+def find_node(situation: Situation, requested: str) -> str:
+    """Return the node name that matches *requested*, ignoring case. Raises Problem if there is none."""
+    names = [node.name for node in situation.current.nodes]
     for name in names:
-        if name.lower() == asked.lower():
+        if name.lower() == requested.lower():
             return name
-    raise Problem(f"there is no node {asked!r}{suggest(asked, names)}")
+    raise Problem(f"there is no node {requested!r}{suggest(requested, names)}")
 
 
-def _runs(active: Active) -> bool:
+def _is_running(active: ActiveInstance) -> bool:
     return active.role.lower() not in ("stopped", "unknown", "")

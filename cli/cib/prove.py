@@ -1,4 +1,4 @@
-"""``quorate cib prove``: what a CIB promises, held against Pacemaker's own scheduler."""
+"""``quorate cib prove``: check a CIB's invariants under simulated faults."""
 
 from __future__ import annotations
 
@@ -13,38 +13,52 @@ from rich.table import Table
 
 from quorate.cib.document import LIVE, Document, document_of
 from quorate.cib.files import write_atomically
-from quorate.cib.prove import html as page
 from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
-from quorate.cib.prove.invariants import NAMES, Promises, of_topology
-from quorate.cib.prove.proof import BROKEN, HELD, NOT_JUDGED, REMAINS, Counterexample, Proof, Result
+from quorate.cib.prove.html import render_html
+from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
+from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
 from quorate.cib.topology.reader import read_topology
 from quorate.cib.yaml_source import read_text
 from quorate.lib.errors import Problem
 
-_STYLE = {HELD: "green", BROKEN: "bold red", REMAINS: "yellow", NOT_JUDGED: "dim"}
-_ACTIONS = 12
+_STYLE = {VALID: "green", INVALID: "bold red", NO_QUORUM: "yellow", UNKNOWN: "dim"}
+_MAX_ACTIONS_SHOWN = 12
 
 
 @click.command("prove")
 @click.argument("file", metavar="TOPOLOGY|CIB")
-@click.option("-k", "--active", type=click.IntRange(0), help="Instances of each service that must stay.  [default: 1]")
-@click.option("--service", "services", multiple=True, metavar="ID=K", help="The same for one service; repeatable.")
-@click.option("--without", multiple=True, type=click.Choice(NAMES[1:]), help="Do not ask for this promise.")
-@click.option("--even-split", type=click.Choice(["stop", "one"]), help="What half of the nodes does without the other.")
+@click.option("-k", "--active", type=click.IntRange(0), help="Minimum active instances of each service.  [default: 1]")
 @click.option(
-    "--depth", type=click.IntRange(1, 2), default=2, show_default=True, help="2: losses of two nodes as well."
+    "--service",
+    "services",
+    multiple=True,
+    metavar="ID=K",
+    help="Minimum active instances of the service ID. Repeatable.",
 )
-@click.option("--samples", type=click.IntRange(0), default=10, show_default=True, help="Sequences of three events.")
-@click.option("--seed", type=int, default=1, show_default=True, help="What those are drawn with.")
-@click.option("--only", default="*", metavar="PATTERN", help="Only the cases of this name, as in 'loss of *'.")
-@click.option("--no-symmetry", is_flag=True, help="Ask every node, interchangeable or not.")
-@click.option("-j", "--jobs", type=click.IntRange(1), help="Simulations at once.  [default: one per processor]")
-@click.option("--limit", type=click.IntRange(1), help="At most so many simulations; what is left is not judged.")
-@click.option("--time-limit", type=click.FloatRange(1), metavar="SECONDS", help="Begin no case after so long.")
-@click.option("--json", "as_json", is_flag=True, help="The whole proof as JSON on standard output.")
-@click.option("--html", metavar="FILE", help="Write the matrix as a page that needs no other file.")
-@click.option("-q", "--quiet", is_flag=True, help="No matrix and no progress: the counterexamples and the verdict.")
+@click.option("--without", multiple=True, type=click.Choice(NAMES[1:]), help="Do not check this invariant. Repeatable.")
+@click.option(
+    "--even-split",
+    type=click.Choice(["stop", "one"]),
+    help="In an even split, both halves lose quorum (stop) or one keeps it.  [default: one for 2 nodes, else stop]",
+)
+@click.option(
+    "--depth", type=click.IntRange(1, 2), default=2, show_default=True, help="Maximum number of nodes lost at once."
+)
+@click.option(
+    "--samples", type=click.IntRange(0), default=10, show_default=True, help="Number of random three-event sequences."
+)
+@click.option("--seed", type=int, default=1, show_default=True, help="Random seed for sampled cases.")
+@click.option(
+    "--only", default="*", metavar="PATTERN", help="Check only cases that match PATTERN, such as 'loss of *'."
+)
+@click.option("--no-symmetry", is_flag=True, help="Simulate faults on every node, even interchangeable ones.")
+@click.option("-j", "--jobs", type=click.IntRange(1), help="Number of parallel simulations.  [default: one per CPU]")
+@click.option("--limit", type=click.IntRange(1), help="Stop after this many simulations. Remaining cases are unknown.")
+@click.option("--time-limit", type=click.FloatRange(1), metavar="SECONDS", help="Start no new case after SECONDS.")
+@click.option("--json", "as_json", is_flag=True, help="Print the full result as JSON.")
+@click.option("--html", metavar="FILE", help="Also write a self-contained HTML report to FILE.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only the counterexamples and the summary.")
 def prove_command(
     file: str,
     active: int | None,
@@ -63,11 +77,11 @@ def prove_command(
     html: str | None,
     quiet: bool,
 ) -> int:
-    """Ask the scheduler about every fault, and hold what it would do against what is promised.
+    """Simulate faults with Pacemaker's scheduler and check the availability invariants.
 
-    TOPOLOGY|CIB is a topology, a CIB in XML or crmsh text, - for standard input, or "live". Faults: every loss of one
-    and of two nodes, every failure and failed start of an instance, every split of the network, sampled sequences of
-    three; each is healed again. Nothing is touched; only Pacemaker's tools are needed, no cluster.
+    TOPOLOGY|CIB is a topology file, a CIB in XML or crmsh syntax, - for standard input, or "live". The faults are the
+    loss of one or two nodes, a monitor failure and a failed start of each instance, network partitions, and random
+    sequences of three events. Recovery from each fault is checked too. No cluster is needed or modified.
 
     \b
     Examples:
@@ -76,10 +90,10 @@ def prove_command(
       quorate cib prove live --depth 1 --json > proof.json
 
     \b
-    Exit codes: 0 every promise is held; 1 one is broken, or a case was not judged; 2 bad input; 3 no crm_simulate.
+    Exit codes: 0 all invariants hold; 1 violation or unknown verdict; 2 invalid input; 3 crm_simulate missing.
     """
     document = document_of(file)
-    promises = _promises(_of_file(file, document), active, services, without, even_split)
+    invariants = _apply_overrides(_declared_invariants(file, document), active, services, without, even_split)
     options = Options(depth, samples, seed, jobs or 0, limit, time_limit, only=only, symmetry=not no_symmetry)
     with Progress(
         TextColumn("{task.description}"),
@@ -93,13 +107,13 @@ def prove_command(
         task = progress.add_task("cases")
         proof = prove(
             document.root,
-            promises,
+            invariants,
             options,
             name=document.name,
-            progress=lambda done, of: progress.update(task, completed=done, total=of),
+            progress=lambda done, total: progress.update(task, completed=done, total=total),
         )
     if html is not None:
-        write_atomically(html, page.page(proof))
+        write_atomically(html, render_html(proof))
     if as_json:
         click.echo(json.dumps(report.document(proof), indent=2))
     else:
@@ -107,31 +121,31 @@ def prove_command(
     return 0 if proof.proven else 1
 
 
-def _of_file(file: str, document: Document) -> Promises:
-    """What a topology promises; the defaults for a bare CIB, and for a topology on standard input, read already."""
+def _declared_invariants(file: str, document: Document) -> Invariants:
+    """Return the invariants of a topology file, or the defaults for a CIB or for stdin, which cannot be reread."""
     if file in ("-", LIVE) or document.form != "xml" or read_text(file).lstrip("\ufeff \t\r\n").startswith("<"):
-        return Promises()
-    return of_topology(read_topology(file).invariants)
+        return Invariants()
+    return from_topology(read_topology(file).invariants)
 
 
-def _promises(
-    declared: Promises,
+def _apply_overrides(
+    declared: Invariants,
     active: int | None,
     services: tuple[str, ...],
     without: tuple[str, ...],
     even_split: str | None,
-) -> Promises:
-    # -k is for all services, those that the topology names as well.
-    named = dict(declared.services) if active is None else {}
-    for given in services:
-        name, sign, number = given.rpartition("=")
+) -> Invariants:
+    # -k also overrides the topology's per-service values.
+    minimums = dict(declared.services) if active is None else {}
+    for argument in services:
+        name, sign, number = argument.rpartition("=")
         if not sign or not number.isdecimal():
-            raise Problem(f"--service {given}: write it as ID=K, as in keystone-clone=2")
-        named[name] = int(number)
+            raise Problem(f"invalid --service {argument}: expected ID=K, such as keystone-clone=2")
+        minimums[name] = int(number)
     return replace(
         declared,
         active=declared.active if active is None else active,
-        services=named,
+        services=minimums,
         even_split=even_split or declared.even_split,
         **dict.fromkeys(without, False),
     )
@@ -143,40 +157,44 @@ def _print(proof: Proof, quiet: bool) -> None:
         console.print(matrix(proof))
         for line in proof.assumptions:
             console.print(f"assumed: {line}", style="dim", markup=False)
-        for line in proof.not_judged:
+        for line in proof.not_checked:
             console.print(line, style="dim", markup=False)
-    for example in proof.broken:
+    for example in proof.counterexamples:
         _print_example(console, example)
     console.print(
         f"{proof.name}: {report.summary(proof)}",
-        style="red" if proof.broken else "green" if proof.proven else "yellow",
+        style="red" if proof.counterexamples else "green" if proof.proven else "yellow",
         markup=False,
     )
 
 
 def _print_example(console: Console, example: Counterexample) -> None:
-    console.print(f"broken: {example.breach.invariant}: {example.breach.message}", style="bold red", markup=False)
-    console.print(f"  {page.origin(example)}", markup=False)
-    for line in example.because:
+    console.print(
+        f"violated: {example.violation.invariant}: {example.violation.message}", style="bold red", markup=False
+    )
+    console.print(f"  {example.trigger}", markup=False)
+    for line in example.causes:
         console.print(f"  because {line}", markup=False)
-    for action in example.actions[:_ACTIONS]:
+    for action in example.actions[:_MAX_ACTIONS_SHOWN]:
         console.print(f"    {action}", style="dim", markup=False)
-    if len(example.actions) > _ACTIONS:
-        console.print(f"    and {len(example.actions) - _ACTIONS} more", style="dim", markup=False)
+    if len(example.actions) > _MAX_ACTIONS_SHOWN:
+        console.print(f"    and {len(example.actions) - _MAX_ACTIONS_SHOWN} more", style="dim", markup=False)
     if example.scores:
         console.print(f"  scores: {'; '.join(example.scores)}", style="dim", markup=False)
 
 
 def matrix(proof: Proof) -> Table:
-    """One row per case: what is left of each service, the broken promises, the verdict."""
+    """Return a table with one row per case: remaining instances, violated invariants and verdict."""
     grid = Table(title=f"{proof.name}: active instances after each fault")
     grid.add_column("case", overflow="fold")
-    grid.add_column("for", justify="right")
-    # The services that some fault touches have a column, if the terminal has room for them.
-    shown = [name for name in proof.services if any(_less(proof, result, name) for result in proof.results)][:8]
+    grid.add_column("covers", justify="right")
+    # Show only services that lose instances in some case, and at most eight so that the table fits a terminal.
+    shown = [name for name in proof.services if any(_lost_instances(proof, result, name) for result in proof.results)][
+        :8
+    ]
     for name in shown:
         grid.add_column(f"{name.removesuffix('-clone')}\n({proof.services[name]})", justify="right")
-    for name in ("broken", "fenced", "verdict"):
+    for name in ("violated", "fenced", "verdict"):
         grid.add_column(name)
     for result in proof.results:
         style = _STYLE[result.verdict]
@@ -184,19 +202,19 @@ def matrix(proof: Proof) -> Table:
             escape(str(result.case)),
             str(result.weight),
             *(_cell(proof, result, name) for name in shown),
-            " ".join(name for name in NAMES if result.broke(name)),
+            " ".join(name for name in NAMES if result.violates(name)),
             escape(" ".join(result.fenced)),
             f"[{style}]{result.verdict}[/]",
         )
     return grid
 
 
-def _less(proof: Proof, result: Result, name: str) -> bool:
+def _lost_instances(proof: Proof, result: Result, name: str) -> bool:
     return result.counts.get(name, proof.services[name]) < proof.services[name]
 
 
 def _cell(proof: Proof, result: Result, name: str) -> str:
-    left = result.counts.get(name)
-    if left is None:
+    remaining = result.counts.get(name)
+    if remaining is None:
         return ""
-    return f"[yellow]{left}[/]" if _less(proof, result, name) else str(left)
+    return f"[yellow]{remaining}[/]" if _lost_instances(proof, result, name) else str(remaining)

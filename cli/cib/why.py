@@ -1,4 +1,4 @@
-"""``quorate cib why``: causes in sentences, and the change that would alter it, for people or as JSON."""
+"""``quorate cib why``: explain a resource's placement, as text or JSON."""
 
 from __future__ import annotations
 
@@ -21,18 +21,23 @@ from quorate.lib.errors import Problem
 @click.argument("resource")
 @click.argument("node", required=False, default="")
 @click.option(
-    "--cib", "source", metavar="FILE", help="A CIB (XML, crmsh text), a topology, '-' or 'live' (the default)."
+    "--cib", "source", metavar="FILE", help="CIB (XML or crmsh), topology file, '-' for stdin, or 'live' (default)."
 )
-@click.option("--lab", "lab", metavar="NAME", help="The CIB that the lab NAME holds now.")
-@click.option("--at", metavar="TIME", help="The moment for rules and expiry (ISO 8601); else when the CIB was written.")
-@click.option("--no-proposals", is_flag=True, help="Only the causes: no change is simulated.")
-@click.option("--json", "as_json", is_flag=True, help="Everything as JSON on standard output.")
+@click.option("--lab", "lab", metavar="NAME", help="Read the current CIB of the lab NAME.")
+@click.option(
+    "--at",
+    metavar="TIME",
+    help="Evaluate rules and failure expiry at TIME (ISO 8601). Default: now, or a CIB file's last change.",
+)
+@click.option("--no-proposals", is_flag=True, help="Report only the causes; do not simulate changes.")
+@click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 def why_command(
     resource: str, node: str, source: str | None, lab: str | None, at: str | None, no_proposals: bool, as_json: bool
 ) -> None:
-    """Why does RESOURCE run where it does, why not on NODE, why not at all? And what would alter it?
+    """Explain why RESOURCE is or is not running, optionally on NODE.
 
-    Every change that is proposed has been applied to a copy and simulated first.
+    Also proposes commands that would change the placement. Each proposal is verified by simulating it on a copy of
+    the CIB. The cluster is not modified.
 
     \b
     Examples:
@@ -41,58 +46,60 @@ def why_command(
       quorate cib why galera-clone --lab default
 
     \b
-    Exit codes: 0 answered; 2 no such resource or node, or bad input; 3 no cluster answers, or no crm_simulate.
+    Exit codes: 0 success; 2 unknown resource or node, or invalid input; 3 cluster unreachable or crm_simulate missing.
     """
     if lab is not None and source is not None:
         raise Problem("give --cib or --lab, not both")
-    document = _of_lab(lab) if lab is not None else document_of(source or LIVE)
+    document = _read_lab_cib(lab) if lab is not None else document_of(source or LIVE)
     if at is None and (lab is not None or (source or LIVE) == LIVE):
         at = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     answers = why(document, resource, node, at=at, propose=not no_proposals)
     if as_json:
-        click.echo(json.dumps({"cib": document.name, "answers": [_plain(answer) for answer in answers]}, indent=2))
+        click.echo(
+            json.dumps({"cib": document.name, "answers": [_answer_json(answer) for answer in answers]}, indent=2)
+        )
     else:
         for number, answer in enumerate(answers):
-            click.echo(("\n" if number else "") + "\n".join(_lines(answer)))
+            click.echo(("\n" if number else "") + "\n".join(_answer_lines(answer)))
 
 
-def _of_lab(name: str) -> Document:
+def _read_lab_cib(name: str) -> Document:
     return parse_document(open_lab(name, engine.connect()).cib(), f"lab {name}")
 
 
-def _lines(answer: Answer) -> Iterator[str]:
+def _answer_lines(answer: Answer) -> Iterator[str]:
     yield f"{answer.state}."
     for cause in answer.causes:
-        yield from _cause(cause, 1)
+        yield from _cause_lines(cause, 1)
     if not answer.causes:
-        yield "  No cause that is known here: no constraint, state or failure forbids it."
+        yield "  No cause found in the constraints, node states or failure history."
     if answer.scores:
-        points = ", ".join(f"{node} {format_score(score)}" for node, score in sorted(answer.scores.items()))
-        yield f"  scores: {points}"
+        scores = ", ".join(f"{node} {format_score(score)}" for node, score in sorted(answer.scores.items()))
+        yield f"  scores: {scores}"
     for number, proposal in enumerate(answer.proposals):
-        yield f"{'What would alter it' if number == 0 else 'Or'} (simulated):"
+        yield f"{'To change this' if number == 0 else 'Alternatively'} (simulated):"
         for change in proposal.changes:
             yield f"  {change.text}"
             yield f"      {change.crm}"
             if change.pcs != change.crm:
                 yield f"      {change.pcs}"
         for action in proposal.actions:
-            yield f"    then: {action}"
+            yield f"    result: {action}"
 
 
-def _cause(cause: Cause, depth: int) -> Iterator[str]:
-    yield f"{'  ' * depth}- {cause.sentence} [{cause.kind}]"
-    for each in cause.because:
-        yield from _cause(each, depth + 1)
+def _cause_lines(cause: Cause, depth: int) -> Iterator[str]:
+    yield f"{'  ' * depth}- {cause.message} [{cause.kind}]"
+    for each in cause.underlying:
+        yield from _cause_lines(each, depth + 1)
 
 
-def _plain(answer: Answer) -> dict[str, Any]:
+def _answer_json(answer: Answer) -> dict[str, Any]:
     return {
         "resource": answer.resource,
         "node": answer.node or None,
         "question": answer.question,
         "state": answer.state,
-        "causes": [_plain_cause(cause) for cause in answer.causes],
+        "causes": [_cause_json(cause) for cause in answer.causes],
         "scores": {node: format_score(score) for node, score in sorted(answer.scores.items())},
         "proposals": [
             {
@@ -104,11 +111,11 @@ def _plain(answer: Answer) -> dict[str, Any]:
     }
 
 
-def _plain_cause(cause: Cause) -> dict[str, Any]:
+def _cause_json(cause: Cause) -> dict[str, Any]:
     return {
         "kind": cause.kind,
-        "sentence": cause.sentence,
+        "message": cause.message,
         "elements": list(cause.elements),
         "node": cause.node or None,
-        "because": [_plain_cause(each) for each in cause.because],
+        "underlying": [_cause_json(each) for each in cause.underlying],
     }

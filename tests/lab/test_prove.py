@@ -119,7 +119,7 @@ def await_changed(lab: Lab, before: dict[tuple[str, str], str], wanted: set[tupl
 def restarted(result: Result) -> set[tuple[str, str]]:
     """The instances that the first phases start anew, as the proof expects."""
     kinds = ("recover", "restart")
-    return {(action.resource, action.node) for action in result.course[0].actions if action.kind in kinds}
+    return {(action.resource, action.node) for action in result.phases[0].actions if action.kind in kinds}
 
 
 def proven(lab: Lab, *events: Event) -> Result:
@@ -154,7 +154,7 @@ def test_a_lost_node(lab: Lab) -> None:
     assert result.fenced == ("n2",)
     # It is fencing that gives it its power back.
     lab.wait_healthy(180)
-    await_places(lab, result.back)
+    await_places(lab, result.recovered)
     now = processes(lab)
     assert {key[1] for key in before if now[key] != before[key]} == {"n2"}
 
@@ -162,7 +162,7 @@ def test_a_lost_node(lab: Lab) -> None:
 @pytest.mark.timeout(500)
 def test_two_lost_nodes_leave_what_was_said(lab: Lab) -> None:
     result = proven(lab, NodeLoss(("n2", "n3")))
-    assert result.verdict == "remains"
+    assert result.verdict == "no quorum"
     try:
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lab.power_off, ("n2", "n3")))
@@ -172,7 +172,7 @@ def test_two_lost_nodes_leave_what_was_said(lab: Lab) -> None:
         for node in ("n2", "n3"):
             lab.power_on(node)
         lab.wait_healthy(240)
-    await_places(lab, result.back)
+    await_places(lab, result.recovered)
 
 
 @pytest.mark.timeout(300)
@@ -196,7 +196,7 @@ def test_worse_a_ban_that_was_left(lab: Lab, load: Callable[[etree._Element], No
         etree.SubElement(constraints, "rsc_location", ban)
     result = predict_event(root, [Failure("proof", "n3", 2000)])
     assert [breach.message for breach in result.violations if breach.invariant == "active"] == [
-        "proof has 0 active; 1 promised"
+        "proof has 0 active; 1 required"
     ]
     load(root)
     await_places(lab, {**result.active, "proof": ("n3",)})
@@ -236,7 +236,7 @@ def test_worse_a_monitor_that_fences(lab: Lab, load: Callable[[etree._Element], 
     kill_service(lab, "keystone", "n1")
     await_offline(lab, "n1")
     lab.wait_healthy(180)
-    await_places(lab, result.back)
+    await_places(lab, result.recovered)
 
 
 def add(root: etree._Element, xml: str) -> None:

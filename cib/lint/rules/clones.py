@@ -10,7 +10,7 @@ from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.lint.repair import SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
 from quorate.cib.lint.rules.operations import ADDRESSES
-from quorate.cib.query.constraints import JOINT, kind_of
+from quorate.cib.query.constraints import JUNCTION, kind_of
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Container, container_option
 from quorate.cib.query.values import boolean, number
@@ -35,7 +35,7 @@ def clone_order_without_interleave(subject: Subject) -> Iterator[Hit]:
     reported = set()
     joints: dict[str, list[str]] = {}
     for edge in facts.orders:
-        if edge.then.startswith(JOINT):
+        if edge.then.startswith(JUNCTION):
             joints.setdefault(edge.then, []).append(edge.first)
     for edge in facts.orders:
         # An order that is only for start is not looked at when the other stops; Optional restarts nobody.

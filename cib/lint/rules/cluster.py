@@ -222,13 +222,13 @@ def stickiness_zero(subject: Subject) -> Iterator[Hit]:
     if len(facts.members) < 2:
         return
     for primitive in facts.services:
-        if primitive.containers and facts.container_by_id[primitive.top].kind != "group":
+        if primitive.containers and facts.container_by_id[primitive.top_level_id].kind != "group":
             continue
         if primitive.containers and facts.container_by_id[primitive.containers[0]].members[0] != primitive.id:
             continue
         pair = primitive.meta.get("resource-stickiness") or facts.properties.get("default-resource-stickiness")
         if pair is None or (score(pair.value) == 0 and not pair.conditional):
-            yield Hit(primitive.element, f"{primitive.top} has no stickiness")
+            yield Hit(primitive.element, f"{primitive.top_level_id} has no stickiness")
 
 
 @rule(

@@ -12,7 +12,7 @@ from quorate.cib.lint.graph import cycles, longest
 from quorate.cib.lint.repair import Remove
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
 from quorate.cib.query.cluster import CibView
-from quorate.cib.query.constraints import JOINT, Edge, kind_of, referenced_resources
+from quorate.cib.query.constraints import JUNCTION, Edge, kind_of, referenced_resources
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import INFINITY, boolean, format_score, score
 from quorate.cib.yaml_source import suggest
@@ -265,7 +265,7 @@ def order_cycle(subject: Subject) -> Iterator[Hit]:
         made[first, then] = edge
     for part in cycles(edges):
         inside = set(part)
-        names = [name for name, _ in part if not name.startswith(JOINT)]
+        names = [name for name, _ in part if not name.startswith(JUNCTION)]
         edge = next(made[first, then] for first in part for then in edges[first] if then in inside)
         yield Hit(edge.element, f"circle: {' -> '.join(dict.fromkeys(names))} -> {names[0]}")
 
@@ -286,7 +286,7 @@ def colocation_cycle(subject: Subject) -> Iterator[Hit]:
             made[edge.first, edge.then] = edge
     for part in cycles(edges):
         inside = set(part)
-        names = [name for name in part if not name.startswith(JOINT)]
+        names = [name for name in part if not name.startswith(JUNCTION)]
         edge = next(made[first, then] for first in part for then in edges[first] if then in inside)
         yield Hit(edge.element, f"circle: {' with '.join(names)} with {names[0]}")
 
@@ -369,8 +369,8 @@ def colocation_chain(subject: Subject) -> Iterator[Hit]:
             led.add(edge.then)
     known: dict[str, list[str]] = {}
     for start in list(edges):
-        chain = [name for name in longest(edges, start, known) if not name.startswith(JOINT)]
-        if start not in led and len(chain) > 3 and not start.startswith(JOINT):
+        chain = [name for name in longest(edges, start, known) if not name.startswith(JUNCTION)]
+        if start not in led and len(chain) > 3 and not start.startswith(JUNCTION):
             shown = " with ".join(chain[:6]) + (" ..." if len(chain) > 6 else "")
             yield Hit(element[start], f"a failure of {chain[-1]} stops {len(chain) - 1} others: {shown}")
 
@@ -408,7 +408,9 @@ def constraint_on_group_member(subject: Subject) -> Iterator[Hit]:
         for name, element in referenced_resources(constraint):
             primitive = facts.by_id.get(name)
             if primitive is not None and primitive.containers and facts.clone_of(name) is None:
-                yield Hit(element, f"{constraint.get('id')} names {name}, which is in the group {primitive.top}")
+                yield Hit(
+                    element, f"{constraint.get('id')} names {name}, which is in the group {primitive.top_level_id}"
+                )
 
 
 @rule(

@@ -96,7 +96,7 @@ def id_bad(subject: Subject) -> Iterator[Hit]:
 def reference_dangling(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
     for element in facts.configuration.iter(etree.Element):
-        if element.get("id-ref") is not None and facts.references.follow(element) is None:
+        if element.get("id-ref") is not None and facts.resolver.follow(element) is element:
             yield Hit(element, f"there is no <{element.tag!s}> {element.get('id-ref')}")
 
 

@@ -129,7 +129,7 @@ def monitor_off(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.primitives:
         if any(each.recurring for each in primitive.operations):
             continue
-        for operation in primitive.operation("monitor"):
+        for operation in primitive.operations_named("monitor"):
             if not operation.enabled:
                 yield Hit(operation.element, f"{primitive.id}: the monitor is disabled")
             elif operation.interval == 0:
@@ -146,7 +146,7 @@ def monitor_off(subject: Subject) -> Iterator[Hit]:
 )
 def monitor_too_often(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.primitives:
-        for operation in primitive.operation("monitor"):
+        for operation in primitive.operations_named("monitor"):
             if operation.recurring and operation.interval and operation.interval < 2000:
                 yield Hit(operation.element, f"{primitive.id}: a monitor every {canonical(operation.interval)}")
 
@@ -166,7 +166,7 @@ def monitor_lost_behind_others(subject: Subject) -> Iterator[Hit]:
         for promoted in (True, False):
             together = [
                 each
-                for each in primitive.operation("monitor")
+                for each in primitive.operations_named("monitor")
                 if each.recurring and role_of(each) != "stopped" and (role_of(each) == "promoted") == promoted
             ]
             total = sum(each.timeout for each in together)
@@ -217,7 +217,7 @@ def _short(primitive: Primitive, action: str, timeout: int, advised: int) -> str
 def timeout_zero(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.primitives:
         for operation in primitive.operations:
-            if operation.given_timeout == 0:
+            if operation.configured_timeout == 0:
                 yield Hit(operation.element, f"{primitive.id}: {operation.name} has timeout 0")
 
 
@@ -234,7 +234,7 @@ def on_fail_stop_ignored(subject: Subject) -> Iterator[Hit]:
         clone = subject.facts.clone_of(primitive.id)
         if clone is not None and not clone.unique and not clone.promotable:
             continue
-        for operation in primitive.operation("stop"):
+        for operation in primitive.operations_named("stop"):
             if operation.on_fail == "ignore":
                 yield Hit(operation.element, f"{primitive.id}: stop has on-fail=ignore")
 
@@ -313,7 +313,7 @@ def operation_unknown(subject: Subject) -> Iterator[Hit]:
     for primitive in subject.facts.primitives:
         metadata = subject.agents.find(primitive.standard, primitive.provider, primitive.type)
         for operation in primitive.operations:
-            if operation.name in STANDARD or primitive.fences:
+            if operation.name in STANDARD or primitive.is_fence_device:
                 continue
             # Where the agent is not known, only what looks like a slip.
             slip = difflib.get_close_matches(operation.name, STANDARD, n=1, cutoff=0.75)

@@ -10,7 +10,7 @@ from quorate.cib.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, WARNING, Hit, Subject, rule
 from quorate.cib.lint.rules.schema import OLD_PROPERTIES
 from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
-from quorate.cib.query.nvpairs import Pair, every_pair
+from quorate.cib.query.nvpairs import Pair
 from quorate.cib.query.values import boolean, score
 from quorate.cib.yaml_source import suggest
 
@@ -106,7 +106,7 @@ def _properties(subject: Subject) -> Iterator[tuple[str, Pair]]:
         for each in facts.configuration.iterfind("crm_config/cluster_property_set")
         if each is first or each.get("id") == "cib-bootstrap-options"
     ]
-    for pair in every_pair(sets, facts.references):
+    for pair in facts.resolver.pairs(sets):
         yield pair.name, pair
 
 
@@ -141,9 +141,9 @@ def _metas(subject: Subject) -> Iterator[tuple[str, Pair]]:
     facts = subject.facts
     for tag in ("primitive", "template", "group", "clone", "master", "bundle"):
         for element in facts.configuration.iter(tag):
-            for pair in every_pair(element.iterfind("meta_attributes"), facts.references):
+            for pair in facts.resolver.pairs(element.iterfind("meta_attributes")):
                 yield element.get("id", ""), pair
-    for pair in every_pair(facts.configuration.iterfind("rsc_defaults/meta_attributes"), facts.references):
+    for pair in facts.resolver.pairs(facts.configuration.iterfind("rsc_defaults/meta_attributes")):
         yield "rsc_defaults", pair
 
 
@@ -157,7 +157,7 @@ def _metas(subject: Subject) -> Iterator[tuple[str, Pair]]:
 def meta_among_parameters(subject: Subject) -> Iterator[Hit]:
     facts = subject.facts
     for container in facts.containers:
-        for pair in every_pair(container.element.iterfind("instance_attributes"), facts.references):
+        for pair in facts.resolver.pairs(container.element.iterfind("instance_attributes")):
             if pair.name in META:
                 yield Hit(pair.element, f"{container.id}: {pair.name} is a meta attribute")
     for primitive in facts.services:

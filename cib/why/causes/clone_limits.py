@@ -1,4 +1,4 @@
-"""Causes that are numbers of instances: too many, or no more allowed."""
+"""Causes related to the number of instances, and to bundles."""
 
 from __future__ import annotations
 
@@ -9,78 +9,83 @@ from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.situation import Resource, Situation
 
 
-def multiply_active(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    if r.clone is not None or any(each.tag == "bundle" for each in r.chain):
+def multiply_active(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """A resource that is not cloned is active on several nodes."""
+    if resource.clone or resource.bundle:
         return
-    where = s.where(r.id)
-    if len(where) > 1:
-        found = s.facts.meta(r.id, "multiple-active")
-        word = found.value if found else "stop_start"
+    nodes = situation.where(resource.id)
+    if len(nodes) > 1:
+        setting = situation.cib.meta(resource.id, "multiple-active")
+        policy = setting.value if setting else "stop_start"
         yield Cause(
             "multiply active",
-            f"{r.id} is active on {' and '.join(where)} at once, which it must not be: multiple-active={word}",
-            (found.id if found else r.id,),
+            f"{resource.id} is multiply active, on {' and '.join(nodes)} (multiple-active={policy})",
+            (setting.id if setting else resource.id,),
         )
 
 
-def bundled(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """It runs inside the containers of a bundle, never on the node itself."""
-    bundle = next((each.get("id", "") for each in r.chain if each.tag == "bundle"), "")
-    state = s.node(node)
+def bundled(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """A bundled primitive runs on bundle nodes, not on their hosts."""
+    bundle = resource.bundle
+    state = situation.node(node)
     if bundle and state is not None and not state.guest:
-        where = ", ".join(s.where(r.id)) or "none runs"
-        text = f"{r.id} is in the bundle {bundle}: it runs in its containers ({where}), not on {node} itself"
+        nodes = ", ".join(situation.where(resource.id)) or "none is running"
+        text = f"{resource.id} runs in the containers of bundle {bundle} ({nodes}), not directly on {node}"
         yield Cause("bundle", text, (bundle,), node)
 
 
-def clone_limit(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """All instances that the clone may have run already."""
-    if r.clone is None:
+def clone_limit(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The clone has reached clone-max."""
+    if resource.clone is None:
         return
-    clone = r.clone.get("id", "")
-    found = s.facts.own_meta(clone, "clone-max")
-    if found is None or not found.value.isdecimal():
+    clone = resource.clone
+    setting = situation.cib.meta(clone, "clone-max")
+    if setting is None or not setting.value.isdecimal():
         return
-    most = int(found.value)
-    running = [each for each in s.active(r.id) if not each.orphaned]
+    clone_max = int(setting.value)
+    running = [each for each in situation.active(resource.id) if not each.orphaned]
     if node in {each.node for each in running}:
         return
-    if most == 0:
-        sentence = f"clone-max=0 of {clone} ({found.id}) allows no instance at all"
-    elif len(running) >= most or sum(s.then.where(r.id).count(each) for each in s.then.where(r.id)) >= most:
-        where = ", ".join(sorted({each.node for each in running}) or s.then.where(r.id))
-        sentence = f"clone-max={most} of {clone} ({found.id}): the {most} that it may have run on {where}"
+    if clone_max == 0:
+        message = f"clone-max=0 on {clone} ({setting.id}) allows no instances"
+    elif len(running) >= clone_max or len(situation.planned.where(resource.id)) >= clone_max:
+        nodes = ", ".join(sorted({each.node for each in running}) or situation.planned.where(resource.id))
+        message = f"{clone} has reached clone-max={clone_max} ({setting.id}), with instances on {nodes}"
     else:
         return
     yield Cause(
         "clone-max",
-        sentence,
-        (found.id,),
-        changes=(set_max(clone, "clone-max", max(most + 1, len(s.now.online) if node else most + 1)),),
+        message,
+        (setting.id,),
+        changes=(
+            _raise_limit(
+                clone, "clone-max", max(clone_max + 1, len(situation.current.online) if node else clone_max + 1)
+            ),
+        ),
     )
 
 
-def set_max(clone: str, name: str, value: int) -> Change:
+def _raise_limit(clone: str, name: str, value: int) -> Change:
     return changes.set_meta(clone, name, str(value), f"raise {name} of {clone} to {value}")
 
 
-def clone_node_limit(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """More instances are wanted than the nodes may hold."""
-    if r.clone is None:
+def clone_node_limit(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The online nodes cannot host clone-max instances because of clone-node-max."""
+    if resource.clone is None:
         return
-    clone = r.clone.get("id", "")
-    most, each = s.facts.own_meta(clone, "clone-max"), s.facts.own_meta(clone, "clone-node-max")
-    if most is None or not most.value.isdecimal():
+    clone = resource.clone
+    clone_max, node_max = situation.cib.meta(clone, "clone-max"), situation.cib.meta(clone, "clone-node-max")
+    if clone_max is None or not clone_max.value.isdecimal():
         return
-    per_node = int(each.value) if each and each.value.isdecimal() else 1
-    online = [one.name for one in s.now.nodes if one.online]
-    have = len([one for one in s.active(r.id) if one.node == node or not node])
-    room = per_node * (1 if node else len(online))
-    if int(most.value) > per_node * len(online) and have >= room:
+    per_node = int(node_max.value) if node_max and node_max.value.isdecimal() else 1
+    online = [each.name for each in situation.current.nodes if each.online]
+    active = len([each for each in situation.active(resource.id) if each.node == node or not node])
+    capacity = per_node * (1 if node else len(online))
+    if int(clone_max.value) > per_node * len(online) and active >= capacity:
         yield Cause(
             "clone-node-max",
-            f"clone-node-max={per_node} of {clone}{f' ({each.id})' if each else ', by default'}: {len(online)} nodes "
-            f"hold at most {per_node * len(online)} of the {most.value} instances that clone-max asks for",
-            (each.id if each else clone,),
-            changes=(set_max(clone, "clone-node-max", -(-int(most.value) // max(1, len(online)))),),
+            f"clone-node-max={per_node} on {clone} ({node_max.id if node_max else 'default'}): {len(online)} nodes "
+            f"can host only {per_node * len(online)} of the {clone_max.value} instances allowed by clone-max",
+            (node_max.id if node_max else clone,),
+            changes=(_raise_limit(clone, "clone-node-max", -(-int(clone_max.value) // max(1, len(online)))),),
         )

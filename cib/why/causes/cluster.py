@@ -1,197 +1,190 @@
-"""Causes that hold for the whole cluster, or for a resource wherever it would run."""
+"""Causes that prevent a resource from running on any node."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from shlex import quote
 
+from quorate.cib.query.nvpairs import Pair
+from quorate.cib.query.placement import inactive_date_rules, required_tickets
+from quorate.cib.query.status import recorded_resources, ticket_has_flag
 from quorate.cib.query.values import boolean
 from quorate.cib.why import changes
-from quorate.cib.why.cause import Cause, Change
-from quorate.cib.why.constraints import expired, ticket_state, tickets
-from quorate.cib.why.facts import Value
-from quorate.cib.why.failures import recorded
+from quorate.cib.why.cause import Cause
 from quorate.cib.why.situation import Resource, Situation
 
-_STOPS = {
-    "stop": "stops everything",
-    "freeze": "starts nothing new",
-    "demote": "demotes, and stops everything else",
-    "suicide": "has its nodes fence themselves",
+_POLICY_EFFECTS = {
+    "stop": "stops all resources",
+    "freeze": "prevents new starts",
+    "demote": "demotes promotable resources and stops all others",
+    "suicide": "fences all nodes in the partition",
 }
 
 
-def no_quorum(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
+def no_quorum(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """The partition has no quorum."""
-    policy = s.facts.option("no-quorum-policy")
-    word = policy.value if policy else "stop"
-    if s.now.quorum or word == "ignore":
+    setting = situation.cib.properties.get("no-quorum-policy")
+    policy = situation.cib.no_quorum_policy
+    if situation.current.quorum or policy == "ignore":
         return
-    away = [each.name for each in s.now.nodes if not each.online and each.kind == "member" and not each.guest]
+    offline = [
+        each.name for each in situation.current.nodes if not each.online and each.kind == "member" and not each.guest
+    ]
     yield Cause(
         "no quorum",
-        f"the cluster has no quorum, and no-quorum-policy={word} then {_STOPS.get(word, 'runs nothing')}"
-        + (f"; missing: {', '.join(away)}" if away else ""),
-        (policy.id,) if policy else ("have-quorum",),
-        changes=tuple(changes.join(each, held=True) for each in away[:1]),
+        f"the cluster has no quorum, and no-quorum-policy={policy} {_POLICY_EFFECTS.get(policy, 'prevents starts')}"
+        + (f"; offline nodes: {', '.join(offline)}" if offline else ""),
+        (setting.id,) if setting else ("have-quorum",),
+        changes=tuple(changes.join(each, restores_quorum=True) for each in offline[:1]),
     )
 
 
-def maintenance_mode(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    found = s.facts.option("maintenance-mode")
-    if found and found.true:
+def maintenance_mode(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The cluster is in maintenance mode."""
+    setting = situation.cib.properties.get("maintenance-mode")
+    if setting and setting.is_true:
         yield Cause(
             "maintenance mode",
-            f"the whole cluster is in maintenance mode ({found.id}): Pacemaker starts and stops nothing",
-            (found.id,),
-            changes=(changes.set_property("maintenance-mode", "false", "end the maintenance mode"),),
+            f"the cluster is in maintenance mode ({setting.id}): Pacemaker does not start or stop resources",
+            (setting.id,),
+            changes=(changes.set_property("maintenance-mode", "false", "take the cluster out of maintenance mode"),),
         )
 
 
-def stop_all(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    found = s.facts.option("stop-all-resources")
-    if found and found.true:
+def stop_all(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The stop-all-resources property is set."""
+    setting = situation.cib.properties.get("stop-all-resources")
+    if setting and setting.is_true:
         yield Cause(
             "stop-all-resources",
-            f"stop-all-resources is set ({found.id}): every resource is kept stopped",
-            (found.id,),
+            f"stop-all-resources is set ({setting.id}): every resource is kept stopped",
+            (setting.id,),
             changes=(changes.set_property("stop-all-resources", "false", "let resources run again"),),
         )
 
 
-def no_fencing_device(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """Fencing is asked for, and there is nothing to do it with: Pacemaker starts nothing."""
-    watchdog = s.facts.option("stonith-watchdog-timeout")
-    if not s.fencing or (watchdog and watchdog.value not in ("", "0")):
+def no_fencing_device(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """Fencing is enabled, but there is neither a fencing device nor a watchdog."""
+    if not situation.cib.fencing_enabled or situation.cib.has_fencing_method:
         return
-    if any(
-        s.facts.agent(id).startswith("stonith:") for id, each in s.facts.resources.items() if each.tag == "primitive"
-    ):
-        return
-    found = s.facts.option("stonith-enabled")
+    setting = situation.cib.properties.get("stonith-enabled")
     yield Cause(
         "no fencing device",
-        "fencing is on (stonith-enabled) and no fencing device is configured: Pacemaker starts nothing then",
-        (found.id if found else "stonith-enabled",),
+        "stonith-enabled is true but no fencing device is configured, so Pacemaker does not start resources",
+        (setting.id if setting else "stonith-enabled",),
         changes=(
-            changes.set_property("stonith-enabled", "false", "configure a fencing device; or, unsafe, do without"),
+            changes.set_property("stonith-enabled", "false", "configure a fencing device, or disable fencing (unsafe)"),
         ),
     )
 
 
-def fencing_pending(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """An unclean node may still run it: first it must be fenced."""
-    unclean = {each.name for each in s.now.nodes if each.unclean}
-    runs = set(s.where(r.id)) - unclean
-    for each in s.now.nodes:
-        if each.unclean and each.name != node and s.fencing and not runs:
-            held = "; without quorum nobody fences it" if not s.now.quorum else ""
+def fencing_pending(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The resource may still be active on an unclean node."""
+    unclean = {each.name for each in situation.current.nodes if each.unclean}
+    clean_nodes = set(situation.where(resource.id)) - unclean
+    for each in situation.current.nodes:
+        if each.unclean and each.name != node and situation.cib.fencing_enabled and not clean_nodes:
+            note = "; fencing requires quorum" if not situation.current.quorum else ""
             yield Cause(
                 "fencing pending",
-                f"{each.name} is unclean: what it runs is not known, and nothing that may run there starts elsewhere "
-                f"before it is fenced{held}",
+                f"{each.name} is unclean: resources that may be active on it cannot be recovered "
+                f"until it is fenced{note}",
                 (each.name,),
                 each.name,
                 (changes.confirm(each.name),),
             )
 
 
-def orphan(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    if r.id not in s.facts.resources:
-        where = sorted({at for name, at in recorded(s.facts) if name == r.id})
+def orphan(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The resource has operation history but no configuration."""
+    if resource.id not in situation.cib.resources:
+        nodes = sorted({host for name, host in recorded_resources(situation.cib) if name == resource.id})
         yield Cause(
             "orphan",
-            f"{r.id} is not in the configuration (any more): only the status of {', '.join(where)} knows it",
-            (r.id,),
-            changes=(changes.cleanup(r.id),),
+            f"{resource.id} is an orphan: it is not configured, but has operation history on {', '.join(nodes)}",
+            (resource.id,),
+            changes=(changes.cleanup(resource.id),),
         )
 
 
-def target_role(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    found = s.facts.meta(r.id, "target-role")
-    if found and found.value.lower() == "stopped":
-        holder = changes.held_by(found, s.facts, r.id)
+def target_role(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The resource is disabled."""
+    setting = situation.cib.meta(resource.id, "target-role")
+    if setting and setting.value.lower() == "stopped":
+        target = _change_target(situation, resource, setting)
         yield Cause(
             "target-role",
-            f"target-role=Stopped{_given(found, r)} ({found.id}): somebody wants it stopped",
-            (found.id,),
-            changes=(changes.start(holder),),
+            f"the resource is disabled: target-role=Stopped on {setting.owner} ({setting.id})",
+            (setting.id,),
+            changes=(changes.start(target),),
         )
 
 
-def unmanaged(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    found = s.facts.meta(r.id, "is-managed")
-    if found and boolean(found.value) is False:
+def unmanaged(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The resource is unmanaged."""
+    setting = situation.cib.meta(resource.id, "is-managed")
+    if setting and boolean(setting.value) is False:
         yield Cause(
             "unmanaged",
-            f"is-managed=false{_given(found, r)} ({found.id}): Pacemaker neither starts nor stops it",
-            (found.id,),
-            changes=(changes.manage(changes.held_by(found, s.facts, r.id)),),
+            f"is-managed=false on {setting.owner} ({setting.id}): Pacemaker does not start or stop the resource",
+            (setting.id,),
+            changes=(changes.manage(_change_target(situation, resource, setting)),),
         )
 
 
-def maintenance(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    found = s.facts.meta(r.id, "maintenance")
-    if found and found.true:
+def maintenance(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The resource is in maintenance mode."""
+    setting = situation.cib.meta(resource.id, "maintenance")
+    if setting and setting.is_true:
         yield Cause(
             "resource maintenance",
-            f"maintenance=true{_given(found, r)} ({found.id}): Pacemaker neither watches, starts nor stops it",
-            (found.id,),
-            changes=(changes.unmaintain(changes.held_by(found, s.facts, r.id)),),
+            f"maintenance=true on {setting.owner} ({setting.id}): the resource is not monitored, started or stopped",
+            (setting.id,),
+            changes=(changes.end_maintenance(_change_target(situation, resource, setting)),),
         )
 
 
-def ticket(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    for constraint, name in tickets(s.facts, r.id):
-        state = ticket_state(s.facts, name)
-        granted = state.get("granted", "false").lower() in ("true", "1", "yes")
-        waits = state.get("standby", "false").lower() in ("true", "1", "yes")
-        if not granted:
+def ticket(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """A required ticket is not granted or is in standby."""
+    for constraint, name in required_tickets(situation.cib, resource.id):
+        if not ticket_has_flag(situation.cib, name, "granted"):
             yield Cause(
                 "ticket",
-                f"the ticket {name}, which {constraint} demands, is not granted to this site",
+                f"ticket {name}, required by {constraint}, is not granted to this site",
                 (constraint,),
                 changes=(changes.grant(name), changes.delete_constraint(constraint)),
             )
-        elif waits:
+        elif ticket_has_flag(situation.cib, name, "standby"):
             yield Cause(
                 "ticket standby",
-                f"the ticket {name}, which {constraint} demands, is in standby",
+                f"ticket {name}, required by {constraint}, is in standby",
                 (constraint,),
-                changes=(_activate(name),),
+                changes=(changes.activate(name),),
             )
 
 
-def _activate(name: str) -> Change:
-    from quorate.cib.scheduler.runner import Injection
-
-    command = f"crm_ticket --ticket {quote(name)} --activate"
-    return Change(
-        f"activate the ticket {name}", command, command, lambda root: None, (Injection("--ticket-activate", name),)
-    )
-
-
-def expired_rule(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    for constraint, rule in expired(s.facts, r.id):
+def expired_rule(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """A date-based location rule is not in effect."""
+    for constraint, rule in inactive_date_rules(situation.cib, resource.id, situation.time):
         yield Cause(
-            "rule out of date",
-            f"the rule {rule} of {constraint} does not hold at {s.moment}: its time is over or has not come",
+            "rule not in effect",
+            f"rule {rule} of {constraint} has expired or is not yet in effect at {situation.timestamp}",
             (constraint, rule),
         )
 
 
-def planned(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """It will, as soon as what is planned is done."""
-    now, then = s.where(r.id), s.then.where(r.id)
-    coming = [each for each in then if each not in now and node in ("", each)]
-    if not coming:
+def planned(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The pending transition starts the resource."""
+    now, then = situation.where(resource.id), situation.planned.where(resource.id)
+    starting = [each for each in then if each not in now and node in ("", each)]
+    if not starting:
         return
-    first = [f"fence {each}" for each in sorted(s.then.fenced)]
-    ahead = f" (after: {', '.join(first)})" if first else ""
-    yield Cause("planned", f"the scheduler is about to start {r.id} on {', '.join(coming)}{ahead}", (r.id,), node)
+    fencing = [f"fence {each}" for each in sorted(situation.planned.fenced)]
+    note = f" (after: {', '.join(fencing)})" if fencing else ""
+    yield Cause(
+        "planned", f"the scheduler is about to start {resource.id} on {', '.join(starting)}{note}", (resource.id,), node
+    )
 
 
-def _given(found: Value, r: Resource) -> str:
-    if found.holds == r.id:
-        return f" of {r.id}"
-    return f" of the {'defaults of all resources' if found.holds == 'rsc_defaults' else found.holds}"
+def _change_target(situation: Situation, resource: Resource, setting: Pair) -> str:
+    """Return the resource on which to override *setting*. Changing a default or template would affect others."""
+    return setting.owner if setting.owner in situation.cib.resources else resource.owner

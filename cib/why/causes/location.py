@@ -1,111 +1,111 @@
-"""Causes that are location constraints: bans, rules, preferences, who may run where at all."""
+"""Causes that result from location constraints and allocation scores."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.cib.query.placement import Preference, all_colocations, locations_of
 from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause, Change
-from quorate.cib.why.constraints import Preference, locations, preferences, together
 from quorate.cib.why.situation import Resource, Situation
 
 
-def banned(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """A constraint forbids the node."""
-    for each in preferences(s.facts, r.id, node):
+def banned(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """A location constraint gives the node a score of -INFINITY."""
+    for each in situation.preferences(resource.id, node):
         if each.score > -INFINITY:
             continue
-        left = each.id.startswith("cli-ban-")
-        by = f"its rule {each.rule} holds there" if each.rule else "it names the node"
-        kind = "ban" if left else "location rule" if each.rule else "location"
-        what = "is banned from" if left else "must never run on"
+        from_cli = each.id.startswith("cli-ban-")
+        via = f" through rule {each.rule}" if each.rule else ""
+        kind = "ban" if from_cli else "location rule" if each.rule else "location"
         yield Cause(
             kind,
-            f"{r.id} {what} {node}: {each.id} gives -INFINITY, {by}",
+            f"{resource.id} is banned from {node}: {each.id} assigns -INFINITY{via}",
             (each.id, each.rule) if each.rule else (each.id,),
             node,
-            (_away(each, r, node),),
+            (_remove_preference(each, resource, node),),
         )
 
 
-def _away(each: Preference, r: Resource, node: str) -> Change:
+def _remove_preference(each: Preference, resource: Resource, node: str) -> Change:
     if each.id.startswith(("cli-ban-", "cli-prefer-")):
-        return changes.clear(each.id, r.owner, node)
+        return changes.clear(each.id, resource.owner, node)
     return changes.delete_constraint(each.id)
 
 
-def opted_out(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """In an asymmetric cluster a resource runs only where a constraint lets it."""
-    found = s.facts.option("symmetric-cluster")
-    if found is None or found.true:
+def not_opted_in(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """In an opt-in cluster, no location constraint enables the node."""
+    found = situation.cib.properties.get("symmetric-cluster")
+    if found is None or found.is_true:
         return
-    if not any(True for _ in preferences(s.facts, r.id, node)):
+    if not any(True for _ in situation.preferences(resource.id, node)):
         yield Cause(
             "symmetric-cluster",
-            f"symmetric-cluster=false ({found.id}), and no location constraint lets {r.id} run on {node}",
+            f"symmetric-cluster=false ({found.id}), and no location constraint lets {resource.id} run on {node}",
             (found.id,),
             node,
-            (changes.allow(r.owner, node),),
+            (changes.allow(resource.owner, node),),
         )
 
 
-def undiscovered(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """Exclusive discovery names other nodes only."""
-    exclusive = [each for each in locations(s.facts, r.id) if each.get("resource-discovery") == "exclusive"]
-    if exclusive and not any(each.discovery == "exclusive" for each in preferences(s.facts, r.id, node)):
-        ids = [each.get("id", "") for each in exclusive]
+def exclusive_discovery(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """resource-discovery=exclusive restricts the resource to other nodes."""
+    exclusive = [each for each in locations_of(situation.cib, resource.id) if each.discovery == "exclusive"]
+    if exclusive and not any(each.discovery == "exclusive" for each in situation.preferences(resource.id, node)):
+        ids = [each.id for each in exclusive]
         yield Cause(
             "resource-discovery",
-            f"{', '.join(ids)} {'has' if len(ids) == 1 else 'have'} resource-discovery=exclusive and "
-            f"{'does' if len(ids) == 1 else 'do'} not name {node}: {r.id} is looked for and run elsewhere only",
+            f"resource-discovery=exclusive ({', '.join(ids)}) restricts {resource.id} to nodes other than {node}",
             tuple(ids),
             node,
             tuple(changes.delete_constraint(id) for id in ids),
         )
 
 
-def outscored(s: Situation, r: Resource, node: str) -> Iterator[Cause]:
-    """It may run there, and another node has the higher score."""
-    scores = s.scores(r.id)
-    where = [each for each in s.then.where(r.id) if each != node]
-    if r.clone is not None or not where or node not in scores or scores[node] <= -INFINITY:
+def outscored(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The node is allowed, but the scheduler prefers another one."""
+    scores = situation.scores(resource.id)
+    nodes = [each for each in situation.planned.where(resource.id) if each != node]
+    if resource.clone is not None or not nodes or node not in scores or scores[node] <= -INFINITY:
         return
-    best = where[0]
-    if best not in scores or node in s.then.where(r.id):
+    best = nodes[0]
+    if best not in scores or node in situation.planned.where(resource.id):
         return
-    here, there = _points(s, r, node), _points(s, r, best)
+    node_parts, best_parts = _score_parts(situation, resource, node), _score_parts(situation, resource, best)
     if scores[best] > scores[node]:
-        text = (
-            f"{best} has the higher score, {format_score(scores[best])} against {format_score(scores[node])} of {node}"
-        )
+        text = f"{best} has a higher score ({format_score(scores[best])}) than {node} ({format_score(scores[node])})"
     else:
         text = f"{best} and {node} have the same score ({format_score(scores[node])}), and {best} was chosen"
-    details = [f"{name}: {', '.join(found)}" for name, found in ((best, there), (node, here)) if found]
-    elements = [each.id for name in (best, node) for each in preferences(s.facts, r.id, name)]
-    stuck = s.facts.meta(r.id, "resource-stickiness")
-    if stuck and best in s.where(r.id):
-        elements.append(stuck.id)
+    details = [f"{name}: {', '.join(found)}" for name, found in ((best, best_parts), (node, node_parts)) if found]
+    elements = [each.id for name in (best, node) for each in situation.preferences(resource.id, name)]
+    stickiness = situation.cib.meta(resource.id, "resource-stickiness")
+    if stickiness and best in situation.where(resource.id):
+        elements.append(stickiness.id)
     yield Cause(
         "lower score",
         text + (f" ({'; '.join(details)})" if details else ""),
-        tuple(dict.fromkeys(elements)) or (r.id,),
+        tuple(dict.fromkeys(elements)) or (resource.id,),
         node,
         (
-            *(_away(each, r, best) for each in preferences(s.facts, r.id, best) if each.score > 0),
-            changes.move(r.owner, node),
+            *(
+                _remove_preference(each, resource, best)
+                for each in situation.preferences(resource.id, best)
+                if each.score > 0
+            ),
+            changes.move(resource.owner, node),
         ),
     )
 
 
-def _points(s: Situation, r: Resource, node: str) -> list[str]:
-    """What makes up the score of a node, as far as constraints and stickiness do."""
-    found = [f"{each.id} {format_score(each.score)}" for each in preferences(s.facts, r.id, node) if each.score]
-    stuck = s.facts.meta(r.id, "resource-stickiness")
-    if node in s.where(r.id) and stuck and stuck.value != "0":
-        found.append(f"stickiness {stuck.value} ({stuck.id})")
-    names = set(s.facts.names(r.id))
-    for each in together(s.facts):
-        if each.rsc in names and node in s.where(each.other) and each.score and not each.group:
+def _score_parts(situation: Situation, resource: Resource, node: str) -> list[str]:
+    """Describe how constraints and stickiness contribute to the score of *node*."""
+    found = [f"{each.id} {format_score(each.score)}" for each in situation.preferences(resource.id, node) if each.score]
+    stickiness = situation.cib.meta(resource.id, "resource-stickiness")
+    if node in situation.where(resource.id) and stickiness and stickiness.value != "0":
+        found.append(f"stickiness {stickiness.value} ({stickiness.id})")
+    names = situation.cib.constraint_names(resource.id)
+    for each in all_colocations(situation.cib):
+        if each.dependent in names and node in situation.where(each.primary) and each.score and not each.group:
             found.append(f"{each.id} {format_score(each.score)}")
     return found

@@ -1,17 +1,19 @@
-"""Every cause that is known, as two lists: those of a resource wherever it is, and those of one node."""
+"""List the cause finders in reporting order, and run them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 from quorate.cib.why.cause import Cause
-from quorate.cib.why.causes import clone_limits, cluster, failures, location, relations
-from quorate.cib.why.causes import node as of_node
+from quorate.cib.why.causes import clone_limits, cluster, failures, location, node_state, relations
 from quorate.cib.why.situation import Resource, Situation
 
-Finds = Callable[[Situation, Resource, str], Iterator[Cause]]
+Finder = Callable[[Situation, Resource, str], Iterator[Cause]]
 
-OF_RESOURCE: tuple[Finds, ...] = (
+_MAX_DEPENDENCY_DEPTH = 3
+
+RESOURCE_FINDERS: tuple[Finder, ...] = (
     cluster.orphan,
     cluster.no_quorum,
     cluster.no_fencing_device,
@@ -27,56 +29,78 @@ OF_RESOURCE: tuple[Finds, ...] = (
     clone_limits.multiply_active,
     clone_limits.clone_limit,
     clone_limits.clone_node_limit,
-    relations.with_idle,
-    relations.after_idle,
+    relations.colocated_with_stopped,
+    relations.ordered_after_stopped,
     cluster.fencing_pending,
     cluster.expired_rule,
 )
-OF_NODE: tuple[Finds, ...] = (
-    of_node.unclean,
-    of_node.offline,
-    of_node.standby,
-    of_node.node_maintenance,
+NODE_FINDERS: tuple[Finder, ...] = (
+    node_state.unclean,
+    node_state.offline,
+    node_state.standby,
+    node_state.node_maintenance,
     failures.fail_count,
     failures.not_installed,
     failures.hard_error,
     failures.on_fail,
     location.banned,
-    location.opted_out,
-    location.undiscovered,
-    of_node.health,
-    of_node.utilization,
-    relations.with_elsewhere,
-    relations.apart,
+    location.not_opted_in,
+    location.exclusive_discovery,
+    node_state.health,
+    node_state.utilization,
+    relations.colocated_elsewhere,
+    relations.anti_colocated,
     location.outscored,
 )
-CAUSES: tuple[Finds, ...] = (*OF_RESOURCE, *OF_NODE, cluster.planned)
-"""All of them. A cause may be of several kinds (``ban``, ``location``, ``location rule``)."""
+FINDERS: tuple[Finder, ...] = (*RESOURCE_FINDERS, *NODE_FINDERS, cluster.planned)
+"""All finders. One finder may yield several kinds of cause, such as ``ban`` and ``location rule``."""
 
 
-def resource_causes(s: Situation, r: Resource, node: str) -> tuple[Cause, ...]:
-    """Why *r* does not run (on *node*, if one is given), its nodes' own causes included: of all nodes without one.
+def resource_causes(situation: Situation, resource: Resource, node: str) -> tuple[Cause, ...]:
+    """Return why *resource* is not running on *node*, or anywhere if *node* is empty.
 
-    A node's causes count only where every node has some: else *r* could run on the others.
+    Without a node, node-specific causes are included only if they exclude every node.
     """
-    found = [cause for finds in OF_RESOURCE for cause in finds(s, r, node)]
+    found = _find(RESOURCE_FINDERS, situation, resource, node)
     if node:
-        return _once([*found, *node_causes(s, r, node)])
-    per_node = [node_causes(s, r, each.name) for each in s.now.nodes if _candidate(s, each.name)]
+        return _deduplicate([*found, *node_causes(situation, resource, node)])
+    per_node = [
+        node_causes(situation, resource, each.name)
+        for each in situation.current.nodes
+        if _can_host_resources(situation, each.name)
+    ]
     if per_node and all(per_node):
         found += [cause for causes in per_node for cause in causes if cause.kind != "lower score"]
-    return _once(found)
+    return _deduplicate(found)
 
 
-def node_causes(s: Situation, r: Resource, node: str) -> list[Cause]:
-    """What keeps *r* from *node* in particular."""
-    return [cause for finds in OF_NODE for cause in finds(s, r, node)]
+def node_causes(situation: Situation, resource: Resource, node: str) -> list[Cause]:
+    """Return the causes that exclude *node* specifically."""
+    return _find(NODE_FINDERS, situation, resource, node)
 
 
-def _candidate(s: Situation, name: str) -> bool:
-    node = s.node(name)
+def _find(finders: tuple[Finder, ...], situation: Situation, resource: Resource, node: str) -> list[Cause]:
+    return [
+        _explain_dependency(situation, resource, cause)
+        for finder in finders
+        for cause in finder(situation, resource, node)
+    ]
+
+
+def _explain_dependency(situation: Situation, resource: Resource, cause: Cause) -> Cause:
+    """If *cause* names a stopped dependency, attach the causes that keep the dependency stopped."""
+    dependents = (*resource.dependents, resource.id)
+    stopped = [each for each in situation.cib.primitive_ids(cause.dependency) if not situation.where(each)]
+    if not stopped or stopped[0] in dependents or len(dependents) >= _MAX_DEPENDENCY_DEPTH:
+        return cause
+    dependency = Resource.of(situation.cib, cause.dependency, stopped[0], dependents)
+    return replace(cause, underlying=resource_causes(situation, dependency, ""))
+
+
+def _can_host_resources(situation: Situation, name: str) -> bool:
+    node = situation.node(name)
     return node is not None and node.kind in ("member", "remote")
 
 
-def _once(causes: list[Cause]) -> tuple[Cause, ...]:
-    return tuple({(cause.kind, cause.sentence): cause for cause in causes}.values())
+def _deduplicate(causes: list[Cause]) -> tuple[Cause, ...]:
+    return tuple({(cause.kind, cause.message): cause for cause in causes}.values())

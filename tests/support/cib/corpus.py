@@ -1,7 +1,6 @@
-"""The CIBs of Pacemaker's own scheduler tests, from Debian's source package.
+"""The CIBs of Pacemaker's scheduler regression tests, from Debian's source package.
 
-They are fetched when a test asks for them, with the machine's own apt configuration, and kept in
-``~/.cache/quorate``. Nothing of them is part of this repository.
+They are downloaded on first use with the host's apt configuration and cached in ``~/.cache/quorate``.
 """
 
 from __future__ import annotations
@@ -20,27 +19,27 @@ import pytest
 FOLDER = "cts/scheduler/xml"
 PACKAGE = "pacemaker"
 TIMEOUT = 180
-"""Seconds for each step of apt: the index is some 10 MB, the source 5."""
+"""Timeout in seconds for each apt command. The index is about 10 MB, the source 5 MB."""
 
 ALL = os.environ.get("QUORATE_CORPUS") == "all"
 PORTIONS = range(8 if ALL else 1)
-"""All of them take so long that they are asked about in portions, as many at a time as there are processors."""
+"""The full corpus is split into portions that can run in parallel."""
 
 
-class Missing(Exception):
-    """Why the corpus cannot be had here."""
+class CorpusUnavailable(Exception):
+    """The corpus cannot be downloaded on this host."""
 
 
 def corpus() -> tuple[Path, ...]:
-    """The files, sorted by name; skips the test, with the reason, where they cannot be had."""
+    """Return the files sorted by name. Skips the calling test if they are unavailable."""
     found = _corpus()
     if isinstance(found, str):
-        pytest.skip(f"no scheduler tests of Pacemaker: {found}")
+        pytest.skip(f"Pacemaker's scheduler tests are unavailable: {found}")
     return found
 
 
 def sample(count: int, portion: int) -> tuple[Path, ...]:
-    """About *count* of the files, evenly spread; where QUORATE_CORPUS=all, every one of that *portion* of them."""
+    """Return about *count* evenly spaced files, or all files of *portion* if QUORATE_CORPUS=all."""
     files = corpus()
     if ALL:
         return files[portion :: len(PORTIONS)]
@@ -58,13 +57,13 @@ def _corpus() -> tuple[Path, ...] | str:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not folder.is_dir():
                 _fetch(folder)
-    except (Missing, OSError, tarfile.TarError) as error:
+    except (CorpusUnavailable, OSError, tarfile.TarError) as error:
         return " ".join(str(error).split())
     return tuple(sorted(folder.glob("*.xml")))
 
 
 def _fetch(folder: Path) -> None:
-    """Put the files into *folder*, all of them or nothing."""
+    """Download the files and create *folder* atomically."""
     with tempfile.TemporaryDirectory(dir=folder.parent) as name:
         work = Path(name)
         archive = _source(work)
@@ -78,14 +77,14 @@ def _fetch(folder: Path) -> None:
                     assert content is not None
                     (unpacked / path.name).write_bytes(content.read())
         if not any(unpacked.iterdir()):
-            raise Missing(f"{archive.name} has no {FOLDER}")
+            raise CorpusUnavailable(f"{archive.name} has no {FOLDER}")
         unpacked.rename(folder)
 
 
 def _source(work: Path) -> Path:
-    """Pacemaker's source archive, fetched by apt into *work*."""
+    """Download Pacemaker's source archive into *work* and return its path."""
     if shutil.which("apt-get") is None:
-        raise Missing("this machine has no apt")
+        raise CorpusUnavailable("apt-get is not installed")
     lists = work / "lists"
     (lists / "partial").mkdir(parents=True)
     sources = work / "sources.list"
@@ -100,14 +99,14 @@ def _source(work: Path) -> Path:
     _apt([*options, "--download-only", "source", PACKAGE], work)
     archives = sorted(work.glob(f"{PACKAGE}_*.orig.tar.*"))
     if not archives:
-        raise Missing("apt fetched no source archive")
+        raise CorpusUnavailable("apt fetched no source archive")
     return archives[0]
 
 
 def _sources() -> str:
-    """A line for the sources of each place that the machine has the package's binaries from."""
-    wanted = "$(REPO_URI)|$(RELEASE)|$(COMPONENT)|$(SIGNED_BY)"
-    targets = _apt(["indextargets", "--format", wanted, "Created-By: Packages"], Path("/"))
+    """Return a deb-src line for each configured repository that provides the package."""
+    fields = "$(REPO_URI)|$(RELEASE)|$(COMPONENT)|$(SIGNED_BY)"
+    targets = _apt(["indextargets", "--format", fields, "Created-By: Packages"], Path("/"))
     policy = subprocess.run(["apt-cache", "policy", PACKAGE], capture_output=True, text=True, check=False).stdout
     lines = []
     for target in dict.fromkeys(targets.splitlines()):
@@ -116,7 +115,7 @@ def _sources() -> str:
             signed = f"[signed-by={key}] " if key.startswith("/") else ""
             lines.append(f"deb-src {signed}{uri} {release} {component}\n")
     if not lines:
-        raise Missing(f"apt knows no place that has {PACKAGE}")
+        raise CorpusUnavailable(f"no apt repository provides {PACKAGE}")
     return "".join(lines)
 
 
@@ -126,7 +125,7 @@ def _apt(arguments: list[str], folder: Path) -> str:
             ["apt-get", *arguments], cwd=folder, capture_output=True, text=True, timeout=TIMEOUT, check=False
         )
     except subprocess.TimeoutExpired:
-        raise Missing("apt took too long") from None
+        raise CorpusUnavailable("apt-get timed out") from None
     if done.returncode != 0:
-        raise Missing(f"apt-get {arguments[-1]}: {done.stderr or done.stdout}")
+        raise CorpusUnavailable(f"apt-get {arguments[-1]}: {done.stderr or done.stdout}")
     return done.stdout

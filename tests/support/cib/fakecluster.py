@@ -12,7 +12,7 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cib.plan.cluster import CommandResult
-from quorate.cib.scheduler.runner import Injection, parse, running, simulate
+from quorate.cib.scheduler.runner import Injection, parse, simulate, steady_state
 from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 
 SMALL = """\
@@ -55,7 +55,7 @@ def changed(*pairs: tuple[str, str], cib: str = SMALL) -> str:
 
 def at_rest(cib: str) -> str:
     """*cib* with the status of a cluster in which all of it runs."""
-    return running(cib).after
+    return steady_state(cib).after
 
 
 class FakeCluster:

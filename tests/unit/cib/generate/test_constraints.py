@@ -8,11 +8,11 @@ from collections.abc import Iterable
 import pytest
 from lxml import etree
 
-from quorate.cib.prove.inventory import read_inventory
 from quorate.cib.prove.links import links
-from quorate.cib.query.constraints import colocations, direct, orders
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.constraints import direct_edges
 from quorate.cib.scheduler.runner import settle
-from tests.support.cib.whys import cib, p
+from tests.support.cib.builders import cib, primitive
 
 NAMES = "abcde"
 
@@ -43,7 +43,7 @@ def _depending(edges: Iterable[tuple[str, str]], stopped: str) -> set[str]:
 def _without(constraint: str, stopped: str) -> set[str]:
     """What the scheduler leaves stopped when *stopped* is."""
     off = '<meta_attributes id="m"><nvpair id="m-t" name="target-role" value="Stopped"/></meta_attributes>'
-    text = cib("".join(p(name, off if name == stopped else "") for name in NAMES), constraint)
+    text = cib("".join(primitive(name, off if name == stopped else "") for name in NAMES), constraint)
     return set(NAMES) - {each.resource for each in settle(text)[-1].active}
 
 
@@ -52,15 +52,19 @@ def _without(constraint: str, stopped: str) -> set[str]:
 @pytest.mark.parametrize("sets", SETS.values(), ids=SETS)
 def test_the_scheduler_stops_what_depends(sets: str, stopped: str) -> None:
     together = f'<rsc_colocation id="x" score="INFINITY">{sets}</rsc_colocation>'
-    found = [(edge.first, edge.then) for edge in direct(colocations, etree.fromstring(cib("", together)))]
+    found = [
+        (edge.first, edge.then) for edge in direct_edges(read_cib(etree.fromstring(cib("", together))).colocations)
+    ]
     assert _without(together, stopped) == _depending(found, stopped)
     after = f'<rsc_order id="x" kind="Mandatory">{sets}</rsc_order>'
-    found = [(edge.then, edge.first) for edge in direct(orders, etree.fromstring(cib("", after)))]
+    found = [(edge.then, edge.first) for edge in direct_edges(read_cib(etree.fromstring(cib("", after))).orders)]
     assert _without(after, stopped) == _depending(found, stopped)
 
 
 def test_a_proofs_reasons_come_from_the_sets() -> None:
     """Members of a parallel set are no reason for one another."""
-    text = cib("".join(p(name) for name in NAMES), f'<rsc_order id="x">{SETS["parallel, then a sequence"]}</rsc_order>')
-    found = {(link.cause, link.effect) for link in links(read_inventory(etree.fromstring(text)))}
+    text = cib(
+        "".join(primitive(name) for name in NAMES), f'<rsc_order id="x">{SETS["parallel, then a sequence"]}</rsc_order>'
+    )
+    found = {(link.cause, link.effect) for link in links(read_cib(etree.fromstring(text)))}
     assert found == {("a", "c"), ("b", "c"), ("c", "d")}

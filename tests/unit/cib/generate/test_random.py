@@ -98,7 +98,7 @@ TOPOLOGIES = st.fixed_dictionaries(
             ]
         ),
         "tags": st.just({"all": ["galera-clone"]}),
-        "promises": some({"active": st.dictionaries(st.sampled_from(("default", "galera")), st.integers(0, 4))}),
+        "invariants": some({"active": st.dictionaries(st.sampled_from(("default", "galera")), st.integers(0, 4))}),
     },
 )
 

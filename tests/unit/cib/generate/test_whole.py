@@ -212,10 +212,10 @@ def test_pcs_commands_are_a_script_that_names_everything(cib: Cib, root: etree._
     assert commands[-2][:3] == ["pcs", "cluster", "cib-push"]
 
 
-def test_promises_are_carried(topology: Topology) -> None:
-    promises = topology.invariants
-    assert (promises.default, promises.active) == (1, (("galera", 2),))
-    assert (promises.undisturbed, promises.back, promises.even_split) == (True, True, False)
+def test_invariants_are_carried(topology: Topology) -> None:
+    invariants = topology.invariants
+    assert (invariants.default, invariants.active) == (1, (("galera", 2),))
+    assert (invariants.undisturbed, invariants.back, invariants.even_split) == (True, True, False)
 
 
 def test_only_some_services_leave_a_good_whole(topology: Topology) -> None:

@@ -1,7 +1,4 @@
-"""Other people's CIBs: those of Pacemaker's own scheduler tests. Whatever they hold, a proof ends, and says something.
-
-QUORATE_CORPUS=all (``make corpus``) takes every one of them.
-"""
+"""Run proofs on Pacemaker's scheduler regression tests. QUORATE_CORPUS=all selects all of them, not a sample."""
 
 from __future__ import annotations
 
@@ -12,34 +9,33 @@ import pytest
 from quorate.cib.document import load_document
 from quorate.cib.prove import html, report
 from quorate.cib.prove.engine import Options, prove
-from quorate.cib.prove.invariants import Promises
+from quorate.cib.prove.invariants import Invariants
 from quorate.lib.errors import Problem
 from tests.support.cib.corpus import PORTIONS, sample
 
 SAMPLE = 15
 LIMIT = 6
-"""Simulations for each: enough to come to rest and to lose a node."""
+"""Simulations per CIB: enough to settle and to lose one node."""
 
 
 @pytest.mark.parametrize("portion", PORTIONS)
-def test_the_schedulers_own_tests(portion: int) -> None:
-    said = [sentence(path) for path in sample(SAMPLE, portion)]
-    # Some cannot be asked about: no node, never at rest, or nothing in them that could fail. Most have some verdict.
-    judged = [line for line in said if "cases asked" in line and "no case was judged" not in line]
-    assert len(judged) > 0.7 * len(said), "\n".join(said)
-    assert not [line for line in said if "\n" in line]
+def test_most_corpus_cibs_get_a_verdict(portion: int) -> None:
+    outcomes = [summarize(path) for path in sample(SAMPLE, portion)]
+    # Some CIBs cannot be checked: they have no nodes, never settle, or contain nothing that can fail.
+    assert sum(checked for checked, _ in outcomes) > 0.7 * len(outcomes), outcomes
+    assert not [line for _, line in outcomes if "\n" in line]
 
 
-def sentence(path: Path) -> str:
-    """What a proof says about the CIB in *path*."""
+def summarize(path: Path) -> tuple[bool, str]:
+    """Return whether any case of the CIB in *path* was checked, and the summary or error message."""
     try:
         options = Options(depth=1, samples=1, limit=LIMIT, jobs=1)
-        proof = prove(load_document(str(path)).root, Promises(), options, name=path.name)
+        proof = prove(load_document(str(path)).root, Invariants(), options, name=path.name)
     except Problem as problem:
-        return f"{path.name}: {problem}"
-    assert sum(proof.tally(verdict) for verdict in ("held", "broken", "remains", "not judged")) == proof.asked
-    assert not (proof.proven and proof.tally("not judged"))
-    assert all(result.because for result in proof.results if result.verdict == "not judged")
+        return False, f"{path.name}: {problem}"
+    assert sum(proof.tally(verdict) for verdict in ("valid", "invalid", "no quorum", "unknown")) == proof.selected
+    assert not (proof.proven and proof.tally("unknown"))
+    assert all(result.reason for result in proof.results if result.verdict == "unknown")
     assert report.document(proof)["file"] == path.name
-    assert html.page(proof).endswith("</html>\n")
-    return f"{path.name}: {report.summary(proof)}"
+    assert html.render_html(proof).endswith("</html>\n")
+    return proof.checked > 0, f"{path.name}: {report.summary(proof)}"

@@ -56,8 +56,8 @@ CASES = [
     ("tags.api", ["nobody"], "tags.api[0]: unknown resource 'nobody'"),
     ("alerts.0.events", ["noise"], "unknown event 'noise'"),
     ("alerts.0.path", "page", "is not the absolute path of a program"),
-    ("promises.active", {"galera": 4}, "promises.active.galera: 4 can never be active: there are 3"),
-    ("promises.active", {"nobody": 1}, "no service or resource 'nobody'"),
+    ("invariants.active", {"galera": 4}, "invariants.active.galera: 4 can never be active: there are 3"),
+    ("invariants.active", {"nobody": 1}, "no service or resource 'nobody'"),
     ("cluster.options", {"stonith-watchdog-timeout": "5s"}, "is written from the timeout of the watchdog"),
     ("defaults", [{"name": "x", "for": "resources", "when": {}, "values": {"priority": 1}}], "has no condition"),
     (

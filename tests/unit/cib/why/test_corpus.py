@@ -1,4 +1,4 @@
-"""``quorate cib why`` over some of the CIBs of Pacemaker's own scheduler tests: an answer to each question."""
+"""Run ``quorate cib why`` on a sample of Pacemaker's scheduler regression tests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pa
 
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_every_resource_and_node_of_a_sample_gets_an_answer(portion: int) -> None:
-    silent, asked = [], 0
+    unexplained, total = [], 0
     for path in sample(FILES, portion):
         document = load_document(str(path))
         ids = document.root.xpath("configuration/resources//primitive/@id")
@@ -25,11 +25,11 @@ def test_every_resource_and_node_of_a_sample_gets_an_answer(portion: int) -> Non
         if not ids or not nodes:
             continue
         for answer in (*why(document, str(ids[0])), *why(document, str(ids[-1]), str(nodes[-1]), propose=False)):
-            asked += 1
+            total += 1
             assert answer.state
             for proposal in answer.proposals:
                 assert proposal.changes
             if not answer.causes:
-                silent.append((path.name, answer.resource, answer.node))
-    # Not everything has a cause that is known here; most has.
-    assert len(silent) < 0.2 * asked, silent
+                unexplained.append((path.name, answer.resource, answer.node))
+    # The finders do not cover every case, but must explain at least 80%.
+    assert len(unexplained) < 0.2 * total, unexplained

@@ -1,4 +1,4 @@
-"""``quorate cib why``: each cause is named with its element, and the change that it proposes does what it says."""
+"""``quorate cib why`` reports each cause with its CIB element, and its proposals work."""
 
 from __future__ import annotations
 
@@ -11,12 +11,15 @@ from click.testing import CliRunner
 from lxml import etree
 
 from quorate.cib.document import parse_document
+from quorate.cib.generate.xml import render_cib
 from quorate.cib.scheduler.runner import Injection, node_up, quorum, simulate, ticket_grant
-from quorate.cib.why import HERE, NOT_RUNNING, NOT_THERE, Answer, Cause, why
-from quorate.cib.why.causes.registry import CAUSES
+from quorate.cib.topology.build import build
+from quorate.cib.topology.reader import parse_topology
+from quorate.cib.why import NOT_ON_NODE, NOT_RUNNING, RUNNING, Answer, Cause, why
+from quorate.cib.why.causes.registry import FINDERS
 from quorate.cli.main import main, quorate_command
+from tests.support.cib.builders import cib, clone, history, meta, primitive, state
 from tests.support.cib.topologies import LAB, VIP
-from tests.support.cib.whys import cib, clone, meta, p, ran, state
 from tests.unit.cib.conftest import Write
 
 pytestmark = pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
@@ -24,10 +27,10 @@ pytestmark = pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pa
 
 @dataclass(frozen=True)
 class Case:
-    """The cause *kind* with *element* in *text*, for *resource* (on *node*); the first proposal is *crm*.
+    """For *resource* (on *node*) in the CIB *text*, expect the cause *kind* at *element* and the proposal *crm*.
 
-    *cure* is the same change made by hand, as (old, new) in the text, or as injections: after it the resource runs.
-    Without a *cure* there is nothing to propose.
+    *fix* is the same change made independently, as an (old, new) text replacement or as injections. If it is given, the
+    resource must run after it.
     """
 
     kind: str
@@ -35,27 +38,29 @@ class Case:
     text: str
     node: str = ""
     crm: str = ""
-    cure: tuple[str, str] | tuple[Injection, ...] | None = None
+    fix: tuple[str, str] | tuple[Injection, ...] | None = None
     resource: str = "p"
 
 
-def nv(id: str, name: str, value: str) -> str:
+def nvpair(id: str, name: str, value: str) -> str:
     return f'<nvpair id="{id}" name="{name}" value="{value}"/>'
 
 
 STANDBY = meta("n1", "standby=on", "instance_attributes")
-FAILED = {"n1": state("n1", ran("p", "stop"), "fail-count-p#monitor_10000=3 last-failure-p#monitor_10000=1700000000")}
+FAILED = {
+    "n1": state("n1", history("p", "stop"), "fail-count-p#monitor_10000=3 last-failure-p#monitor_10000=1700000000")
+}
 RULE = """<rsc_location id="l" rsc="p"><rule id="r" score="-INFINITY"><expression id="e" attribute="rack" operation="eq"
  value="b"/></rule></rsc_location>"""
-UTIL = {"n1": meta("n1", "cpu=2", "utilization"), "n2": meta("n2", "cpu=1", "utilization")}
-NEEDY = p("p", meta("p", "cpu=4", "utilization"))
+CAPACITIES = {"n1": meta("n1", "cpu=2", "utilization"), "n2": meta("n2", "cpu=1", "utilization")}
+NEEDS_FOUR_CPUS = primitive("p", meta("p", "cpu=4", "utilization"))
 FENCE = '<primitive id="f" class="stonith" type="fence_x"/>'
 
 CASES = (
     Case(
         "no quorum",
         "have-quorum",
-        cib(nodes={"n3": ""}, states={"n3": state("n3", how="offline")}, quorum=False),
+        cib(nodes={"n3": ""}, states={"n3": state("n3", membership="offline")}, quorum=False),
         "",
         "crm cluster start n3",
         (node_up("n3"), quorum(True)),
@@ -74,7 +79,7 @@ CASES = (
         cib(properties="maintenance-mode=true"),
         "",
         "crm configure property maintenance-mode=false",
-        (nv("o-maintenance-mode", "maintenance-mode", "true"), ""),
+        (nvpair("o-maintenance-mode", "maintenance-mode", "true"), ""),
     ),
     Case(
         "stop-all-resources",
@@ -82,23 +87,23 @@ CASES = (
         cib(properties="stop-all-resources=true"),
         "",
         "crm configure property stop-all-resources=false",
-        (nv("o-stop-all-resources", "stop-all-resources", "true"), ""),
+        (nvpair("o-stop-all-resources", "stop-all-resources", "true"), ""),
     ),
     Case(
         "target-role",
         "p-target-role",
-        cib(p("p", meta("p", "target-role=Stopped"))),
+        cib(primitive("p", meta("p", "target-role=Stopped"))),
         "",
         "crm resource start p",
-        (nv("p-target-role", "target-role", "Stopped"), ""),
+        (nvpair("p-target-role", "target-role", "Stopped"), ""),
     ),
     Case(
         "target-role",
         "c-target-role",
-        cib(clone("c", p(), "target-role=Stopped")),
+        cib(clone("c", primitive(), "target-role=Stopped")),
         "",
         "crm resource start c",
-        (nv("c-target-role", "target-role", "Stopped"), ""),
+        (nvpair("c-target-role", "target-role", "Stopped"), ""),
     ),
     Case(
         "target-role",
@@ -106,23 +111,23 @@ CASES = (
         cib(defaults="target-role=Stopped"),
         "",
         "crm resource start p",
-        (nv("d-target-role", "target-role", "Stopped"), ""),
+        (nvpair("d-target-role", "target-role", "Stopped"), ""),
     ),
     Case(
         "unmanaged",
         "p-is-managed",
-        cib(p("p", meta("p", "is-managed=false"))),
+        cib(primitive("p", meta("p", "is-managed=false"))),
         "",
         "crm resource manage p",
-        (nv("p-is-managed", "is-managed", "false"), ""),
+        (nvpair("p-is-managed", "is-managed", "false"), ""),
     ),
     Case(
         "resource maintenance",
         "p-maintenance",
-        cib(p("p", meta("p", "maintenance=true"))),
+        cib(primitive("p", meta("p", "maintenance=true"))),
         "",
         "crm resource maintenance p off",
-        (nv("p-maintenance", "maintenance", "true"), ""),
+        (nvpair("p-maintenance", "maintenance", "true"), ""),
     ),
     Case(
         "ticket",
@@ -146,24 +151,24 @@ CASES = (
     Case(
         "clone-max",
         "c-clone-max",
-        cib(clone("c", p(), "clone-max=1"), states={"n2": state("n2", ran("p"))}),
+        cib(clone("c", primitive(), "clone-max=1"), states={"n2": state("n2", history("p"))}),
         "n1",
         "crm resource meta c set clone-max 2",
-        (nv("c-clone-max", "clone-max", "1"), ""),
+        (nvpair("c-clone-max", "clone-max", "1"), ""),
     ),
     Case(
         "clone-max",
         "c-clone-max",
-        cib(clone("c", p(), "clone-max=0")),
+        cib(clone("c", primitive(), "clone-max=0")),
         "",
         "crm resource meta c set clone-max 1",
-        (nv("c-clone-max", "clone-max", "0"), ""),
+        (nvpair("c-clone-max", "clone-max", "0"), ""),
     ),
     Case(
         "colocation with stopped",
         "k",
         cib(
-            p() + p("q", meta("q", "target-role=Stopped")),
+            primitive() + primitive("q", meta("q", "target-role=Stopped")),
             '<rsc_colocation id="k" rsc="p" with-rsc="q" score="INFINITY"/>',
         ),
         "",
@@ -173,7 +178,7 @@ CASES = (
     Case(
         "order after stopped",
         "k",
-        cib(p() + p("q", meta("q", "target-role=Stopped")), '<rsc_order id="k" first="q" then="p"/>'),
+        cib(primitive() + primitive("q", meta("q", "target-role=Stopped")), '<rsc_order id="k" first="q" then="p"/>'),
         "",
         "crm configure delete k",
         ('<rsc_order id="k" first="q" then="p"/>', ""),
@@ -181,25 +186,25 @@ CASES = (
     Case(
         "group",
         "g",
-        cib(f'<group id="g">{p("q", meta("q", "target-role=Stopped"))}{p()}</group>'),
+        cib(f'<group id="g">{primitive("q", meta("q", "target-role=Stopped"))}{primitive()}</group>'),
         "",
         "crm resource start q",
-        (nv("q-target-role", "target-role", "Stopped"), ""),
+        (nvpair("q-target-role", "target-role", "Stopped"), ""),
     ),
-    Case("blocked", "p_last", cib(states={"n1": state("n1", ran("p", "stop", 1))}), "n2"),
+    Case("blocked", "p_last", cib(states={"n1": state("n1", history("p", "stop", 1))}), "n2"),
     Case(
         "not configured",
         "p_last",
-        cib(states={"n1": state("n1", ran("p", "start", 6))}),
+        cib(states={"n1": state("n1", history("p", "start", 6))}),
         "",
         "crm resource cleanup p n1",
-        (ran("p", "start", 6), ""),
+        (history("p", "start", 6), ""),
     ),
-    Case("orphan", "x", cib(states={"n1": state("n1", ran("x", "stop"))}), resource="x"),
+    Case("orphan", "x", cib(states={"n1": state("n1", history("x", "stop"))}), resource="x"),
     Case(
         "node offline",
         "n1",
-        cib(states={"n1": state("n1", how="offline")}),
+        cib(states={"n1": state("n1", membership="offline")}),
         "n1",
         "crm cluster start n1",
         (node_up("n1"),),
@@ -207,7 +212,7 @@ CASES = (
     Case(
         "node pending",
         "n1",
-        cib(states={"n1": state("n1", how="pending")}),
+        cib(states={"n1": state("n1", membership="pending")}),
         "n1",
         "crm cluster start n1",
         (node_up("n1"),),
@@ -215,7 +220,12 @@ CASES = (
     Case(
         "node unclean",
         "n1",
-        cib(p() + FENCE, properties="stonith-enabled=true", states={"n1": state("n1", how="unclean")}, quorum=False),
+        cib(
+            primitive() + FENCE,
+            properties="stonith-enabled=true",
+            states={"n1": state("n1", membership="unclean")},
+            quorum=False,
+        ),
         "n1",
         "crm cluster start n1",
         (node_up("n1"), quorum(True)),
@@ -226,18 +236,18 @@ CASES = (
         cib(nodes={"n1": STANDBY}),
         "n1",
         "crm node online n1",
-        (nv("n1-standby", "standby", "on"), ""),
+        (nvpair("n1-standby", "standby", "on"), ""),
     ),
     Case(
         "standby on failure",
         "p-m",
         cib(
-            p("p", '<operations><op id="p-m" name="monitor" interval="10s" on-fail="standby"/></operations>'),
-            states={"n1": state("n1", ran("p", "monitor", 1, interval=10_000))},
+            primitive("p", '<operations><op id="p-m" name="monitor" interval="10s" on-fail="standby"/></operations>'),
+            states={"n1": state("n1", history("p", "monitor", 1, interval=10_000))},
         ),
         "n1",
         "crm resource cleanup p n1",
-        (ran("p", "monitor", 1, interval=10_000), ""),
+        (history("p", "monitor", 1, interval=10_000), ""),
     ),
     Case(
         "node maintenance",
@@ -245,15 +255,15 @@ CASES = (
         cib(nodes={"n1": meta("n1", "maintenance=true", "instance_attributes")}),
         "n1",
         "crm node ready n1",
-        (nv("n1-maintenance", "maintenance", "true"), ""),
+        (nvpair("n1-maintenance", "maintenance", "true"), ""),
     ),
     Case(
         "migration-threshold",
         "p-migration-threshold",
-        cib(p("p", meta("p", "migration-threshold=3 failure-timeout=1h")), states=FAILED),
+        cib(primitive("p", meta("p", "migration-threshold=3 failure-timeout=1h")), states=FAILED),
         "n1",
         "crm resource cleanup p n1",
-        (nv("s1-fail-count-p#monitor_10000", "fail-count-p#monitor_10000", "3"), ""),
+        (nvpair("s1-fail-count-p#monitor_10000", "fail-count-p#monitor_10000", "3"), ""),
     ),
     Case(
         "failed start",
@@ -261,40 +271,40 @@ CASES = (
         cib(
             states={
                 "n1": state(
-                    "n1", ran("p", "start", 1), "fail-count-p#start_0=INFINITY last-failure-p#start_0=1700000000"
+                    "n1", history("p", "start", 1), "fail-count-p#start_0=INFINITY last-failure-p#start_0=1700000000"
                 )
             }
         ),
         "n1",
         "crm resource cleanup p n1",
-        (nv("s1-fail-count-p#start_0", "fail-count-p#start_0", "INFINITY"), ""),
+        (nvpair("s1-fail-count-p#start_0", "fail-count-p#start_0", "INFINITY"), ""),
     ),
     Case(
         "not installed",
         "p_last",
-        cib(states={"n1": state("n1", ran("p", "monitor", 5))}),
+        cib(states={"n1": state("n1", history("p", "monitor", 5))}),
         "n1",
         "crm resource cleanup p n1",
-        (ran("p", "monitor", 5), ""),
+        (history("p", "monitor", 5), ""),
     ),
     Case(
         "hard error",
         "p_last",
-        cib(states={"n1": state("n1", ran("p", "start", 4))}),
+        cib(states={"n1": state("n1", history("p", "start", 4))}),
         "n1",
         "crm resource cleanup p n1",
-        (ran("p", "start", 4), ""),
+        (history("p", "start", 4), ""),
     ),
     Case(
         "on-fail=stop",
         "p-m",
         cib(
-            p("p", '<operations><op id="p-m" name="monitor" interval="10s" on-fail="stop"/></operations>'),
-            states={"n1": state("n1", ran("p", "monitor", 1, interval=10_000))},
+            primitive("p", '<operations><op id="p-m" name="monitor" interval="10s" on-fail="stop"/></operations>'),
+            states={"n1": state("n1", history("p", "monitor", 1, interval=10_000))},
         ),
         "n1",
         "crm resource cleanup p n1",
-        (ran("p", "monitor", 1, interval=10_000), ""),
+        (history("p", "monitor", 1, interval=10_000), ""),
     ),
     Case(
         "ban",
@@ -342,24 +352,24 @@ CASES = (
         cib(properties="node-health-strategy=migrate-on-red", states={"n1": state("n1", "", "#health-disk=red")}),
         "n1",
         "crm node status-attr n1 delete '#health-disk'",
-        (nv("s1-#health-disk", "#health-disk", "red"), ""),
+        (nvpair("s1-#health-disk", "#health-disk", "red"), ""),
     ),
     Case(
         "utilization",
         "o-placement-strategy",
-        cib(NEEDY, properties="placement-strategy=utilization", nodes=UTIL),
+        cib(NEEDS_FOUR_CPUS, properties="placement-strategy=utilization", nodes=CAPACITIES),
         "n1",
         "crm node utilization n1 set cpu 4",
-        (nv("n1-cpu", "cpu", "2"), nv("n1-cpu", "cpu", "4")),
+        (nvpair("n1-cpu", "cpu", "2"), nvpair("n1-cpu", "cpu", "4")),
     ),
     Case(
         "colocation elsewhere",
         "k",
         cib(
-            p() + p("q"),
+            primitive() + primitive("q"),
             '<rsc_colocation id="k" rsc="p" with-rsc="q" score="INFINITY"/>'
             '<rsc_location id="l" rsc="q" node="n2" score="INFINITY"/>',
-            states={"n2": state("n2", ran("p") + ran("q"))},
+            states={"n2": state("n2", history("p") + history("q"))},
         ),
         "n1",
         "crm configure delete k",
@@ -369,16 +379,18 @@ CASES = (
         "anti-colocation",
         "k",
         cib(
-            p() + p("q"),
+            primitive() + primitive("q"),
             '<rsc_colocation id="k" rsc="p" with-rsc="q" score="-INFINITY"/>',
-            states={"n1": state("n1", ran("q")), "n2": state("n2", ran("p"))},
+            states={"n1": state("n1", history("q")), "n2": state("n2", history("p"))},
         ),
         "n1",
     ),
     Case(
         "lower score",
         "l",
-        cib(constraints='<rsc_location id="l" rsc="p" node="n2" score="50"/>', states={"n2": state("n2", ran("p"))}),
+        cib(
+            constraints='<rsc_location id="l" rsc="p" node="n2" score="50"/>', states={"n2": state("n2", history("p"))}
+        ),
         "n1",
         "crm resource move p n1",
         None,
@@ -387,9 +399,9 @@ CASES = (
         "fencing pending",
         "n1",
         cib(
-            p() + FENCE,
+            primitive() + FENCE,
             properties="stonith-enabled=true",
-            states={"n1": state("n1", ran("p"), how="unclean")},
+            states={"n1": state("n1", history("p"), membership="unclean")},
             quorum=True,
         ),
         "n2",
@@ -401,7 +413,7 @@ CASES = (
             '<primitive id="r" class="ocf" provider="pacemaker" type="remote">'
             + meta("r", "target-role=Stopped")
             + "</primitive>"
-            + p()
+            + primitive()
         ),
         "r",
         "crm resource start r",
@@ -410,68 +422,71 @@ CASES = (
 )
 
 
-def named(causes: tuple[Cause, ...]) -> dict[str, Cause]:
+def by_kind(causes: tuple[Cause, ...]) -> dict[str, Cause]:
     found: dict[str, Cause] = {}
     for cause in causes:
         found.setdefault(cause.kind, cause)
-        for kind, each in named(cause.because).items():
+        for kind, each in by_kind(cause.underlying).items():
             found.setdefault(kind, each)
     return found
 
 
-def ask(text: str, resource: str = "p", node: str = "", at: str | None = None) -> Answer:
+def explain(text: str, resource: str = "p", node: str = "", at: str | None = None) -> Answer:
     return why(parse_document(text, "cib.xml"), resource, node, at=at)[0]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.kind} {case.element}")
-def test_a_cause_is_named_and_its_cure_simulated(case: Case) -> None:
-    answer = ask(case.text, case.resource, case.node)
-    found = named(answer.causes)
+def test_cause_is_reported_and_its_fix_starts_the_resource(case: Case) -> None:
+    answer = explain(case.text, case.resource, case.node)
+    found = by_kind(answer.causes)
     assert case.kind in found, answer
     assert case.element in found[case.kind].elements
-    assert found[case.kind].sentence
+    assert found[case.kind].message
     if case.crm:
         commands = [change.crm for proposal in answer.proposals for change in proposal.changes]
         assert case.crm in commands, answer
-    if case.cure is not None:
-        assert answer.question in (NOT_THERE, NOT_RUNNING)
-        assert _runs_after(case), "the cure by hand"
-        assert not _runs_after(Case(**{**vars(case), "cure": ()})), "without it"
+    if case.fix is not None:
+        assert answer.question in (NOT_ON_NODE, NOT_RUNNING)
+        assert _runs_after(case), "the fix must start the resource"
+        assert not _runs_after(Case(**{**vars(case), "fix": ()})), "the resource must not start without the fix"
 
 
 def _runs_after(case: Case) -> bool:
-    """Whether the resource runs where it is asked for, at the end, in a simulation of this test's own."""
+    """Return whether the resource runs on the requested node after the fix, in an independent simulation."""
     text, injections = case.text, ()
-    if case.cure and isinstance(case.cure[0], str):
-        old, new = case.cure
+    if case.fix and isinstance(case.fix[0], str):
+        old, new = case.fix
         assert text.count(str(old)) == 1
         text = text.replace(str(old), str(new))
     else:
-        injections = case.cure or ()
-    done = simulate(text, injections, now="2023-11-14T22:13:20Z")  # type: ignore[arg-type]
-    found = {active.node for active in done.active if active.resource == case.resource and active.role == "Started"}
+        injections = case.fix or ()
+    result = simulate(text, injections, now="2023-11-14T22:13:20Z")  # type: ignore[arg-type]
+    found = {active.node for active in result.active if active.resource == case.resource and active.role == "Started"}
     return case.node in found if case.node else bool(found)
 
 
-def test_there_is_a_case_for_every_function() -> None:
+def test_cases_cover_the_cause_kinds() -> None:
     assert len({case.kind for case in CASES}) >= 35
-    assert len(CAUSES) == len(set(CAUSES))
+    assert len(FINDERS) == len(set(FINDERS))
 
 
-def test_more_instances_than_nodes_hold() -> None:
-    text = cib(clone("c", p(), "clone-max=3"), states={"n1": state("n1", ran("p")), "n2": state("n2", ran("p"))})
-    cause = named(ask(text, "c", "n1").causes)["clone-node-max"]
-    assert (
-        cause.sentence
-        == "clone-node-max=1 of c, by default: 2 nodes hold at most 2 of the 3 instances that clone-max asks for"
+def test_clone_max_exceeds_node_capacity() -> None:
+    text = cib(
+        clone("c", primitive(), "clone-max=3"),
+        states={"n1": state("n1", history("p")), "n2": state("n2", history("p"))},
     )
-    wanted = cib(clone("c", p(), "clone-max=3 clone-node-max=0"))
-    assert "c-clone-node-max" in named(ask(wanted, "c").causes)["clone-node-max"].elements
+    cause = by_kind(explain(text, "c", "n1").causes)["clone-node-max"]
+    assert (
+        cause.message
+        == "clone-node-max=1 on c (default): 2 nodes can host only 2 of the 3 instances allowed by clone-max"
+    )
+    no_capacity = cib(clone("c", primitive(), "clone-max=3 clone-node-max=0"))
+    assert "c-clone-node-max" in by_kind(explain(no_capacity, "c").causes)["clone-node-max"].elements
 
 
-def test_what_is_blocked_stays_though_its_score_forbids_it() -> None:
-    failed = state("n1", ran("p", "stop", 1), "fail-count-p#stop_0=INFINITY last-failure-p#stop_0=1700000000")
-    found = named(ask(cib(states={"n1": failed}), "p", "n1").causes)
+def test_blocked_resource_stays_on_a_banned_node() -> None:
+    failed = state("n1", history("p", "stop", 1), "fail-count-p#stop_0=INFINITY last-failure-p#stop_0=1700000000")
+    found = by_kind(explain(cib(states={"n1": failed}), "p", "n1").causes)
     assert "p_last" in found["blocked"].elements
     assert found["failed start"].elements == ("p",)
 
@@ -479,162 +494,159 @@ def test_what_is_blocked_stays_though_its_score_forbids_it() -> None:
 def test_a_bundle_runs_in_its_containers() -> None:
     bundle = (
         '<bundle id="b"><docker image="i" replicas="1"/><network ip-range-start="10.0.0.9" control-port="3121"/>'
-        + p("p")
+        + primitive("p")
         + "</bundle>"
     )
-    assert named(ask(cib(bundle), "p", "n1").causes)["bundle"].elements == ("b",)
+    assert by_kind(explain(cib(bundle), "p", "n1").causes)["bundle"].elements == ("b",)
 
 
-def test_active_twice() -> None:
+def test_multiply_active_resource() -> None:
     text = cib(
-        p("p", meta("p", "multiple-active=block")), states={"n1": state("n1", ran("p")), "n2": state("n2", ran("p"))}
+        primitive("p", meta("p", "multiple-active=block")),
+        states={"n1": state("n1", history("p")), "n2": state("n2", history("p"))},
     )
     document = parse_document(text, "cib.xml")
     answer = why(document, "p", "n2", propose=False)[0]
-    # Pacemaker touches neither.
-    assert answer.question == HERE
-    assert "p runs on n1 (Started), n2 (Started)" in answer.state
-    assert named(answer.causes)["multiply active"].elements == ("p-multiple-active",)
+    # With multiple-active=block, Pacemaker stops neither instance.
+    assert answer.question == RUNNING
+    assert "p is running on n1 (Started), n2 (Started)" in answer.state
+    assert by_kind(answer.causes)["multiply active"].elements == ("p-multiple-active",)
 
 
-def test_where_it_is_and_why() -> None:
+def test_running_resource_is_explained_by_preference_and_stickiness() -> None:
     text = cib(
-        p("p", meta("p", "resource-stickiness=7")),
+        primitive("p", meta("p", "resource-stickiness=7")),
         '<rsc_location id="l" rsc="p" node="n2" score="50"/>',
-        states={"n2": state("n2", ran("p"))},
+        states={"n2": state("n2", history("p"))},
     )
-    answer = ask(text)
-    assert (answer.question, answer.node) == (HERE, "n2")
+    answer = explain(text)
+    assert (answer.question, answer.node) == (RUNNING, "n2")
     assert [cause.kind for cause in answer.causes] == ["preference", "stickiness"]
     assert answer.scores == {"n1": 0, "n2": 57}
-    # Without the preference it would stay, for its stickiness.
+    # Deleting the preference is not proposed, because stickiness would keep the resource in place.
     assert [each.changes[0].crm for each in answer.proposals] == ["crm resource move p n1", "crm resource ban p n2"]
 
 
-def test_the_only_node_is_said_to_be_with_the_causes_of_the_others() -> None:
-    text = cib(nodes={"n1": STANDBY}, states={"n2": state("n2", ran("p"))})
-    cause = named(ask(text).causes)["only node"]
-    assert [each.kind for each in cause.because] == ["standby"]
+def test_only_eligible_node_lists_why_others_are_excluded() -> None:
+    text = cib(nodes={"n1": STANDBY}, states={"n2": state("n2", history("p"))})
+    cause = by_kind(explain(text).causes)["only node"]
+    assert [each.kind for each in cause.underlying] == ["standby"]
 
 
-def test_what_it_follows() -> None:
+def test_placement_is_explained_by_colocation() -> None:
     text = cib(
-        p() + p("q"),
+        primitive() + primitive("q"),
         '<rsc_colocation id="k" rsc="p" with-rsc="q" score="INFINITY"/>',
-        states={"n2": state("n2", ran("p") + ran("q"))},
+        states={"n2": state("n2", history("p") + history("q"))},
     )
-    assert named(ask(text).causes)["colocation"].elements == ("k",)
+    assert by_kind(explain(text).causes)["colocation"].elements == ("k",)
 
 
-def test_a_clone_is_everywhere_it_can_be_and_the_other_nodes_are_explained() -> None:
-    text = cib(clone("c", p()), nodes={"n1": STANDBY}, states={"n2": state("n2", ran("p"))})
-    here, there = why(parse_document(text, "cib.xml"), "c")
-    assert (here.question, here.node, there.question, there.node) == (HERE, "n2", NOT_THERE, "n1")
-    assert named(here.causes)["clone"].elements == ("c",)
-    assert [change.crm for each in there.proposals for change in each.changes] == ["crm node online n1"]
+def test_missing_clone_instances_are_explained() -> None:
+    text = cib(clone("c", primitive()), nodes={"n1": STANDBY}, states={"n2": state("n2", history("p"))})
+    running, missing = why(parse_document(text, "cib.xml"), "c")
+    assert (running.question, running.node, missing.question, missing.node) == (RUNNING, "n2", NOT_ON_NODE, "n1")
+    assert by_kind(running.causes)["clone"].elements == ("c",)
+    assert [change.crm for each in missing.proposals for change in each.changes] == ["crm node online n1"]
 
 
-def test_two_obstacles_are_proposed_together_and_nothing_that_is_not_needed() -> None:
+def test_combined_proposal_is_minimal() -> None:
     text = cib(
-        p("p", meta("p", "target-role=Stopped")),
+        primitive("p", meta("p", "target-role=Stopped")),
         '<rsc_location id="l" rsc="p" node="n1" score="-INFINITY"/>',
         nodes={"n2": meta("n2", "standby=on", "instance_attributes")},
     )
-    (proposal,) = ask(text).proposals
+    (proposal,) = explain(text).proposals
     assert proposal.changes[0].crm == "crm resource start p"
     assert len(proposal.changes) == 2
     assert proposal.actions[-1].startswith("start p on")
 
 
-def test_what_is_about_to_start_needs_no_change() -> None:
-    answer = ask(cib())
+def test_pending_start_gets_no_proposal() -> None:
+    answer = explain(cib())
     assert answer.question == NOT_RUNNING
     assert [cause.kind for cause in answer.causes] == ["planned"]
     assert answer.proposals == ()
 
 
-def test_a_failure_that_is_forgiven_is_none() -> None:
-    text = cib(p("p", meta("p", "migration-threshold=3 failure-timeout=1h")), states=FAILED)
-    assert "migration-threshold" in named(ask(text, "p", "n1", "2023-11-14T23:00:00Z").causes)
-    assert "migration-threshold" not in named(ask(text, "p", "n1", "2023-11-14T23:20:00Z").causes)
+def test_expired_failure_is_not_a_cause() -> None:
+    text = cib(primitive("p", meta("p", "migration-threshold=3 failure-timeout=1h")), states=FAILED)
+    assert "migration-threshold" in by_kind(explain(text, "p", "n1", "2023-11-14T23:00:00Z").causes)
+    assert "migration-threshold" not in by_kind(explain(text, "p", "n1", "2023-11-14T23:20:00Z").causes)
 
 
-DATED = """<rsc_location id="l" rsc="p"><rule id="r" score="-INFINITY" boolean-op="and"><expression id="e"
+EXPIRING_BAN = """<rsc_location id="l" rsc="p"><rule id="r" score="-INFINITY" boolean-op="and"><expression id="e"
  attribute="#uname" operation="eq" value="n1"/><date_expression id="d" operation="lt" end="2023-12-01"/></rule>
  </rsc_location>"""
 
 
-def test_a_rule_holds_until_its_date() -> None:
-    text = cib(constraints=DATED)
-    assert named(ask(text, "p", "n1", "2023-11-30T00:00:00Z").causes)["location rule"].elements == ("l", "r")
-    later = named(ask(text, "p", "n1", "2023-12-02T00:00:00Z").causes)
+def test_date_rule_applies_until_it_expires() -> None:
+    text = cib(constraints=EXPIRING_BAN)
+    assert by_kind(explain(text, "p", "n1", "2023-11-30T00:00:00Z").causes)["location rule"].elements == ("l", "r")
+    later = by_kind(explain(text, "p", "n1", "2023-12-02T00:00:00Z").causes)
     assert "location rule" not in later
-    assert later["rule out of date"].elements == ("l", "r")
+    assert later["rule not in effect"].elements == ("l", "r")
 
 
-def test_why_what_it_depends_on_is_down_is_followed() -> None:
+def test_stopped_dependencies_are_explained_recursively() -> None:
     orders = '<rsc_order id="k1" first="r" then="q"/><rsc_order id="k2" first="q" then="p"/>'
-    text = cib(p() + p("q") + p("r", meta("r", "target-role=Stopped")), orders)
-    answer = ask(text)
+    text = cib(primitive() + primitive("q") + primitive("r", meta("r", "target-role=Stopped")), orders)
+    answer = explain(text)
     first = answer.causes[0]
     assert (first.kind, first.elements) == ("order after stopped", ("k2",))
-    assert [each.elements for each in first.because] == [("k1",)]
-    assert named(answer.causes)["target-role"].elements == ("r-target-role",)
+    assert [each.elements for each in first.underlying] == [("k1",)]
+    assert by_kind(answer.causes)["target-role"].elements == ("r-target-role",)
 
 
-def test_a_constraint_that_no_cause_explains_is_found_by_leaving_it_out() -> None:
-    # p is not where q is, q must be with s, and s may only be on n2: so may q, and p is on n1.
+def test_negative_colocation_appears_in_the_score_breakdown() -> None:
+    # s is banned from n1 and q must run with s, so both are on n2. p avoids q, so it is on n1.
     text = cib(
-        p() + p("q") + p("s"),
+        primitive() + primitive("q") + primitive("s"),
         '<rsc_colocation id="k1" rsc="q" with-rsc="s" score="INFINITY"/>'
         '<rsc_colocation id="k2" rsc="p" with-rsc="q" score="-50"/>'
         '<rsc_location id="l" rsc="s" node="n1" score="-INFINITY"/>',
-        states={"n1": state("n1", ran("p")), "n2": state("n2", ran("q") + ran("s"))},
+        states={"n1": state("n1", history("p")), "n2": state("n2", history("q") + history("s"))},
     )
-    answer = ask(text, "p", "n2")
-    assert "k2 -50" in named(answer.causes)["lower score"].sentence
+    answer = explain(text, "p", "n2")
+    assert "k2 -50" in by_kind(answer.causes)["lower score"].message
 
 
-def test_a_topology_is_asked_as_it_would_be_at_rest() -> None:
+def test_topology_is_explained_in_its_steady_state() -> None:
     document = parse_document(etree.tostring(_lab(), encoding="unicode"), "lab")
     (answer,) = why(document, "vip", "n2", propose=False)
-    assert answer.state.endswith("the CIB has no status, so this is its configuration at rest")
-    assert named(answer.causes)["lower score"].elements == ("vip-prefers-n1", "rsc-options-resource-stickiness")
+    assert answer.state.endswith("(simulated steady state: the CIB has no status section)")
+    assert by_kind(answer.causes)["lower score"].elements == ("vip-prefers-n1", "rsc-options-resource-stickiness")
 
 
 def _lab() -> etree._Element:
-    from quorate.cib.generate.xml import render_cib
-    from quorate.cib.topology.build import build
-    from quorate.cib.topology.reader import parse_topology
-
     return etree.fromstring(render_cib(build(parse_topology(LAB + VIP, "lab"))).encode())
 
 
-def test_the_command_answers_in_words_and_json(write: Write) -> None:
+def test_command_prints_text_and_json(write: Write) -> None:
     path = str(write(cib(nodes={"n1": STANDBY}), "cib.xml"))
-    said = CliRunner().invoke(quorate_command, ["cib", "why", "p", "n1", "--cib", path])
-    assert said.exit_code == 0
-    assert "  - n1 is in standby (n1-standby) [standby]" in said.output
-    assert "      crm node online n1\n      pcs node unstandby n1\n" in said.output
+    result = CliRunner().invoke(quorate_command, ["cib", "why", "p", "n1", "--cib", path])
+    assert result.exit_code == 0
+    assert "  - n1 is in standby (n1-standby) [standby]" in result.output
+    assert "      crm node online n1\n      pcs node unstandby n1\n" in result.output
     document = json.loads(CliRunner().invoke(quorate_command, ["cib", "why", "p", "--cib", path, "--json"]).output)
     assert document["answers"][0]["question"] == "not running"
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         (["q"], "there is no resource 'q'; known here: p"),
         (["pp"], "there is no resource 'pp'; did you mean 'p'?"),
         (["p", "nn1"], "there is no node 'nn1'; did you mean 'n1'?"),
-        (["p", "--at", "noon"], "'noon' is not a moment such as"),
+        (["p", "--at", "noon"], "'noon' is not a valid time"),
         (["p", "--lab", "x"], "give --cib or --lab, not both"),
     ],
 )
-def test_bad_input_is_one_sentence(
-    write: Write, arguments: list[str], said: str, capsys: pytest.CaptureFixture[str]
+def test_invalid_input_exits_with_a_message(
+    write: Write, arguments: list[str], message: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = str(write(cib(), "cib.xml"))
     with pytest.raises(SystemExit) as caught:
         main(["cib", "why", *arguments, "--cib", path])
     assert caught.value.code == 2
-    assert said in capsys.readouterr().err
+    assert message in capsys.readouterr().err

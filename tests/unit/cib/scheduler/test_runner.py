@@ -1,4 +1,4 @@
-"""What crm_simulate prints, read as values; and what it is told and asked."""
+"""Running crm_simulate and parsing its output."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from lxml import etree
 
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import INFINITY
-from quorate.cib.scheduler.result import Active, NodeState, Planned, Simulation, Step, parse_simulation
+from quorate.cib.scheduler.result import ActiveInstance, NodeState, PlannedAction, Simulation, Step, parse_simulation
 from quorate.cib.scheduler.runner import (
     Injection,
-    TooLong,
+    SimulationTimeout,
     node_down,
     node_fail,
     node_up,
     op_failed,
     op_will_fail,
     quorum,
-    running,
     settle,
     simulate,
+    steady_state,
     ticket_revoke,
 )
 from quorate.cib.topology.build import build
@@ -30,7 +30,7 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support.cib.topologies import LAB
 
-PRINTED = """\
+OUTPUT = """\
 <pacemaker-result api-version="2.25" request="crm_simulate">
   <cluster_status><nodes/><resources/></cluster_status>
   <allocations>
@@ -82,150 +82,154 @@ def lab() -> str:
 
 
 @pytest.fixture(scope="module")
-def rest(lab: str) -> Simulation:
-    return running(lab)
+def baseline(lab: str) -> Simulation:
+    return steady_state(lab)
 
 
-def test_everything_that_is_printed_is_read() -> None:
-    read = parse_simulation(PRINTED, '<cib have-quorum="1"/>', "a word on stderr\n")
-    assert read.actions == (
-        Planned("fence", "", "", "n2", reason="peer is no longer part of the cluster"),
-        Planned("shutdown", "", "", "n1"),
-        Planned("unfence", "", "", "n1", reason="required by x start"),
-        Planned("move", "vip", "vip", "n2", "n1"),
-        Planned("promote", "db", "db:1", "n1", role="Unpromoted", next_role="Promoted"),
-        Planned("start", "api", "api:0", "n3", role="Stopped", next_role="Promoted"),
-        Planned("restart", "web", "web", "n1", reason="required db start"),
-        Planned("stop", "x", "x", "n3", reason="no quorum", blocked=True),
+def test_all_output_sections_are_parsed() -> None:
+    parsed = parse_simulation(OUTPUT, '<cib have-quorum="1"/>', "a warning on stderr\n")
+    assert parsed.actions == (
+        PlannedAction("fence", "", "", "n2", reason="peer is no longer part of the cluster"),
+        PlannedAction("shutdown", "", "", "n1"),
+        PlannedAction("unfence", "", "", "n1", reason="required by x start"),
+        PlannedAction("move", "vip", "vip", "n2", "n1"),
+        PlannedAction("promote", "db", "db:1", "n1", role="Unpromoted", next_role="Promoted"),
+        PlannedAction("start", "api", "api:0", "n3", role="Stopped", next_role="Promoted"),
+        PlannedAction("restart", "web", "web", "n1", reason="required db start"),
+        PlannedAction("stop", "x", "x", "n3", reason="no quorum", blocked=True),
     )
-    assert read.steps == (
+    assert parsed.steps == (
         Step("fence", "reboot", "", "n2"),
         Step("fence", "on", "", "n1"),
         Step("pseudo", "db-clone_stop_0", "", ""),
         Step("resource", "monitor", "web", "n1", 10000),
     )
-    assert read.fenced == {"n2"}
+    assert parsed.fenced == {"n2"}
     flags = {"failed": True, "managed": False, "orphaned": True, "blocked": True}
-    assert read.active == {
-        Active("vip", "vip", "vip", "n1", "Started", **flags),
-        Active("vip", "vip", "vip", "n2", "Started", **flags),
-        Active("db", "db:1", "db-clone", "n1", "Promoted"),
-        Active("web", "web", "g-clone", "n3", "Started"),
-        Active("in", "in", "b", "b-0", "Started"),
+    assert parsed.active == {
+        ActiveInstance("vip", "vip", "vip", "n1", "Started", **flags),
+        ActiveInstance("vip", "vip", "vip", "n2", "Started", **flags),
+        ActiveInstance("db", "db:1", "db-clone", "n1", "Promoted"),
+        ActiveInstance("web", "web", "g-clone", "n3", "Started"),
+        ActiveInstance("in", "in", "b", "b-0", "Started"),
     }
-    assert read.nodes == (
+    assert parsed.nodes == (
         NodeState("n1", True, standby=True),
         NodeState("n2", False, unclean=True, maintenance=True),
         NodeState("db-bundle-0", True, kind="remote", guest=True),
     )
-    assert read.online == {"n1", "db-bundle-0"}
-    assert read.offline == {"n2"}
-    assert [(score.resource, score.node, score.score) for score in read.scores] == [
+    assert parsed.online == {"n1", "db-bundle-0"}
+    assert parsed.offline == {"n2"}
+    assert [(score.resource, score.node, score.score) for score in parsed.scores] == [
         ("db:0", "n1", -INFINITY),
         ("db:1", "n2", 100),
     ]
-    assert read.quorum
-    assert read.errors == "a word on stderr\nInvalid resource name: foo"
-    assert [str(action) for action in read.actions[3:]] == [
+    assert parsed.quorum
+    assert parsed.errors == "a warning on stderr\nInvalid resource name: foo"
+    assert [str(action) for action in parsed.actions[3:]] == [
         "move vip from n2 to n1",
         "promote db:1 on n1 (Unpromoted to Promoted)",
         "start api:0 on n3 (Stopped to Promoted)",
         "restart web on n1: required db start",
         "stop x on n3: no quorum (blocked)",
     ]
-    assert str(read.actions[0]) == "fence n2: peer is no longer part of the cluster"
+    assert str(parsed.actions[0]) == "fence n2: peer is no longer part of the cluster"
 
 
-@pytest.mark.parametrize(("printed", "said"), [("", "no XML"), ("<pacemaker-result/>", "no cluster status")])
-def test_other_output_is_refused(printed: str, said: str) -> None:
-    with pytest.raises(Failed, match=said):
-        parse_simulation(printed, "<cib/>")
+@pytest.mark.parametrize(("output", "message"), [("", "no XML"), ("<pacemaker-result/>", "no cluster status")])
+def test_malformed_output_is_rejected(output: str, message: str) -> None:
+    with pytest.raises(Failed, match=message):
+        parse_simulation(output, "<cib/>")
 
 
-def test_a_cib_without_status_comes_to_rest_with_everything_started(rest: Simulation) -> None:
-    assert rest.where("galera") == ("n1", "n2", "n3")
-    assert (rest.quorum, rest.online, rest.at_rest, rest.errors) == (True, {"n1", "n2", "n3"}, True, "")
+def test_steady_state_has_all_resources_started(baseline: Simulation) -> None:
+    assert baseline.where("galera") == ("n1", "n2", "n3")
+    assert (baseline.quorum, baseline.online, baseline.settled, baseline.errors) == (True, {"n1", "n2", "n3"}, True, "")
 
 
-def test_a_lost_node_is_fenced_and_comes_back(rest: Simulation) -> None:
-    lost = simulate(rest.after, [node_fail("n2")])
+def test_a_lost_node_is_fenced_and_comes_back(baseline: Simulation) -> None:
+    lost = simulate(baseline.after, [node_fail("n2")])
     assert lost.fenced == lost.offline == {"n2"}
     assert {action.node for action in lost.actions if action.kind == "stop"} == {"n2"}
     assert lost.where("galera") == ("n1", "n3")
     assert settle(lost.after, [node_up("n2")])[-1].where("galera") == ("n1", "n2", "n3")
 
 
-def test_an_orderly_departure_needs_no_fencing_and_a_lost_quorum_stops_all(rest: Simulation) -> None:
-    left = simulate(rest.after, [node_down("n2"), quorum(False)])
+def test_clean_shutdown_is_not_fenced_and_quorum_loss_stops_resources(baseline: Simulation) -> None:
+    left = simulate(baseline.after, [node_down("n2"), quorum(False)])
     assert (left.fenced, left.quorum, left.active) == (frozenset(), False, frozenset())
 
 
-def test_a_failed_operation_is_recovered_and_scored(rest: Simulation) -> None:
-    failed = simulate(etree.fromstring(rest.after), [op_failed("galera", "monitor", "n1", interval=10000)], scores=True)
+def test_a_failed_operation_is_recovered_and_scored(baseline: Simulation) -> None:
+    failed = simulate(
+        etree.fromstring(baseline.after), [op_failed("galera", "monitor", "n1", interval=10000)], scores=True
+    )
     assert [(action.kind, action.resource, action.node) for action in failed.actions] == [("recover", "galera", "n1")]
     assert [step.task for step in failed.steps if step.resource == "galera"] == ["stop", "start", "monitor", "monitor"]
     own = [score.score for score in failed.scores if score.resource == "galera:0" and score.node == "n1"]
-    assert max(own) == 100, "it stays where it is: one failure is not yet too many"
+    assert max(own) == 100, "one failure is below migration-threshold"
 
 
-def test_failures_that_are_too_many_end_on_the_node(rest: Simulation) -> None:
+def test_migration_threshold_stops_the_instance(baseline: Simulation) -> None:
     # Without a feature set in the CIB the scheduler would not find the count.
-    once = simulate(rest.after, [op_failed("galera", "monitor", "n1", interval=10000)])
+    once = simulate(baseline.after, [op_failed("galera", "monitor", "n1", interval=10000)])
     count = 'name="fail-count-galera#monitor_10000" value='
     many = once.after.replace(f'{count}"1"', f'{count}"1000"')
     assert [(action.kind, action.node) for action in simulate(many).actions] == [("stop", "n1")]
 
 
-def test_a_failing_start_ends_the_transition(rest: Simulation) -> None:
+def test_a_failing_start_ends_the_transition(baseline: Simulation) -> None:
     events = [op_failed("galera", "monitor", "n1", interval=10000), op_will_fail("galera", "start", "n1")]
-    assert any(active.failed and active.node == "n1" for active in simulate(rest.after, events).active)
+    assert any(active.failed and active.node == "n1" for active in simulate(baseline.after, events).active)
 
 
-def test_a_plan_that_is_not_carried_out_changes_nothing(rest: Simulation) -> None:
-    plan = simulate(rest.after, [node_fail("n2")], run=False)
+def test_planning_executes_no_steps(baseline: Simulation) -> None:
+    plan = simulate(baseline.after, [node_fail("n2")], run=False)
     assert plan.fenced == {"n2"}
     assert plan.steps == ()
     assert {action.kind for action in plan.actions} == {"fence", "stop"}
 
 
-def test_promotable_clones_are_promoted_as_their_agents_would_have_it() -> None:
+def test_promotable_clones_get_promotion_scores() -> None:
     cib = render_cib(build(parse_topology(Path("lab/topologies/heartbeat.yaml").read_text())))
-    rest = running(cib)
-    assert sorted(active.role for active in rest.active if active.resource == "galera") == ["Promoted"] * 3
+    baseline = steady_state(cib)
+    assert sorted(active.role for active in baseline.active if active.resource == "galera") == ["Promoted"] * 3
     # Their dependents wait for a promotion.
-    assert rest.where("keystone") == ("n1", "n2", "n3")
-    # A node that is gone has left no score behind, which would promote an instance the moment it is back.
-    assert settle(rest.after, [node_fail("n2")])[-1].after.count('name="master-galera"') == 2
+    assert baseline.where("keystone") == ("n1", "n2", "n3")
+    # A lost node must not keep its promotion score, or its instance would be promoted as soon as it rejoins.
+    assert settle(baseline.after, [node_fail("n2")])[-1].after.count('name="master-galera"') == 2
 
 
-def test_a_node_that_the_cib_does_not_have_is_named(lab: str) -> None:
+def test_unknown_node_is_rejected(lab: str) -> None:
     for injection in (node_up("nx"), node_fail("nx"), op_failed("galera", "start", "nx")):
         with pytest.raises(Problem, match="no node 'nx'"):
             simulate(lab, [injection])
     assert ticket_revoke("t").node == ""
 
 
-def test_a_failure_is_not_taken_for_a_change_of_the_operation(rest: Simulation) -> None:
-    # crm_simulate alone would restart it for ever, as its definition seems to have changed since it failed.
-    transitions = settle(rest.after, [op_failed("galera", "start", "n1", 1)])
+def test_injected_failure_is_not_treated_as_a_definition_change(baseline: Simulation) -> None:
+    # Without the added digest, crm_simulate would restart the instance in every transition.
+    transitions = settle(baseline.after, [op_failed("galera", "start", "n1", 1)])
     assert [[action.kind for action in transition.actions] for transition in transitions] == [["recover"], []]
-    assert simulate(rest.after, [Injection("--op-inject", "foo_start_0@n1=1")]).errors == "Invalid resource name: foo"
+    assert (
+        simulate(baseline.after, [Injection("--op-inject", "foo_start_0@n1=1")]).errors == "Invalid resource name: foo"
+    )
 
 
-def test_a_cancelled_monitor_is_no_sign_of_life() -> None:
+def test_cancelled_monitor_does_not_mark_the_resource_active() -> None:
     vip = """<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2">
       <operations><op id="vip-monitor" name="monitor" interval="10s"/></operations></primitive>"""
     topology = LAB + "extra:\n  resources: |\n" + "".join(f"    {line.strip()}\n" for line in vip.splitlines())
     fatal = parse_topology(topology.replace("dc-deadtime: 2s", "dc-deadtime: 2s, start-failure-is-fatal: true"))
-    rest = running(render_cib(build(fatal.only(["galera"]))))
-    (node,) = rest.where("vip")
+    baseline = steady_state(render_cib(build(fatal.only(["galera"]))))
+    (node,) = baseline.where("vip")
     events = [op_failed("vip", "monitor", node, interval=10000)]
-    moved = settle(rest.after, events, lasting=[op_will_fail("vip", "start", node)])[-1]
+    moved = settle(baseline.after, events, persistent=[op_will_fail("vip", "start", node)])[-1]
     assert len(moved.where("vip")) == 1
     assert moved.where("vip") != (node,)
 
 
-def test_what_gets_another_agent_is_started_once() -> None:
+def test_resource_with_a_changed_agent_is_restarted_once() -> None:
     """The cluster deletes its history and starts it, all in one transition."""
     root = etree.fromstring(
         '<cib validate-with="pacemaker-3.7" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config>'
@@ -234,21 +238,21 @@ def test_what_gets_another_agent_is_started_once() -> None:
         '<primitive id="d" class="ocf" provider="heartbeat" type="Dummy"/></resources><constraints/>'
         "</configuration></cib>"
     )
-    changed = etree.fromstring(running(root).after.encode())
+    changed = etree.fromstring(steady_state(root).after.encode())
     changed.find(".//primitive").set("provider", "pacemaker")
     done = [(step.task, step.node) for run in settle(changed) for step in run.steps if step.kind == "resource"]
     assert done.count(("start", "n1")) == done.count(("stop", "n1")) == 1
 
 
-def test_what_is_no_cib_is_refused_in_one_line() -> None:
+def test_invalid_cib_gives_a_one_line_error() -> None:
     for bad in ("<x", "<x/>", '<cib validate-with="pacemaker-3.7"><configuration/></cib>'):
         with pytest.raises(Problem) as caught:
-            running(bad)
+            steady_state(bad)
         assert "\n" not in str(caught.value)
         assert "/tmp/" not in str(caught.value)
 
 
-def test_the_machine_plays_no_part(lab: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_host_environment_is_not_inherited(lab: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     tool = tmp_path / "crm_simulate"
     tool.write_text('#!/bin/sh\nenv | sort >&2\npwd >&2\necho "$@" >&2\nexit 1\n')
     tool.chmod(tool.stat().st_mode | stat.S_IXUSR)
@@ -258,18 +262,18 @@ def test_the_machine_plays_no_part(lab: str, tmp_path: Path, monkeypatch: pytest
     monkeypatch.setenv("TZ", "Asia/Tokyo")
     with pytest.raises(Failed) as caught:
         simulate(lab, [Injection("--quorum", "true")])
-    said = str(caught.value)
-    assert "elsewhere" not in said
-    assert "TZ=UTC" in said
-    assert "--set-datetime=2024-01-02T12:00:00Z" in said
+    message = str(caught.value)
+    assert "elsewhere" not in message
+    assert "TZ=UTC" in message
+    assert "--set-datetime=2024-01-02T12:00:00Z" in message
 
 
-def test_a_tool_that_hangs_or_is_missing(lab: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hung_or_missing_crm_simulate(lab: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     tool = tmp_path / "crm_simulate"
     tool.write_text("#!/bin/sh\nexec sleep 60\n")
     tool.chmod(tool.stat().st_mode | stat.S_IXUSR)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    with pytest.raises(TooLong, match=r"within 0\.05 s"):
+    with pytest.raises(SimulationTimeout, match=r"within 0\.05 s"):
         simulate(lab, timeout=0.05)
     tool.unlink()
     monkeypatch.setenv("PATH", str(tmp_path))

@@ -1,4 +1,4 @@
-"""What Pacemaker's own scheduler would do with the generated CIB, offline."""
+"""Scheduler behaviour for the generated CIB, and agreement of our parsers with the scheduler."""
 
 from __future__ import annotations
 
@@ -11,9 +11,8 @@ from quorate.agents.registry import BY_NAME
 from quorate.cib.duration import milliseconds
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import as_score
-from quorate.cib.scheduler.runner import op_failed, parse, simulate
-from quorate.cib.scheduler.runner import running as at_rest
-from quorate.cib.scheduler.synthetic_status import FEATURES, forgive, set_running_status
+from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_state
+from quorate.cib.scheduler.synthetic_status import FEATURE_SET, clear_failures, set_running_status
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from tests.support.cib.topologies import LAB, SERVICES, Simulation, actions, started
@@ -69,14 +68,14 @@ def test_a_failed_instance_restarts_nothing_on_another_node(
         assert started(output, name) == {"n1", "n2", "n3"}
 
 
-def test_mandatory_takes_the_dependents_of_the_same_node_along(tmp_path: Path) -> None:
+def test_mandatory_order_restarts_dependents_on_the_same_node(tmp_path: Path) -> None:
     simulation = Simulation(tmp_path, render_cib(build(parse_topology(LAB + "ordering: mandatory\n"))))
     simulation.start_all()
     done = actions(simulation.run("-i", "galera_monitor_10000@n1=7"))
     assert ("keystone", "stop", "n1") in done
 
 
-def test_two_failures_on_two_nodes_stay_apart(running: Simulation) -> None:
+def test_failures_on_two_nodes_are_recovered_independently(running: Simulation) -> None:
     done = actions(running.run("-i", "galera_monitor_10000@n1=7", "-i", "keystone_monitor_10000@n2=7"))
     assert {node for resource, _, node in done if resource == "galera"} == {"n1"}
     assert "n3" not in {node for _, _, node in done}
@@ -91,14 +90,14 @@ def test_a_lost_node_is_fenced_and_survivors_are_left_alone(running: Simulation,
     assert {action for action in actions(output) if action[0] in SERVICES} == set()
     for name in SERVICES:
         assert started(output, name) == survivors
-    back = running.run(f"--node-up={lost}")
-    assert {node for resource, _, node in actions(back) if resource in SERVICES} == {lost}
+    rejoined = running.run(f"--node-up={lost}")
+    assert {node for resource, _, node in actions(rejoined) if resource in SERVICES} == {lost}
     for name in SERVICES:
-        assert started(back, name) == {"n1", "n2", "n3"}
+        assert started(rejoined, name) == {"n1", "n2", "n3"}
 
 
 def test_without_interleave_a_failure_would_spread(tmp_path: Path) -> None:
-    # The check of the check: it is interleave that keeps a mandatory order on its own node.
+    # Negative control: interleave is what confines a mandatory order to one node.
     cib = render_cib(build(parse_topology(LAB + "ordering: mandatory\n")))
     simulation = Simulation(tmp_path, cib.replace('name="interleave" value="true"', 'name="interleave" value="false"'))
     simulation.start_all()
@@ -125,7 +124,7 @@ def test_times_are_read_as_the_scheduler_reads_them(text: str) -> None:
 
 
 def _one_node(attributes: str, operations: str, constraints: str) -> etree._Element:
-    """One node with *attributes* and one resource ``r``; no schema, which would refuse some of the values."""
+    """Return a CIB with one node and the resource ``r``. Validation is off, because some test values are invalid."""
     root = etree.fromstring(
         '<cib validate-with="none" admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config>'
         '<cluster_property_set id="o"><nvpair id="s" name="stonith-enabled" value="false"/></cluster_property_set>'
@@ -138,20 +137,20 @@ def _one_node(attributes: str, operations: str, constraints: str) -> etree._Elem
 
 
 def test_the_status_of_a_newer_pacemaker_is_understood() -> None:
-    """It says since when nodes are members; taken for none, every node would be fenced."""
-    rest = at_rest(render_cib(build(parse_topology(LAB)))).after
-    newer = rest.replace('in_ccm="true"', 'in_ccm="1797893450"').replace('crmd="online"', 'crmd="1797893450"')
+    """Newer versions record membership as timestamps. If those were read as false, every node would be fenced."""
+    baseline = steady_state(render_cib(build(parse_topology(LAB)))).after
+    newer = baseline.replace('in_ccm="true"', 'in_ccm="1797893450"').replace('crmd="online"', 'crmd="1797893450"')
     assert newer.count("1797893450") == 6
-    newer = newer.replace(f'crm_feature_set="{FEATURES}"', 'crm_feature_set="3.20.0"')
+    newer = newer.replace(f'crm_feature_set="{FEATURE_SET}"', 'crm_feature_set="3.20.0"')
     failure = (op_failed("keystone", "monitor", "n1", interval=10000),)
-    seen, expected = simulate(newer, failure), simulate(rest, failure)
-    assert seen.fenced == frozenset()
-    assert ("keystone", "n1") in {(step.resource, step.node) for step in seen.steps if step.kind == "resource"}
-    assert seen.active == expected.active
+    actual, expected = simulate(newer, failure), simulate(baseline, failure)
+    assert actual.fenced == frozenset()
+    assert ("keystone", "n1") in {(step.resource, step.node) for step in actual.steps if step.kind == "resource"}
+    assert actual.active == expected.active
 
 
-def test_only_the_instance_whose_failures_are_cleared_loses_them() -> None:
-    """Those of a globally unique clone have numbers, and failures of their own; others go by the primitive's name."""
+def test_clear_failures_affects_only_the_given_instances() -> None:
+    """Instances of a globally unique clone have separate fail counts; other resources use the primitive's id."""
     names = ("u:0", "u:1", "web", "db")
     failure = '<lrm_resource id="{0}"><lrm_rsc_op id="{0}_last_failure_0"/></lrm_resource>'
     history = "".join(failure.format(name) for name in names)
@@ -161,6 +160,6 @@ def test_only_the_instance_whose_failures_are_cleared_loses_them() -> None:
         f"<transient_attributes><instance_attributes>{counts}</instance_attributes></transient_attributes>"
     )
     root = parse(f'<cib><status><node_state uname="n1">{node}</node_state></status></cib>')
-    forgive(root, {("u:0", "n1"), ("web", "n1"), ("db", "n2")})
+    clear_failures(root, {("u:0", "n1"), ("web", "n1"), ("db", "n2")})
     assert [each.getparent().get("id") for each in root.iter("lrm_rsc_op")] == ["u:1", "db"]
     assert [each.get("id") for each in root.iter("nvpair")] == ["u:1", "db"]

@@ -1,21 +1,21 @@
-"""Small CIBs for ``quorate cib why``: a configuration and a state, from a few words."""
+"""Builders for small CIBs with a status section."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
 DUMMY = '<primitive id="{}" class="ocf" provider="pacemaker" type="Dummy">{}</primitive>'
-WRITTEN = 1_700_000_000
-"""When everything happened (s since 1970)."""
+OPERATION_TIME = 1_700_000_000
+"""The Unix time of every recorded operation."""
 
 
-def p(id: str = "p", more: str = "") -> str:
-    """A primitive."""
-    return DUMMY.format(id, more)
+def primitive(id: str = "p", children: str = "") -> str:
+    """Return a Dummy primitive that contains the XML *children*."""
+    return DUMMY.format(id, children)
 
 
 def meta(id: str, pairs: str, tag: str = "meta_attributes") -> str:
-    """``name=value`` … as a set with the id ID-m; each nvpair is called ID-NAME."""
+    """Return an nvpair set for space-separated ``name=value`` *pairs*. Each nvpair gets the id ID-NAME."""
     found = "".join(
         f'<nvpair id="{id}-{name}" name="{name}" value="{value}"/>'
         for name, _, value in (item.partition("=") for item in pairs.split())
@@ -27,29 +27,29 @@ def clone(id: str, inner: str, pairs: str = "") -> str:
     return f'<clone id="{id}">{meta(id, pairs)}{inner}</clone>'
 
 
-def ran(
+def history(
     id: str, operation: str = "start", rc: int = 0, *, interval: int = 0, call: int = 5, kind: str = "Dummy"
 ) -> str:
-    """The history of one operation."""
+    """Return an ``lrm_resource`` with one recorded operation."""
     key = f"{id}_{operation}_{interval}"
     return (
         f'<lrm_resource id="{id}" class="ocf" provider="pacemaker" type="{kind}">'
         f'<lrm_rsc_op id="{id}_last" operation_key="{key}" operation="{operation}" crm_feature_set="3.16.1"'
-        f' transition-key="1:1:0:xx" transition-magic="0:{rc};1:1:0:xx" exit-reason="it said why" call-id="{call}"'
-        f' rc-code="{rc}" op-status="{4 if rc not in (0, 7) else 0}" interval="{interval}" last-rc-change="{WRITTEN}"'
-        ' op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/></lrm_resource>'
+        f' transition-key="1:1:0:xx" transition-magic="0:{rc};1:1:0:xx" exit-reason="test reason" call-id="{call}"'
+        f' rc-code="{rc}" op-status="{4 if rc not in (0, 7) else 0}" interval="{interval}"'
+        f' last-rc-change="{OPERATION_TIME}" op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"/></lrm_resource>'
     )
 
 
-def state(name: str, lrm: str = "", transient: str = "", *, how: str = "online") -> str:
-    """The state of one node: online, offline, unclean or pending."""
+def state(name: str, lrm: str = "", transient: str = "", *, membership: str = "online") -> str:
+    """Return a ``node_state``. *membership* is online, offline, unclean or pending."""
     number = name[1:]
     given = {
         "online": 'in_ccm="true" crmd="online" join="member" expected="member"',
         "offline": 'in_ccm="false" crmd="offline" join="down" expected="down"',
         "unclean": 'in_ccm="false" crmd="offline" join="member" expected="member"',
         "pending": 'in_ccm="true" crmd="online" join="down" expected="down"',
-    }[how]
+    }[membership]
     attributes = f'<transient_attributes id="{number}">{meta(f"s{number}", transient, "instance_attributes")}'
     attributes += "</transient_attributes>"
     history = f'<lrm id="{number}"><lrm_resources>{lrm}</lrm_resources></lrm>'
@@ -57,7 +57,7 @@ def state(name: str, lrm: str = "", transient: str = "", *, how: str = "online")
 
 
 def cib(
-    resources: str = p(),
+    resources: str = primitive(),
     constraints: str = "",
     *,
     properties: str = "",
@@ -68,9 +68,9 @@ def cib(
     quorum: bool = True,
     written: str = "",
 ) -> str:
-    """A CIB of n1 and n2, both online with quorum, without fencing unless *properties* say otherwise.
+    """Return a quorate CIB with n1 and n2 online. Fencing is disabled unless *properties* enables it.
 
-    *nodes* has what is in a node's element, *states* whole node_state elements that replace the usual ones.
+    *nodes* maps node names to the content of their ``node`` element; *states* overrides ``node_state`` elements.
     """
     given = {"n1": "", "n2": "", **(nodes or {})}
     found = {name: state(name) for name in given} | dict(states or {})

@@ -1,4 +1,4 @@
-"""Whether a rule of a CIB holds for a node at a moment: as Pacemaker Explained describes them."""
+"""Evaluate CIB rules for a node at a given time (Pacemaker Explained, "Rules")."""
 
 from __future__ import annotations
 
@@ -20,49 +20,49 @@ _COMPARE: Mapping[str, Callable[[Any, Any], bool]] = {
 }
 
 
-def holds(rule: etree._Element, attributes: Mapping[str, str], now: datetime) -> bool:
-    """Whether *rule* holds for a node with *attributes* (``#uname`` among them) at *now* (aware).
+def rule_applies(rule: etree._Element, attributes: Mapping[str, str], now: datetime) -> bool:
+    """Return whether *rule* applies to a node with *attributes* (including ``#uname``) at *now* (timezone-aware).
 
-    Conditions on resources and operations, which only defaults have, never hold.
+    Resource and operation expressions, which occur only in rsc_defaults and op_defaults, evaluate to false.
     """
-    results = [_holds(each, attributes, now) for each in rule if isinstance(each.tag, str)]
+    results = [_evaluate(each, attributes, now) for each in rule if isinstance(each.tag, str)]
     return any(results) if rule.get("boolean-op", "and").lower() == "or" else all(results)
 
 
-def dated(rule: etree._Element) -> bool:
-    """Whether time plays a part in *rule*."""
+def has_date_expression(rule: etree._Element) -> bool:
+    """Return whether *rule* contains a date expression."""
     return next(rule.iter("date_expression"), None) is not None
 
 
-def _holds(element: etree._Element, attributes: Mapping[str, str], now: datetime) -> bool:
+def _evaluate(element: etree._Element, attributes: Mapping[str, str], now: datetime) -> bool:
     if element.tag == "rule":
-        return holds(element, attributes, now)
+        return rule_applies(element, attributes, now)
     if element.tag == "expression":
-        return _expression(element, attributes)
+        return _evaluate_attribute(element, attributes)
     if element.tag == "date_expression":
-        return _date(element, now)
+        return _evaluate_date(element, now)
     return False
 
 
-def _expression(element: etree._Element, attributes: Mapping[str, str]) -> bool:
+def _evaluate_attribute(element: etree._Element, attributes: Mapping[str, str]) -> bool:
     value = attributes.get(element.get("attribute", ""))
-    operation, wanted = element.get("operation", ""), element.get("value", "")
+    operation, reference = element.get("operation", ""), element.get("value", "")
     if operation in ("defined", "not_defined"):
         return (value is not None) == (operation == "defined")
     if value is None:
-        # What is not there differs from everything, and is less than anything.
+        # An undefined attribute compares as less than any value.
         return operation in ("ne", "lt", "lte")
     compare = _COMPARE.get(operation)
     kind = element.get("type", "")
     if compare is None:
         return False
     if kind in ("number", "integer") or (not kind and operation not in ("eq", "ne")):
-        left, right = _number(value), _number(wanted)
+        left, right = _number(value), _number(reference)
         if left is not None and right is not None:
             return compare(left, right)
     if kind == "version":
-        return compare(_version(value), _version(wanted))
-    return compare(value.lower(), wanted.lower())
+        return compare(_version(value), _version(reference))
+    return compare(value.lower(), reference.lower())
 
 
 def _number(text: str) -> float | None:
@@ -76,31 +76,31 @@ def _version(text: str) -> list[int]:
     return [int(part) for part in re.findall(r"\d+", text)]
 
 
-def _date(element: etree._Element, now: datetime) -> bool:
+def _evaluate_date(element: etree._Element, now: datetime) -> bool:
     operation = element.get("operation", "in_range")
-    start, end = moment(element.get("start")), moment(element.get("end"))
+    start, end = parse_time(element.get("start")), parse_time(element.get("end"))
     if operation == "gt":
         return start is not None and now > start
     if operation == "lt":
         return end is not None and now < end
     spec = element.find("date_spec")
     if operation == "date_spec":
-        return spec is not None and _spec(spec, now)
+        return spec is not None and _matches_date_spec(spec, now)
     duration = element.find("duration")
     if end is None and start is not None and duration is not None:
         end = start + _duration(duration)
     return (start is None or now >= start) and (end is None or now <= end)
 
 
-def moment(text: str | None) -> datetime | None:
-    """An ISO 8601 moment; UTC when it does not say. None for none, or one that cannot be read."""
+def parse_time(text: str | None) -> datetime | None:
+    """Parse an ISO 8601 time, in UTC unless it has an offset. Return None if *text* is missing or invalid."""
     if text is None:
         return None
     try:
-        found = datetime.fromisoformat(re.sub(r"\s+(?=[+-]\d)", "", text.strip()))
+        parsed = datetime.fromisoformat(re.sub(r"\s+(?=[+-]\d)", "", text.strip()))
     except ValueError:
         return None
-    return found if found.tzinfo else found.replace(tzinfo=UTC)
+    return parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)
 
 
 def _duration(element: etree._Element) -> timedelta:
@@ -112,7 +112,7 @@ def _duration(element: etree._Element) -> timedelta:
     return timedelta(days=days, hours=amount("hours"), minutes=amount("minutes"), seconds=amount("seconds"))
 
 
-def _spec(element: etree._Element, now: datetime) -> bool:
+def _matches_date_spec(element: etree._Element, now: datetime) -> bool:
     year, week, weekday = now.isocalendar()
     values = {
         "seconds": now.second,
@@ -130,7 +130,7 @@ def _spec(element: etree._Element, now: datetime) -> bool:
 
 
 def _in_range(value: int, text: str) -> bool:
-    """``9``, ``9-16``, ``9-`` or ``-16``."""
+    """Return whether *value* is in a range written as ``9``, ``9-16``, ``9-`` or ``-16``."""
     low, dash, high = text.partition("-")
     if not dash:
         return low.strip() == str(value)

@@ -1,0 +1,92 @@
+"""Read fail counts, operation history and ticket state from the status section."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from lxml import etree
+
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.resources import Operation, base_id
+from quorate.cib.query.values import INFINITY, as_score, boolean, number
+
+FAILURE_ATTRIBUTE = re.compile(r"(?P<kind>fail-count|last-failure)-(?P<resource>[^#]+)(?:#.*)?")
+"""Matches the names of the node attributes that record failures."""
+
+_NOT_RUNNING = 7
+_NON_FAILURE_CODES = (0, 8, 193)  # success, running promoted, pending
+_FAILED_OP_STATUSES = ("2", "4", "5", "6")  # timeout, error, hard error, fatal error
+
+
+@dataclass(frozen=True)
+class FailedOperation:
+    """A history entry (``lrm_rsc_op``) with an unexpected result.
+
+    *interval* is in milliseconds. *definition* is the matching operation in the configuration, if there is one.
+    """
+
+    id: str
+    operation: str
+    interval: int
+    rc: int
+    exit_reason: str
+    definition: Operation | None
+
+
+def count_failures(cib: CibView, resource: str, node: str) -> int:
+    """Return the fail count of a primitive on *node*, summed over all operations and capped at INFINITY."""
+    return min(INFINITY, sum(map(as_score, _failure_attributes(cib, resource, node, "fail-count"))))
+
+
+def last_failure(cib: CibView, resource: str, node: str) -> int:
+    """Return the Unix time of a primitive's last failure on *node*, or 0 if none is recorded."""
+    return max((number(text) or 0 for text in _failure_attributes(cib, resource, node, "last-failure")), default=0)
+
+
+def failed_operations(cib: CibView, resource: str, node: str) -> Iterator[FailedOperation]:
+    """Yield the failed operations of a primitive on *node*, oldest first."""
+    configured = cib.by_id[resource].operations if resource in cib.by_id else ()
+    for entry in _history(cib, resource, node):
+        name, interval = entry.get("operation", ""), number(entry.get("interval")) or 0
+        rc = number(entry.get("rc-code")) or 0
+        if (name, interval, rc) == ("monitor", 0, _NOT_RUNNING):
+            continue  # A probe that found the resource stopped.
+        key = entry.get("transition-key", "").split(":")
+        expected_rc = number(key[2]) if len(key) > 3 else 0
+        if rc not in (*_NON_FAILURE_CODES, expected_rc) or entry.get("op-status") in _FAILED_OP_STATUSES:
+            definition = next((op for op in configured if (op.name, op.interval or 0) == (name, interval)), None)
+            yield FailedOperation(entry.get("id", ""), name, interval, rc, entry.get("exit-reason", ""), definition)
+
+
+def recorded_resources(cib: CibView) -> Iterator[tuple[str, str]]:
+    """Yield (primitive id, node) for every operation history, including those of orphans."""
+    for node, state in cib.node_states.items():
+        for history in state.iterfind("lrm/lrm_resources/lrm_resource"):
+            yield base_id(history.get("id", "")), node
+
+
+def ticket_has_flag(cib: CibView, ticket: str, flag: str) -> bool:
+    """Return whether *flag* (``granted`` or ``standby``) is set on *ticket*."""
+    states = cib.root.iterfind("status/tickets/ticket_state")
+    return any(state.get("id") == ticket and boolean(state.get(flag)) for state in states)
+
+
+def _failure_attributes(cib: CibView, resource: str, node: str, kind: str) -> Iterator[str]:
+    for name, pair in cib.node_attributes(node).items():
+        match = FAILURE_ATTRIBUTE.fullmatch(name)
+        if match and match["kind"] == kind and base_id(match["resource"]) == resource:
+            yield pair.value
+
+
+def _history(cib: CibView, resource: str, node: str) -> list[etree._Element]:
+    if node not in cib.node_states:
+        return []
+    entries = [
+        entry
+        for history in cib.node_states[node].iterfind("lrm/lrm_resources/lrm_resource")
+        if base_id(history.get("id", "")) == resource
+        for entry in history.iterfind("lrm_rsc_op")
+    ]
+    return sorted(entries, key=lambda entry: number(entry.get("call-id")) or 0)
