@@ -36,7 +36,7 @@ class Pair:
     @property
     def id(self) -> str:
         """The id of the nvpair, or of the nvpair that it refers to."""
-        return self.element.get("id") or self.element.get("id-ref", "")
+        return self.element.get("id", self.element.get("id-ref", ""))
 
     @property
     def is_true(self) -> bool:

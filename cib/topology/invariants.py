@@ -28,7 +28,7 @@ def read_invariants(entry: Entry, most: Mapping[str, int]) -> Invariants:
         active[name] = count
     flags = {
         name: options.FLAG.check(items[name]) == "true"
-        for name in ("undisturbed", "fencing", "unique", "back", "even_split")
+        for name in ("undisturbed", "fencing", "unique", "recovery", "even_split")
         if name in items
     }
     default = active.pop(DEFAULT, Invariants.default)

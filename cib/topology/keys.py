@@ -205,7 +205,7 @@ INVARIANTS = Record(
         "undisturbed": Key(_FLAG, "No healthy instance is restarted or moved."),
         "fencing": Key(_FLAG, "No more nodes are fenced than have failed."),
         "unique": Key(_FLAG, "What runs once never runs twice."),
-        "back": Key(_FLAG, "Everything is back when the fault is gone."),
+        "recovery": Key(_FLAG, "Everything is back when the fault is gone."),
         "even_split": Key(_FLAG, "`active` holds after a split into two equal halves, too (default false)."),
     }
 )

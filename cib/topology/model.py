@@ -125,7 +125,7 @@ class Invariants:
     undisturbed: bool = True
     fencing: bool = True
     unique: bool = True
-    back: bool = True
+    recovery: bool = True
     even_split: bool = False
 
 

@@ -23,6 +23,7 @@ SAMPLE = 12
 
 
 @pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
+@pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_the_scheduler_sees_no_difference(portion: int) -> None:
     for path in sample(SAMPLE, portion):
@@ -32,6 +33,7 @@ def test_the_scheduler_sees_no_difference(portion: int) -> None:
         assert summary(through_crmsh_text(document.root)) == before, path.name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_crmsh_text_says_the_same(portion: int) -> None:
     for path in sample(10 * SAMPLE, portion):

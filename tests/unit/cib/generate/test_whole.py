@@ -215,7 +215,7 @@ def test_pcs_commands_are_a_script_that_names_everything(cib: Cib, root: etree._
 def test_invariants_are_carried(topology: Topology) -> None:
     invariants = topology.invariants
     assert (invariants.default, invariants.active) == (1, (("galera", 2),))
-    assert (invariants.undisturbed, invariants.back, invariants.even_split) == (True, True, False)
+    assert (invariants.undisturbed, invariants.recovery, invariants.even_split) == (True, True, False)
 
 
 def test_only_some_services_leave_a_good_whole(topology: Topology) -> None:

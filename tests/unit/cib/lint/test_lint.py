@@ -355,6 +355,7 @@ def test_cycles_and_chains() -> None:
     assert len(longest(line, 0, {})) == 31
 
 
+@pytest.mark.slow
 def test_lint_of_pacemaker_s_own_scheduler_tests() -> None:
     files = corpus()
     assert len(files) > 500

@@ -18,6 +18,7 @@ LIMIT = 6
 """Simulations per CIB: enough to settle and to lose one node."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_most_corpus_cibs_get_a_verdict(portion: int) -> None:
     outcomes = [summarize(path) for path in sample(SAMPLE, portion)]

@@ -114,7 +114,7 @@ def test_a_missing_key_fails_in_both() -> None:
         (("services", "galera", "utilization", "cpu"), "much"),
         (("fencing", 0, "template"), "ipmy"),
         (("ordering",), "perhaps"),
-        (("invariants", "back"), "perhaps"),
+        (("invariants", "recovery"), "perhaps"),
         (("resources", "db", "operations", "monitor", "interval"), "soon"),
         (("resources", "web", "group"), {}),
     ],

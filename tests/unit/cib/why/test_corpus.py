@@ -15,6 +15,7 @@ FILES = 10
 pytestmark = pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_every_resource_and_node_of_a_sample_gets_an_answer(portion: int) -> None:
     unexplained, total = [], 0
