@@ -86,7 +86,7 @@ def read_situation(document: Document, at: str | None = None) -> Situation:
         root = parse_xml(steady_state(root).after)
     current = simulate(root, scores=True, run=False, now=when)
     planned = simulate(root, now=when) if current.actions else current
-    time = parse_time(when) or datetime.current(UTC)
+    time = parse_time(when) or datetime.now(UTC)
     return Situation(read_cib(root, time), current, planned, when, time, synthetic)
 
 

@@ -93,6 +93,7 @@ def test_interchangeable_nodes_are_simulated_once(proof: Proof) -> None:
 
 
 @pytest.mark.parametrize("name", ["topology.yaml", "topologies/polling.yaml", "topologies/heartbeat.yaml"])
+@pytest.mark.slow
 def test_the_lab_is_proven(name: str) -> None:
     """Covers node losses and monitor failures. `make prove` also checks splits, failed starts and sequences."""
     root = parse(render_cib(build(read_topology(Path("lab", name)))))
@@ -100,7 +101,7 @@ def test_the_lab_is_proven(name: str) -> None:
     failures = prove(root, Invariants(), Options(depth=1, only="failure of *on n2", samples=0))
     assert [example.violation for example in (*losses.counterexamples, *failures.counterexamples)] == []
     assert {result.verdict for result in (*losses.results, *failures.results)} == {"valid"}
-    assert len(failures.results) == 6 + ("sentinel" in name)
+    assert len(failures.results) == 6 + (name == "topology.yaml")  # Only the default has the sentinel.
 
 
 def test_promotable_services_count_promoted_instances() -> None:
@@ -237,6 +238,7 @@ NOT_INTERLEAVED = mandatory(cib_of(LAB, "galera", "keystone")).replace(
 
 
 @pytest.mark.parametrize(("xml", "only"), [(cib_of(LAB, "galera"), "[ls]*"), (NOT_INTERLEAVED, "failure of [gk]*")])
+@pytest.mark.slow
 def test_symmetry_reduction_preserves_results(xml: str, only: str) -> None:
     """Each skipped case has the same verdict and violations as its representative."""
     root = parse(xml)
