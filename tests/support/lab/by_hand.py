@@ -116,7 +116,7 @@ def fails_while_held(lab: Lab, name: str) -> None:
         while (result := act(lab, name, "monitor")).rc == SUCCESS and time.monotonic() - begun < 5:
             time.sleep(0.5)
         assert result.rc == ERR_GENERIC
-        assert "stopped by a signal" in reason(result)
+        assert "suspended by SIGSTOP" in reason(result)
         assert time.monotonic() - begun < 10
     finally:
         lab.exec(NODE, ["kill", "-CONT", pid])

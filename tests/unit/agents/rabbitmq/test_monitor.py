@@ -480,7 +480,7 @@ def tls_context(tmp_path_factory: pytest.TempPathFactory) -> ssl.SSLContext:
     return server(issue(tmp_path_factory.mktemp("tls"), "n1"))
 
 
-@pytest.mark.parametrize(("answer", "message"), [(b"\x01\x00\x00", ""), (b"HTTP/1.1 400", "not with AMQP's")])
+@pytest.mark.parametrize(("answer", "message"), [(b"\x01\x00\x00", ""), (b"HTTP/1.1 400", "AMQP Connection.Start")])
 def test_tls_handshake(
     tls_context: ssl.SSLContext, monkeypatch: pytest.MonkeyPatch, answer: bytes, message: str
 ) -> None:
