@@ -11,48 +11,48 @@ import requests.exceptions
 
 from quorate.lib.errors import Failed
 
-_PAUSE = 0.5
+_RETRY_INTERVAL = 0.5
 ENGINE_ERRORS = (docker.errors.APIError, requests.exceptions.RequestException)
-"""How the engine says that it does not do something, or is not there."""
+"""Exceptions raised when Docker rejects a request or is unreachable."""
 HEALING_TIMEOUT = 20.0
-"""Seconds that one step of healing gets: more than an engine needs to come back."""
+"""Seconds to retry a healing step. Longer than a restart of the Docker engine takes."""
 
 
-def retry(step: Callable[[], object], patience: float = HEALING_TIMEOUT) -> None:
-    """Do *step* until it succeeds; after *patience* seconds raises what it raised."""
-    until = time.monotonic() + patience
+def retry(step: Callable[[], object], timeout: float = HEALING_TIMEOUT) -> None:
+    """Call *step* until it raises neither Failed nor a Docker error. Re-raises after *timeout* seconds."""
+    deadline = time.monotonic() + timeout
     while True:
         try:
             step()
             return
         except (Failed, *ENGINE_ERRORS):
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 raise
-            time.sleep(_PAUSE)
+            time.sleep(_RETRY_INTERVAL)
 
 
 @contextmanager
 def healed_by(*steps: Callable[[], object]) -> Iterator[None]:
-    """Leaving the context does every one of *steps*, whatever happened inside and whichever of them fail.
+    """Run all *steps* in order when the block exits, even if the block or some of the steps fail.
 
-    A failed step is a :class:`Failed` at the end; when something is on its way out already it only adds to that.
+    Errors of the steps are added as notes to the block's exception, or raised as Failed if there is none.
     """
     try:
         yield
     except BaseException as error:
-        for trouble in _all(steps):
-            error.add_note(f"healing: {trouble}")
+        for message in _run_all(steps):
+            error.add_note(f"healing: {message}")
         raise
-    troubles = _all(steps)
-    if troubles:
-        raise Failed(f"healing is incomplete: {'; '.join(troubles)}")
+    errors = _run_all(steps)
+    if errors:
+        raise Failed(f"healing is incomplete: {'; '.join(errors)}")
 
 
-def _all(steps: Sequence[Callable[[], object]]) -> list[str]:
-    troubles = []
+def _run_all(steps: Sequence[Callable[[], object]]) -> list[str]:
+    errors = []
     for step in steps:
         try:
             step()
         except Exception as error:
-            troubles.append(str(error) or type(error).__name__)
-    return troubles
+            errors.append(str(error) or type(error).__name__)
+    return errors

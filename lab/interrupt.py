@@ -1,4 +1,4 @@
-"""Ctrl-C (or a closed terminal) while a cluster is broken: it ends the run, and never the healing."""
+"""Signal handling that lets Ctrl-C, SIGTERM or SIGHUP end a run without interrupting the healing of a fault."""
 
 from __future__ import annotations
 
@@ -12,90 +12,89 @@ from types import FrameType
 
 
 class Interrupted(Exception):
-    """The user, or whoever sent a signal, wants the run to end."""
+    """A signal requested the end of the run."""
 
 
-def _hang_up() -> None:
-    """Nobody reads what we print any more; writing to a terminal that is gone is an error, also in the healing."""
+def _detach_from_terminal() -> None:
+    """Redirect terminal output to /dev/null after SIGHUP. A write to the closed terminal would abort the healing."""
     null = os.open(os.devnull, os.O_WRONLY)
     for stream in (1, 2):
-        if stat.S_ISCHR(os.fstat(stream).st_mode):  # a file or a pipe is still there
+        if stat.S_ISCHR(os.fstat(stream).st_mode):  # files and pipes remain writable
             os.dup2(null, stream)
     os.close(null)
 
 
-def _ending() -> tuple[signal.Signals, ...]:
-    """The signals that ask us to end. Who started us with `nohup` wants us to go on when the terminal closes."""
+def _termination_signals() -> tuple[signal.Signals, ...]:
+    """Return the signals that end a run. SIGHUP is excluded under `nohup`."""
     if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
         return signal.SIGINT, signal.SIGTERM
     return signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 
 
 class Interrupts:
-    """What such a signal does: raise :class:`Interrupted` once, where it is welcome; then only be remembered."""
+    """A signal handler that raises :class:`Interrupted` at most once, and never inside :meth:`deferred`."""
 
     def __init__(self) -> None:
         self.received = ""
-        self._held = 0
+        self._defer_depth = 0
         self._raised = False
 
     def handle(self, number: int, frame: FrameType | None) -> None:
         if number == signal.SIGHUP:
-            _hang_up()
+            _detach_from_terminal()
         self.received = self.received or signal.Signals(number).name
-        if not self._held:
+        if not self._defer_depth:
             self.check()
 
     def check(self) -> None:
-        """Raise what came while it was held back, once."""
+        """Raise :class:`Interrupted` if a signal was received and has not been raised yet."""
         if self.received and not self._raised:
             self._raised = True
             raise Interrupted(self.received)
 
     @contextmanager
     def deferred(self) -> Iterator[None]:
-        """Inside, nothing is interrupted. What came is raised by the next :meth:`check`."""
-        self._held += 1
+        """Defer signals during the block. The next :meth:`check` raises them."""
+        self._defer_depth += 1
         try:
             yield
         finally:
-            self._held -= 1
+            self._defer_depth -= 1
 
 
 @contextmanager
 def interrupts() -> Iterator[Interrupts]:
-    """These signals are handled so within. Only a process's main thread can have it; elsewhere nothing changes."""
+    """Install an :class:`Interrupts` handler for the block. Has no effect outside the main thread."""
     caught = Interrupts()
     if threading.current_thread() is not threading.main_thread():
         yield caught
         return
-    numbers = _ending()
-    before = [signal.signal(number, caught.handle) for number in numbers]
+    numbers = _termination_signals()
+    previous = [signal.signal(number, caught.handle) for number in numbers]
     try:
         yield caught
     finally:
-        for number, handler in zip(numbers, before, strict=True):
+        for number, handler in zip(numbers, previous, strict=True):
             signal.signal(number, handler)
 
 
 @contextmanager
 def terminable() -> Iterator[None]:
-    """The other signals are what Ctrl-C is within, so that what has to be done at the end is done.
-
-    Only in the main thread.
-    """
+    """Turn SIGTERM and SIGHUP into KeyboardInterrupt so that cleanup runs. Has no effect outside the main thread."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
 
-    def end(number: int, frame: FrameType | None) -> None:
+    def raise_interrupt(number: int, frame: FrameType | None) -> None:
         if number == signal.SIGHUP:
-            _hang_up()
+            _detach_from_terminal()
         raise KeyboardInterrupt
 
-    before = {number: signal.signal(number, end) for number in _ending() if number != signal.SIGINT}
+    previous = {
+        number: signal.signal(number, raise_interrupt) for number in _termination_signals() if number != signal.SIGINT
+    }
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous.items():
             signal.signal(number, handler)

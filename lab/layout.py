@@ -1,4 +1,4 @@
-"""Names and addresses of a lab: pure, from a topology, a lab's name and (perhaps) another subnet."""
+"""Derive a lab's container names, addresses and state directory from its name and topology."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _PREFIX = 24
 
 @dataclass(frozen=True)
 class Layout:
-    """Where everything of the lab *name* is. *subnet* is CIDR text; *gateway* is the fencing gateway's address."""
+    """The names and addresses of a lab. *subnet* is in CIDR notation; *gateway* is the fencing gateway's address."""
 
     name: str
     nodes: tuple[Node, ...]
@@ -31,20 +31,20 @@ class Layout:
 
     @property
     def network(self) -> str:
-        """The name of the lab's network in the engine."""
+        """The name of the lab's Docker network."""
         return f"{self.name}-net"
 
     @property
     def gateway_container(self) -> str:
-        """The container of the fencing gateway."""
+        """The name of the fencing gateway's container."""
         return self.container(GATEWAY)
 
     def container(self, node: str) -> str:
-        """The container of *node*."""
+        """Return the container name of *node*."""
         return f"{self.name}-{node}"
 
     def address(self, node: str) -> str:
-        """The address of *node*; an unknown one is a :class:`Problem`."""
+        """Return the address of *node*. Raises Problem for an unknown node."""
         for known in self.nodes:
             if known.name == node:
                 return known.address
@@ -53,27 +53,29 @@ class Layout:
 
     @property
     def hosts(self) -> dict[str, str]:
-        """The names that every container of the lab can resolve."""
+        """The ``/etc/hosts`` entries of every container, as a mapping of name to address."""
         return {node.name: node.address for node in self.nodes} | {GATEWAY: self.gateway}
 
 
 def check_name(name: str) -> None:
-    """Raises :class:`Problem` when no lab can be called *name*: containers and a folder are."""
+    """Raise Problem unless *name* is safe to use in container and directory names."""
     if not _NAME.fullmatch(name):
-        raise Problem(f"a lab's name is lower-case letters, digits and dashes (at most 31), not {name!r}")
+        raise Problem(
+            f"invalid lab name {name!r}: use up to 31 lower-case letters, digits and dashes, starting with a letter"
+        )
 
 
 def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
-    """The layout of the lab *name* for *nodes*, which must fit in one /24.
+    """Return the layout of lab *name*. Raises Problem unless all *nodes* have usable addresses in one /24.
 
-    Host .1 is the engine's bridge; the fencing gateway takes the first host that no node has.
+    Address .1 is the Docker bridge, and the fencing gateway gets the first free address.
     """
     check_name(name)
     addresses = [_address(node) for node in nodes]
     subnet = ipaddress.IPv4Network((addresses[0], _PREFIX), strict=False)
     for node, address in zip(nodes, addresses, strict=True):
         if address not in subnet:
-            raise Problem(f"node {node.name!r}: a lab's nodes share one /{_PREFIX}, but {address} is not in {subnet}")
+            raise Problem(f"node {node.name!r}: all nodes must share one /{_PREFIX}, but {address} is not in {subnet}")
         if address == subnet[1] or address in (subnet[0], subnet[-1]):
             raise Problem(f"node {node.name!r}: {address} is reserved in {subnet} (network, bridge or broadcast)")
         if node.name == GATEWAY:
@@ -83,9 +85,9 @@ def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
 
 
 def topology_text(path: Path, subnet: str | None = None) -> str:
-    """The text of the topology in the file *path*, with each node's address moved into *subnet* (a /24) if given.
+    """Return the text of the topology file, with node addresses moved to *subnet* (a /24) if given.
 
-    The text is what is re-addressed, so that an address in a parameter moves as well.
+    The replacement is textual, so that addresses in parameters are moved too.
     """
     nodes = reader.read_topology(path).nodes
     text = path.read_text(encoding="utf-8")
@@ -93,25 +95,25 @@ def topology_text(path: Path, subnet: str | None = None) -> str:
 
 
 def read_topology(path: Path, subnet: str | None = None) -> Topology:
-    """The topology in the file *path*, moved into *subnet* if given."""
+    """Parse the topology file, with node addresses moved to *subnet* if given."""
     return reader.parse_topology(topology_text(path, subnet), str(path))
 
 
 def readdress(text: str, nodes: Sequence[Node], subnet: str) -> str:
-    """*text* with each address of *nodes* replaced by the same host of *subnet*."""
+    """Replace each node address in *text* with the address that has the same host part in *subnet*."""
     try:
         target = ipaddress.IPv4Network(subnet if "/" in subnet else f"{subnet}/{_PREFIX}")
     except ValueError as error:
         raise Problem(f"--subnet {subnet}: {error}") from None
     if target.prefixlen != _PREFIX:
-        raise Problem(f"--subnet {subnet}: a lab's subnet is a /{_PREFIX}")
+        raise Problem(f"--subnet {subnet}: the subnet must be a /{_PREFIX}")
     moved = {node.address: str(target[int(_address(node)) & 0xFF]) for node in nodes}
     pattern = "|".join(re.escape(address) for address in moved)
     return re.sub(rf"(?<![\d.])({pattern})(?![\d.])", lambda match: moved[match[1]], text)
 
 
 def overlapping(subnet: str, taken: Sequence[tuple[str, str]]) -> str | None:
-    """The owner of the first range in *taken* (owner, CIDR) that overlaps with *subnet*."""
+    """Describe the first (owner, CIDR) entry in *taken* that overlaps *subnet*, or return None."""
     wanted = ipaddress.ip_network(subnet)
     for owner, cidr in taken:
         try:
@@ -124,7 +126,7 @@ def overlapping(subnet: str, taken: Sequence[tuple[str, str]]) -> str | None:
 
 
 def kernel_routes(text: str) -> list[tuple[str, str]]:
-    """(interface, CIDR) of each route in *text*, which has the form of ``/proc/net/route``."""
+    """Parse the contents of ``/proc/net/route`` into (interface, CIDR) pairs."""
     routes = []
     for line in text.splitlines()[1:]:
         columns = line.split()

@@ -1,4 +1,4 @@
-"""Where the lab keeps its things on this machine, named once."""
+"""Locations of the lab's source files, topologies and generated state."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 PROJECT = Path(__file__).resolve().parents[1]
-"""The checkout (or, for an installed wheel, the folder that holds the package)."""
+"""The checkout, or the package directory of an installed wheel."""
 
 LAB = Path(__file__).resolve().parent
 IMAGE = LAB / "image"
@@ -16,18 +16,18 @@ POLLING_TOPOLOGY = LAB / "topologies" / "polling.yaml"
 HEARTBEAT_TOPOLOGY = LAB / "topologies" / "heartbeat.yaml"
 NDB_TOPOLOGY = LAB / "topologies" / "ndb.yaml"
 DATABASES = ("galera", "ndb")
-"""What a lab's database can be; the first is the default."""
+"""The supported databases. The first is the default."""
 
 
 def default_topology(release: int, database: str = DATABASES[0]) -> Path:
-    """The topology of a lab on Debian *release* that is told none: RabbitMQ has no mirrored queues from 13 on."""
+    """Return the default topology file. From Debian 13 on, RabbitMQ has no classic mirrored queues."""
     if database == "ndb":
         return NDB_TOPOLOGY
     return DEFAULT_TOPOLOGY if release < 13 else QUORUM_TOPOLOGY
 
 
 def state() -> Path:
-    """The folder for everything generated: ``QUORATE_STATE``, else ``.state`` of the checkout, else the user's."""
+    """Return the directory for generated files: ``QUORATE_STATE``, the checkout's ``.state``, or the XDG default."""
     if chosen := os.environ.get("QUORATE_STATE"):
         return Path(chosen).absolute()
     if (PROJECT / "pyproject.toml").exists():
@@ -37,7 +37,7 @@ def state() -> Path:
 
 
 def logs() -> Path:
-    """The folder of build and run logs; made when missing."""
+    """Return the directory for build and run logs, creating it if necessary."""
     folder = state() / "log"
     folder.mkdir(parents=True, exist_ok=True)
     return folder

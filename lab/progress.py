@@ -1,6 +1,6 @@
-"""What a long step shows: one line per step with its elapsed seconds.
+"""Progress reporting for long operations.
 
-The libraries of the lab never print. They are handed a :class:`Progress`; the default shows nothing.
+Lab modules never print. They report to a :class:`Progress`, which is silent by default.
 """
 
 from __future__ import annotations
@@ -15,33 +15,33 @@ if TYPE_CHECKING:
 
 
 class Progress:
-    """Shows nothing: the null object that every function takes by default."""
+    """The progress interface. This base class discards everything."""
 
     @contextmanager
     def step(self, title: str) -> Iterator[None]:
-        """Everything inside belongs to the step *title*."""
+        """Report the block as a timed step called *title*."""
         yield
 
     def detail(self, text: str) -> None:
-        """What the step is doing now, in a few words; replaces what was said before."""
+        """Show a short status for the current step, replacing the previous one."""
 
     def note(self, text: str) -> None:
-        """A line that stays, outside the timing of steps."""
+        """Print a permanent line."""
 
 
 class ConsoleProgress(Progress):
-    """On a terminal: a spinner with the running seconds. Elsewhere: a plain line per finished step."""
+    """Prints a line for each finished step, and shows a spinner with the elapsed time on a terminal."""
 
     def __init__(self, console: Console) -> None:
         self._console = console
-        self._update: Callable[[str], None] = _nowhere
+        self._update: Callable[[str], None] = _ignore_detail
 
     @contextmanager
     def step(self, title: str) -> Iterator[None]:
         from rich.progress import Progress as Bar
         from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 
-        begun = time.monotonic()
+        started = time.monotonic()
         outcome = "[red]failed[/red]"
         columns = (SpinnerColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
         live = self._console.is_terminal
@@ -58,7 +58,7 @@ class ConsoleProgress(Progress):
             if live:
                 bar.stop()
             self._update = outer
-            seconds = time.monotonic() - begun
+            seconds = time.monotonic() - started
             self._console.print(f"  {outcome}  {_escape(title)}  [dim]{seconds:.1f} s[/dim]", soft_wrap=True)
 
     def detail(self, text: str) -> None:
@@ -68,8 +68,8 @@ class ConsoleProgress(Progress):
         self._console.print(f"  [dim]{_escape(text)}[/dim]", soft_wrap=True)
 
 
-def _nowhere(text: str) -> None:
-    """Between two steps there is no line to change."""
+def _ignore_detail(text: str) -> None:
+    """Discard details reported outside a step."""
 
 
 def _escape(text: str) -> str:

@@ -1,4 +1,4 @@
-"""What the services of the control plane look like from outside, whichever agent runs them."""
+"""The processes, ports and data directories of the control plane services, independent of their agents."""
 
 from __future__ import annotations
 
@@ -10,12 +10,11 @@ from quorate.lib.errors import Problem
 
 @dataclass(frozen=True)
 class Service:
-    """One service as a machine shows it.
+    """A service as seen from the operating system.
 
-    Its processes are those of *user* (any, when empty) whose command name is one of *commands*. *port* is where
-    clients come and *hello* is what makes it say a first byte (None: it says none, and a connection has to do);
-    *peer_ports* are between its own nodes.
-    *data* is the folder that must not fill up, and *disk* the size in bytes of the disk that it gets in a lab.
+    Its processes belong to *user* (any user if empty) and are named one of *commands*. Clients connect to *port*, and
+    cluster peers to *peer_ports*. Sending *hello* makes the service respond; if it is None, only the connection is
+    checked. *data* is the data directory, and *disk* the size of its lab disk in bytes.
     """
 
     name: str
@@ -29,18 +28,18 @@ class Service:
 
     @property
     def clone(self) -> str:
-        """The id that every topology of the lab gives the service's clone."""
+        """The id of the service's clone in every lab topology."""
         return f"{self.name}-clone"
 
     def connection_problem(self, address: str, timeout: float = 2.0) -> str:
-        """Empty when the service at *address* answers a client's first words, else what it does instead."""
+        """Return an empty string if the service at *address* responds to a client, or else describe the failure."""
         try:
-            with socket.create_connection((address, self.port), timeout) as link:
+            with socket.create_connection((address, self.port), timeout) as sock:
                 if self.hello is None:
                     return ""
-                link.settimeout(timeout)
-                link.sendall(self.hello)
-                return "" if link.recv(1) else "closes the connection"
+                sock.settimeout(timeout)
+                sock.sendall(self.hello)
+                return "" if sock.recv(1) else "closes the connection"
         except OSError as error:
             return f"does not answer ({error})"
 
@@ -53,7 +52,7 @@ SERVICES = (
     Service("dashboard", ("apache2",), "", 80, _HTTP),
     Service("rabbitmq", ("beam.smp",), "rabbitmq", 5672, b"AMQP\0\0\t\1", (25672,), "/var/lib/rabbitmq", 1536 * _MIB),
     Service("galera", ("mariadbd", "mysqld"), "mysql", 3306, b"", (4567,), "/var/lib/mysql", 1536 * _MIB),
-    # In Galera's place: a lab has one of the two databases.
+    # A lab has either Galera or these three.
     Service("ndb-mgmd", ("ndb_mgmd",), "mysql", 1186, b"get status\ntypes: NDB\n\n"),
     Service("ndb-data", ("ndbmtd",), "mysql", 2202, None, (2202,)),
     Service("ndb-sql", ("mysqld",), "mysql", 3306, b""),
@@ -61,8 +60,8 @@ SERVICES = (
 
 
 def service(name: str) -> Service:
-    """The service called *name*. Raises :class:`Problem`."""
+    """Return the service called *name*. Raises Problem if there is none."""
     for known in SERVICES:
         if known.name == name:
             return known
-    raise Problem(f"there is no service {name!r}: known are {', '.join(known.name for known in SERVICES)}")
+    raise Problem(f"there is no service {name!r}: choose from {', '.join(known.name for known in SERVICES)}")

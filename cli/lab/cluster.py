@@ -1,4 +1,4 @@
-"""``quorate lab``: the cluster in Docker, from the command line."""
+"""``quorate lab``: create, inspect and remove the Docker test cluster."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.cli.lazy import LazyGroup
 from quorate.lab import layout, paths
 from quorate.lab.cluster import bringup, state
 from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.cluster.status import status as look
+from quorate.lab.cluster.status import status as lab_status
 from quorate.lab.docker import containers, engine
 from quorate.lab.images import apt
 from quorate.lab.logs import collect
@@ -26,14 +26,14 @@ TOPOLOGY = click.option(
     "--topology",
     type=click.Path(path_type=Path),
     default=None,
-    help="What the lab is brought up with.  [default: the one that comes with the lab]",
+    help="Topology file for the lab.  [default: the bundled topology for --release and --db]",
 )
 DB = click.option(
     "--db",
     type=click.Choice(paths.DATABASES),
     default=paths.DATABASES[0],
     show_default=True,
-    help="The database, if no topology is given. ndb is MySQL Cluster, which is built first, once.",
+    help="Database to use without --topology. ndb (MySQL NDB Cluster) is compiled on first use.",
 )
 SUBNET = click.option("--subnet", default=None, metavar="CIDR", help="Move the nodes' addresses to this /24.")
 RELEASE = click.option(
@@ -64,7 +64,7 @@ def lab() -> None:
 @RELEASE
 @click.option("--bare", is_flag=True, help="Stop when the nodes have formed a cluster, with an empty CIB.")
 def up(name: str, topology: Path | None, db: str, subnet: str | None, release: int, bare: bool) -> None:
-    """Make the lab exist and be healthy. Fast when it is already.
+    """Create or update the lab and wait until it is healthy.
 
     \b
     Examples:
@@ -79,14 +79,14 @@ def up(name: str, topology: Path | None, db: str, subnet: str | None, release: i
     opened = open_lab(name, engine.connect(), source, subnet)
     with state.exclusive_lock(name):
         fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare)
-    click.echo(f"lab {name!r} is up{'' if fresh else ' (it was already)'}: {', '.join(_where(opened))}")
+    click.echo(f"lab {name!r} is up{'' if fresh else ' (already existed)'}: {', '.join(_node_addresses(opened))}")
 
 
 @lab.command()
 @NAME
 @click.option("--images", is_flag=True, help="Remove the images too, unless another lab uses them.")
 def down(name: str, images: bool) -> None:
-    """Remove the lab: containers, network, secrets. The images stay for the next `up`.
+    """Remove the lab's containers, network, disks and secrets. Images are kept by default.
 
     \b
     Examples:
@@ -95,48 +95,48 @@ def down(name: str, images: bool) -> None:
     """
     with state.exclusive_lock(name):
         existed = bringup.down(name, engine.connect(), ConsoleProgress(Console()), with_images=images)
-    click.echo(f"lab {name!r} is gone" if existed else f"there was no lab {name!r}")
+    click.echo(f"lab {name!r} was removed" if existed else f"there was no lab {name!r}")
 
 
 @lab.command()
 @NAME
-@click.option("--json", "as_json", is_flag=True, help="For programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print the status as JSON.")
 def status(name: str, as_json: bool) -> None:
-    """Show nodes, resources, and what is missing. Exit code 1 when something is.
+    """Show nodes, resources and health problems. Exits with 1 if the lab is not healthy.
 
     \b
     Examples:
       quorate lab status
       quorate lab status --json
     """
-    seen = look(_open(name))
+    current = lab_status(_open(name))
     if as_json:
-        click.echo(json.dumps(seen.as_json(), indent=2))
+        click.echo(json.dumps(current.as_json(), indent=2))
     else:
-        for node in seen.nodes:
+        for node in current.nodes:
             click.echo(
                 f"{node.name:<10} {node.address:<16} power {node.power:<4} {'online' if node.online else 'OFFLINE'}"
             )
-        for resource, where in seen.resources:
-            click.echo(f"{resource:<27} {' '.join(where) or '(nowhere)'}")
-        for member, place in seen.database.items():
-            click.echo(f"database on {member:<15} {place}")
-        for failure in seen.failures:
-            click.echo(f"failed once: {failure}")
-        for phrase in seen.missing:
-            click.echo(f"missing: {phrase}")
-        click.echo("healthy" if seen.healthy else "NOT healthy")
-    sys.exit(0 if seen.healthy else 1)
+        for resource, nodes in current.resources:
+            click.echo(f"{resource:<27} {' '.join(nodes) or '(not running)'}")
+        for member, description in current.database.items():
+            click.echo(f"database on {member:<15} {description}")
+        for failure in current.failures:
+            click.echo(f"failed action: {failure}")
+        for message in current.missing:
+            click.echo(f"problem: {message}")
+        click.echo("healthy" if current.healthy else "NOT healthy")
+    sys.exit(0 if current.healthy else 1)
 
 
 @lab.command(name="exec", context_settings={"ignore_unknown_options": True})
 @NAME
 @click.option("--timeout", default=60.0, show_default=True, help="Seconds after which the command is killed.")
-@click.option("-i", "--stdin", "piped", is_flag=True, help="Give the command our standard input, to its end.")
+@click.option("-i", "--stdin", "piped", is_flag=True, help="Pass standard input to the command.")
 @click.argument("node")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def exec_(name: str, timeout: float, piped: bool, node: str, command: tuple[str, ...]) -> None:
-    """Run COMMAND on NODE; its output and exit code become ours.
+    """Run COMMAND on NODE and pass on its output and exit code.
 
     \b
     Examples:
@@ -170,8 +170,10 @@ def shell(name: str, node: str) -> None:
 @lab.command()
 @NAME
 @click.argument("node", default="")
-@click.option("-n", "--lines", default=50, show_default=True, help="How many lines of each log.")
-@click.option("--service", default="pacemaker", show_default=True, help="pacemaker, corosync, boot, mysql, nova, …")
+@click.option("-n", "--lines", default=50, show_default=True, help="Number of lines to show from each log.")
+@click.option(
+    "--service", default="pacemaker", show_default=True, help="Log to show: pacemaker, corosync, boot, mysql, nova, …"
+)
 def logs(name: str, node: str, lines: int, service: str) -> None:
     """Show the last log lines of NODE, or of every node.
 
@@ -188,9 +190,15 @@ def logs(name: str, node: str, lines: int, service: str) -> None:
 
 @lab.command(name="collect")
 @NAME
-@click.option("-o", "--output", type=click.Path(path_type=Path), default=None, help="A new folder, or a .tar.gz.")
+@click.option(
+    "-o",
+    "--output",
+    type=click.Path(path_type=Path),
+    default=None,
+    help="New directory or tar archive to write.  [default: quorate-NAME.tar.gz]",
+)
 def collect_(name: str, output: Path | None) -> None:
-    """Gather logs, the CIB and the state of every node, without any secret.
+    """Collect logs, the CIB and the state of every node, with secrets redacted.
 
     \b
     Examples:
@@ -202,7 +210,7 @@ def collect_(name: str, output: Path | None) -> None:
 
 @lab.command(name="list")
 def list_() -> None:
-    """List the labs that exist here."""
+    """List the labs on this Docker engine."""
     for name in containers.names(engine.connect()):
         click.echo(name)
 
@@ -211,5 +219,5 @@ def _open(name: str) -> Lab:
     return open_lab(name, engine.connect())
 
 
-def _where(opened: Lab) -> list[str]:
+def _node_addresses(opened: Lab) -> list[str]:
     return [f"{node} {opened.address(node)}" for node in opened.nodes]

@@ -1,1 +1,1 @@
-"""What is looked at on a cluster after a run, one subject per module: each gathers nothing, and decides purely."""
+"""Audits of the cluster's internal state after a run. Each audit is a pure function of the collected evidence."""

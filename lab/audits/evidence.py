@@ -1,8 +1,8 @@
-"""What the audits look at: questions asked on the nodes, all at once, and what came back."""
+"""The data types of the audits, and parallel collection of their evidence from the nodes."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 
 RUNNING = "running"
 NO_ANSWER = -1
-"""The exit code of a command that was not done in time."""
-_AT_ONCE = 6
-"""Questions under way at the same time: a lab has few processors, and more would only be late together."""
+"""The exit code recorded for a command that timed out."""
+_CONCURRENCY = 6
+"""Maximum number of concurrent queries. A lab has few CPUs, so more would only cause timeouts."""
 
 
 @dataclass(frozen=True)
 class Question:
-    """A command with its standard input, asked on every node, or *once*: on the first node that can answer it."""
+    """A command to run on every node or, with *once*, on one node after another until it succeeds."""
 
     name: str
     argv: tuple[str, ...]
@@ -39,7 +39,7 @@ class Question:
 
 @dataclass(frozen=True)
 class Answer:
-    """What *node* said. *trouble* is why it could not be asked; then there is nothing else."""
+    """The result of a query on *node*. If the command could not be run at all, only *error* is set."""
 
     node: str
     rc: int = 0
@@ -49,15 +49,15 @@ class Answer:
 
     @property
     def complaint(self) -> str:
-        """Why a command failed, or that it was late: the first line that speaks of an error, else the last one."""
+        """The first output line that mentions an error, or else the last line, with the exit code."""
         lines = [line.strip() for line in (self.err.strip() or self.out.strip()).splitlines() if line.strip()]
-        named = next((line for line in lines if "error" in line.lower()), lines[-1] if lines else "(silent)")
-        return named[:300] if self.rc == NO_ANSWER else f"{named[:300]} (exit code {self.rc})"
+        message = next((line for line in lines if "error" in line.lower()), lines[-1] if lines else "(no output)")
+        return message[:300] if self.rc == NO_ANSWER else f"{message[:300]} (exit code {self.rc})"
 
 
 @dataclass(frozen=True)
 class Machine:
-    """A container as the engine shows it: its *power* (running, paused, exited, ...) and its address in the lab."""
+    """A container's Docker status (*power*: running, paused, exited, ...) and its address in the lab network."""
 
     name: str
     power: str
@@ -66,9 +66,10 @@ class Machine:
 
 @dataclass(frozen=True)
 class Evidence:
-    """One look. *services* are those that the cluster has a clone of; *machines* are the nodes and ``gateway``.
+    """The data from one round of queries.
 
-    *earlier* is the look before, a second or more ago.
+    *services* are those with a clone in the CIB, and *machines* are the nodes and ``gateway``. *responses* is keyed by
+    query name. *earlier* is the previous round, at least a second older.
     """
 
     nodes: tuple[str, ...]
@@ -78,18 +79,20 @@ class Evidence:
     answers: Mapping[str, tuple[Answer, ...]] = field(default_factory=dict)
     earlier: Evidence | None = None
 
-    def told(self, question: Question) -> tuple[Answer, ...]:
-        """The answers of those nodes that could be asked."""
-        return tuple(answer for answer in self.answers.get(question.name, ()) if not answer.trouble)
+    def told(self, query: Question) -> tuple[Answer, ...]:
+        """Return the responses of the nodes on which *query* could be run."""
+        return tuple(response for response in self.answers.get(query.name, ()) if not response.trouble)
 
-    def silent(self, question: Question) -> tuple[str, ...]:
-        """Why the other nodes could not be asked, one phrase each."""
-        return tuple(f"{a.node}: {a.trouble}" for a in self.answers.get(question.name, ()) if a.trouble)
+    def silent(self, query: Question) -> tuple[str, ...]:
+        """Return a message for each node on which *query* could not be run."""
+        return tuple(
+            f"{response.node}: {response.trouble}" for response in self.answers.get(query.name, ()) if response.trouble
+        )
 
 
 @dataclass(frozen=True)
 class Opinion:
-    """What an audit makes of a look: what is *wrong*, what was *unseen*, else why all is *fine*."""
+    """An audit's result: the *problems* found, the *unknowns* it could not check, and a *summary* for success."""
 
     fine: str
     wrong: tuple[str, ...] = ()
@@ -101,13 +104,13 @@ class Opinion:
 
     @property
     def seen(self) -> str:
-        """One sentence; what is wrong comes before what could not be looked at."""
+        """The problems followed by the unknowns, or the summary if there are neither."""
         return "; ".join(dict.fromkeys((*self.wrong, *self.unseen))) or self.fine
 
 
 @dataclass(frozen=True)
 class Audit:
-    """One thing that must be so. With a *service* it is only asked where the cluster has that service's clone."""
+    """A named check and the queries it needs. If *service* is set, it applies only to clusters with that service."""
 
     name: str
     judge: Callable[[Evidence], Opinion]
@@ -116,61 +119,57 @@ class Audit:
 
 
 def gather(
-    lab: Lab, questions: Iterable[Question], services: frozenset[str] = frozenset(), earlier: Evidence | None = None
+    lab: Lab, queries: Iterable[Question], services: frozenset[str] = frozenset(), earlier: Evidence | None = None
 ) -> Evidence:
-    """Ask all *questions*. A node that cannot answer says why; raises :class:`Failed` only when the engine is gone."""
-    machines = look_at_machines(lab)
-    distinct = list(dict.fromkeys(questions))
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        # The slowest first, so that they do not come last.
-        asked = [
-            (question, [pool.submit(_first, lab, machines, question)])
-            if question.once
-            else (question, [pool.submit(_ask, lab, machines, question, node) for node in lab.nodes])
-            for question in sorted(distinct, key=lambda question: -question.timeout)
+    """Run all *queries*. Node errors are recorded in the responses. Raises Failed only if Docker is unreachable."""
+    machines = inspect_containers(lab)
+    distinct = list(dict.fromkeys(queries))
+    with ThreadPoolExecutor(_CONCURRENCY) as pool:
+        # Start the slowest queries first to shorten the total time.
+        pending = [
+            (query, [pool.submit(_run_on_first_node, lab, machines, query)])
+            if query.once
+            else (query, [pool.submit(_run_on_node, lab, machines, query, node) for node in lab.nodes])
+            for query in sorted(distinct, key=lambda query: -query.timeout)
         ]
-        answers = {question.name: tuple(future.result() for future in futures) for question, futures in asked}
+        responses = {query.name: tuple(future.result() for future in futures) for query, futures in pending}
     addresses = {node: lab.address(node) for node in lab.nodes}
     addresses["gateway"] = lab.layout.gateway
-    return Evidence(lab.nodes, services, addresses, machines, answers, earlier)
+    return Evidence(lab.nodes, services, addresses, machines, responses, earlier)
 
 
-def look_at_machines(lab: Lab) -> dict[str, Machine]:
-    """The lab's containers by node, and ``gateway``. Raises :class:`Failed` when the engine does not tell."""
+def inspect_containers(lab: Lab) -> dict[str, Machine]:
+    """Return the lab's containers by node name, plus ``gateway``. Raises Failed if Docker is unreachable."""
     try:
         found = containers.of_lab(lab.client, lab.name)
     except (docker.errors.DockerException, requests.exceptions.RequestException, OSError) as error:
-        raise Failed(f"the engine does not tell what runs: {type(error).__name__}") from error
+        raise Failed(f"cannot list the lab's containers: {type(error).__name__}") from error
     machines = {}
     for container in found:
         name = container.labels.get(NODE_LABEL) or container.labels.get(ROLE_LABEL) or str(container.name)
-        link = container.attrs["NetworkSettings"]["Networks"].get(lab.layout.network) or {}
-        machines[name] = Machine(name, container.status, str(link.get("IPAddress") or ""))
+        endpoint = container.attrs["NetworkSettings"]["Networks"].get(lab.layout.network) or {}
+        machines[name] = Machine(name, container.status, str(endpoint.get("IPAddress") or ""))
     return machines
 
 
-def _first(lab: Lab, machines: Mapping[str, Machine], question: Question) -> Answer:
-    said = Answer("no node", trouble="there is no node")
-    for said in _each(lab, machines, question):
-        if not said.trouble and said.rc == 0:
-            break
-    return said
-
-
-def _each(lab: Lab, machines: Mapping[str, Machine], question: Question) -> Iterator[Answer]:
+def _run_on_first_node(lab: Lab, machines: Mapping[str, Machine], query: Question) -> Answer:
+    response = Answer("no node", trouble="there is no node")
     for node in lab.nodes:
-        yield _ask(lab, machines, question, node)
+        response = _run_on_node(lab, machines, query, node)
+        if not response.trouble and response.rc == 0:
+            break
+    return response
 
 
-def _ask(lab: Lab, machines: Mapping[str, Machine], question: Question, node: str) -> Answer:
+def _run_on_node(lab: Lab, machines: Mapping[str, Machine], query: Question, node: str) -> Answer:
     machine = machines.get(node)
     if machine is None or machine.power != RUNNING:
-        return Answer(node, trouble=f"cannot be asked, it is {machine.power if machine else 'not there'}")
+        return Answer(node, trouble=f"unreachable, the container is {machine.power if machine else 'missing'}")
     try:
-        result = lab.exec(node, question.argv, timeout=question.timeout, check=False, stdin=question.stdin or None)
-    except ExecTimeout as late:
-        # It could be asked, and had no answer: as good as failed.
-        return Answer(node, NO_ANSWER, err=str(late)[:300])
+        result = lab.exec(node, query.argv, timeout=query.timeout, check=False, stdin=query.stdin or None)
+    except ExecTimeout as error:
+        # The node is up, so a timeout counts as a failed command and not as unknown.
+        return Answer(node, NO_ANSWER, err=str(error)[:300])
     except Failed as failure:
         return Answer(node, trouble=str(failure)[:300])
     return Answer(node, result.rc, result.out, result.err)

@@ -1,25 +1,25 @@
-"""Audits of Galera: one primary component, and the same data on every node of it."""
+"""Audits of Galera: a single Primary Component, with identical data on every node."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate.lab.audits.evidence import Answer, Audit, Evidence, Opinion, Question
+from quorate.lab.audits.evidence import Audit, Evidence, Opinion, Question
 from quorate.lab.cluster.database import CLIENT, GALERA_STATUS, parse_rows
 
 _COMMITTED = """\
 SELECT '{}', VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED';
 """
-# Whatever this node has been sent but not applied yet is waited for before the tables are summed up.
+# wsrep_sync_wait makes the node apply all received write-sets before it computes the checksums.
 _CHECKSUMS = """\
 SET SESSION wsrep_sync_wait = 1;
 SET SESSION group_concat_max_len = 1048576;
 SET @tables = (SELECT GROUP_CONCAT(CONCAT('`', TABLE_SCHEMA, '`.`', TABLE_NAME, '`')) FROM information_schema.TABLES
  WHERE TABLE_TYPE = 'BASE TABLE' AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema'));
-SET @look = IF(@tables IS NULL, 'DO 0', CONCAT('CHECKSUM TABLE ', @tables));
-PREPARE look FROM @look;
-EXECUTE look;
+SET @statement = IF(@tables IS NULL, 'DO 0', CONCAT('CHECKSUM TABLE ', @tables));
+PREPARE checksums FROM @statement;
+EXECUTE checksums;
 """
 STATE = Question(
     "galera",
@@ -31,7 +31,7 @@ STATE = Question(
 
 @dataclass(frozen=True)
 class State:
-    """One node: its *status* variables, what it had committed *before* and *after* the sums, and each table's sum."""
+    """A node's wsrep *status*, its wsrep_last_committed *before* and *after* checksumming, and checksums by table."""
 
     status: Mapping[str, str]
     before: int
@@ -40,7 +40,7 @@ class State:
 
 
 def parse(text: str) -> State:
-    """The rows that :data:`STATE`, or :data:`STATUS` alone, prints. A node that broke off has nothing *after* (-1)."""
+    """Parse the output of :data:`STATE`. *after* is -1 if the query did not complete."""
     rows = parse_rows(text)
     status = {name.lower(): value for name, value in rows.items() if name.startswith("WSREP_")}
     tables = {name: value for name, value in rows.items() if "." in name}
@@ -48,82 +48,84 @@ def parse(text: str) -> State:
 
 
 def component(evidence: Evidence) -> Opinion:
-    """Every node is synchronised, in the one primary component of all nodes."""
-    wrong: list[str] = []
+    """Check that all nodes are Synced and in the same Primary Component."""
+    problems: list[str] = []
     states = _states(evidence)
-    for answer in evidence.told(STATE):
-        state = states[answer.node]
+    for response in evidence.told(STATE):
+        state = states[response.node]
         if state.status:
-            wrong += [f"{answer.node}: {phrase}" for phrase in apart(state.status, len(evidence.nodes))]
+            problems += [
+                f"{response.node}: {message}" for message in status_problems(state.status, len(evidence.nodes))
+            ]
         else:
-            wrong.append(f"the database on {answer.node} does not answer: {answer.complaint}")
+            problems.append(f"the database on {response.node} does not answer: {response.complaint}")
     ids = {state.status.get("wsrep_cluster_state_uuid") for state in states.values() if state.status}
     if len(ids) > 1:
-        wrong.append("the nodes are of different clusters")
-    fine = f"{len(states)} nodes synchronised in one primary component"
-    return Opinion(fine, tuple(wrong), evidence.silent(STATE))
+        problems.append("the nodes have different cluster state UUIDs")
+    summary = f"{len(states)} nodes Synced in one Primary Component"
+    return Opinion(summary, tuple(problems), evidence.silent(STATE))
 
 
-def apart(status: Mapping[str, str], nodes: int) -> list[str]:
-    """What a node's *status* says against its being a synchronised member of a component of so many *nodes*."""
-    wanted = {
+def status_problems(status: Mapping[str, str], nodes: int) -> list[str]:
+    """Describe the *status* variables that differ from those of a Synced member of a cluster of *nodes* nodes."""
+    expected = {
         "wsrep_cluster_status": "Primary",
         "wsrep_cluster_size": str(nodes),
         "wsrep_local_state_comment": "Synced",
         "wsrep_ready": "ON",
     }
-    return [f"{name} is {status.get(name)}" for name, value in wanted.items() if status.get(name) != value]
+    return [f"{name} is {status.get(name)}" for name, value in expected.items() if status.get(name) != value]
 
 
 def data(evidence: Evidence) -> Opinion:
-    """The nodes have committed the same, and every table has the same checksum on all of them."""
-    told, unseen = evidence.told(STATE), list(evidence.silent(STATE))
-    unseen += [f"the tables of {a.node} could not be summed up: {a.complaint}" for a in told if a.rc]
-    states = {answer.node: state for answer in told if (state := _states(evidence)[answer.node]).after >= 0}
+    """Check that all nodes have committed the same transactions and have the same table checksums."""
+    responses, unknowns = evidence.told(STATE), list(evidence.silent(STATE))
+    unknowns += [
+        f"the tables of {response.node} could not be checksummed: {response.complaint}"
+        for response in responses
+        if response.rc
+    ]
+    states = {response.node: state for response in responses if (state := _states(evidence)[response.node]).after >= 0}
     before = _states(evidence.earlier) if evidence.earlier else {}
-    different = diverging(states)
+    different = diverging_tables(states)
     positions = {state.before for state in states.values()} | {state.after for state in states.values()}
-    wrong: list[str] = []
+    problems: list[str] = []
     if len(positions) <= 1:
-        wrong = different
+        problems = different
     else:
-        # Sums that were taken a moment apart say nothing, unless they have stayed what they were.
-        lasting = {phrase for phrase in diverging(before) if phrase in different}
-        wrong = [*behind(states, before), *(phrase for phrase in different if phrase in lasting)]
+        # Checksums taken at different seqnos are not comparable, unless they are unchanged since the last round.
+        lasting = {message for message in diverging_tables(before) if message in different}
+        problems = [*lagging_nodes(states, before), *(message for message in different if message in lasting)]
         if len(lasting) < len(different) or evidence.earlier is None:
-            unseen.append("the databases are being written to")
+            unknowns.append("the databases are being written to")
     tables = max((len(state.tables) for state in states.values()), default=0)
-    fine = f"{tables} tables alike on {len(states)} nodes, which have committed {max(positions, default=0)}"
-    return Opinion(fine, tuple(wrong), tuple(unseen))
+    summary = f"{tables} identical tables on {len(states)} nodes at seqno {max(positions, default=0)}"
+    return Opinion(summary, tuple(problems), tuple(unknowns))
 
 
-def diverging(states: Mapping[str, State]) -> list[str]:
-    """The tables that are not the same on all nodes."""
+def diverging_tables(states: Mapping[str, State]) -> list[str]:
+    """Describe the tables whose checksums differ between nodes."""
     names = sorted({name for state in states.values() for name in state.tables})
     found = []
     for name in names:
-        sums = {node: state.tables.get(name, "missing") for node, state in states.items()}
-        if len(set(sums.values())) > 1:
-            found.append(f"table {name} differs: " + ", ".join(f"{node} {value}" for node, value in sums.items()))
+        checksums = {node: state.tables.get(name, "missing") for node, state in states.items()}
+        if len(set(checksums.values())) > 1:
+            found.append(f"table {name} differs: " + ", ".join(f"{node} {value}" for node, value in checksums.items()))
     return found
 
 
-def behind(states: Mapping[str, State], earlier: Mapping[str, State]) -> list[str]:
-    """The nodes that have not yet committed what another one had at the *earlier* look."""
+def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> list[str]:
+    """Describe the nodes that have not reached the highest seqno of the *earlier* round."""
     reached = max((state.after for state in earlier.values()), default=-1)
     return [
-        f"{node} has committed {state.after}, another node had {reached} a while before"
+        f"{node} is at seqno {state.after}, another node had {reached} in the previous check"
         for node, state in states.items()
         if state.after < reached
     ]
 
 
 def _states(evidence: Evidence) -> dict[str, State]:
-    return {answer.node: _state(answer) for answer in evidence.told(STATE)}
-
-
-def _state(answer: Answer) -> State:
-    return parse(answer.out)
+    return {response.node: parse(response.out) for response in evidence.told(STATE)}
 
 
 AUDITS = (

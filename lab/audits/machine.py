@@ -1,4 +1,4 @@
-"""Audits of the machines: power, processes, packet filter, disks. They know services, not the agents that run them."""
+"""Audits of the nodes: power, processes, firewall and disks. They work with any provider's agents."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from quorate.lab.audits.evidence import RUNNING, Audit, Evidence, Opinion, Quest
 from quorate.lab.docker.fence_gateway import PORT
 from quorate.lab.services import SERVICES, Service
 
-# Runs on the node: what /proc, /run/quorate and the file systems show.
+# Runs on the node and prints its processes, the agents' pid files and the disk usage as JSON.
 _SCRIPT = r"""
 import json, os, pwd, sys
-want = json.loads(sys.argv[1])
+request = json.loads(sys.argv[1])
 users = {entry.pw_uid: entry.pw_name for entry in pwd.getpwall()}
 processes = []
 for pid in filter(str.isdigit, os.listdir("/proc")):
@@ -29,7 +29,7 @@ for pid in filter(str.isdigit, os.listdir("/proc")):
     processes.append([int(pid), int(f[1]), int(f[3]), int(f[19]), f[0], int(f[17]), head.partition(" (")[2],
                       users.get(owner, str(owner))])
 records = {}
-for name in want["records"]:
+for name in request["records"]:
     try:
         with open(f"/run/quorate/{name}.pid") as file:
             pid, start = file.read().split()
@@ -37,7 +37,7 @@ for name in want["records"]:
     except (OSError, ValueError):
         pass
 disks = {}
-for path in want["folders"]:
+for path in request["folders"]:
     try:
         at = os.statvfs(path)
     except OSError:
@@ -45,20 +45,20 @@ for path in want["folders"]:
     disks[path] = [at.f_blocks * at.f_frsize, at.f_bavail * at.f_frsize]
 print(json.dumps({"processes": processes, "records": records, "disks": disks}))
 """
-FULL = 0.05
-"""A disk with less than this share of it left is full: a service on it may stop at any moment."""
+MIN_FREE_FRACTION = 0.05
+"""A disk with less than this fraction free counts as full."""
 _FOLDERS = (
     *("/", "/run", "/tmp", "/var/tmp", "/dev/shm", "/var/log", "/var/lib/pacemaker"),
     *(service.data for service in SERVICES if service.data),
 )
-_WANT = {"records": [service.name for service in SERVICES], "folders": _FOLDERS}
-MACHINE = Question("machine", ("/usr/bin/python3", "-I", "-S", "-", json.dumps(_WANT)), stdin=_SCRIPT)
+_REQUEST = {"records": [service.name for service in SERVICES], "folders": _FOLDERS}
+MACHINE = Question("machine", ("/usr/bin/python3", "-I", "-S", "-", json.dumps(_REQUEST)), stdin=_SCRIPT)
 FIREWALL = Question("firewall", ("sh", "-c", "iptables-save && ip6tables-save"))
 
 
 @dataclass(frozen=True)
 class Process:
-    """One line of ``/proc``; *start* in clock ticks since the boot tells two of the same pid apart."""
+    """A process from ``/proc``. *start* is in clock ticks since boot, and detects pid reuse."""
 
     pid: int
     parent: int
@@ -70,8 +70,8 @@ class Process:
     user: str
 
     @property
-    def gone(self) -> bool:
-        """Only an entry is left of it. A zombie with threads is still ending."""
+    def exited(self) -> bool:
+        """Whether the process has exited. A zombie that still has threads has not."""
         return self.state in "Xx" or (self.state == "Z" and self.threads <= 1)
 
     def __str__(self) -> str:
@@ -79,21 +79,21 @@ class Process:
 
 
 @dataclass(frozen=True)
-class Seen:
-    """What one machine told. A record is the pid and start time that an agent of ours wrote down."""
+class HostState:
+    """A node's processes, its pid file *records* as (pid, start time), and its *disks* as (size, free) in bytes."""
 
     processes: tuple[Process, ...]
     records: Mapping[str, tuple[int, int]]
     disks: Mapping[str, tuple[int, int]]
 
 
-def parse(text: str) -> Seen:
-    """What :data:`MACHINE` printed."""
-    said: dict[str, Any] = json.loads(text)
-    return Seen(
-        tuple(Process(*line) for line in said["processes"]),
-        {name: (pid, start) for name, (pid, start) in said["records"].items()},
-        {path: (size, free) for path, (size, free) in said["disks"].items()},
+def parse(text: str) -> HostState:
+    """Parse the output of :data:`MACHINE`."""
+    data: dict[str, Any] = json.loads(text)
+    return HostState(
+        tuple(Process(*line) for line in data["processes"]),
+        {name: (pid, start) for name, (pid, start) in data["records"].items()},
+        {path: (size, free) for path, (size, free) in data["disks"].items()},
     )
 
 
@@ -101,33 +101,33 @@ def parse(text: str) -> Seen:
 
 
 def power(evidence: Evidence) -> Opinion:
-    """Every container of the lab runs, unpaused, at its address; the power switch answers."""
-    wrong = list(unpowered(evidence))
+    """Check that every container is running at its address and that the fencing gateway responds."""
+    problems = list(unpowered(evidence))
     gateway = evidence.machines.get("gateway")
     if gateway is not None and gateway.power == RUNNING:
-        silence = _silent(evidence.addresses["gateway"])
-        wrong += [f"the power switch {silence}"] if silence else []
-    return Opinion(f"{len(evidence.machines)} machines run, the power switch answers", tuple(wrong))
+        problem = _gateway_problem(evidence.addresses["gateway"])
+        problems += [f"the fencing gateway {problem}"] if problem else []
+    return Opinion(f"{len(evidence.machines)} containers are running and the fencing gateway responds", tuple(problems))
 
 
 def unpowered(evidence: Evidence) -> Iterator[str]:
-    """The machines that do not run, or not where they should."""
+    """Describe the containers that are missing, not running, or at the wrong address."""
     for name in (*evidence.nodes, "gateway"):
         machine = evidence.machines.get(name)
         if machine is None:
-            yield f"{name} is not there"
+            yield f"{name} does not exist"
         elif machine.power != RUNNING:
             yield f"{name} is {machine.power}"
         elif machine.address != evidence.addresses[name]:
             yield f"{name} has the address {machine.address or '(none)'} in the lab, not {evidence.addresses[name]}"
 
 
-def _silent(address: str, port: int = PORT, timeout: float = 2.0) -> str:
-    """Empty when the gateway greets with its nonce, else what it does instead."""
+def _gateway_problem(address: str, port: int = PORT, timeout: float = 2.0) -> str:
+    """Return an empty string if the gateway sends its nonce, or else a description of the failure."""
     try:
-        with socket.create_connection((address, port), timeout) as link:
-            link.settimeout(timeout)
-            return "" if link.recv(64) else "closes the connection"
+        with socket.create_connection((address, port), timeout) as sock:
+            sock.settimeout(timeout)
+            return "" if sock.recv(64) else "closes the connection"
     except OSError as error:
         return f"does not answer ({error})"
 
@@ -136,130 +136,129 @@ def _silent(address: str, port: int = PORT, timeout: float = 2.0) -> str:
 
 
 def strays(service: Service, processes: Sequence[Process], record: tuple[int, int] | None) -> list[str]:
-    """The processes of *service* that are not of its one instance.
+    """Describe the processes of *service* that do not belong to its managed instance.
 
-    That is what descends from the recorded process, or is in its session. Where no record is kept (another provider's
-    agent), all must be of one tree.
+    The instance consists of the recorded process, its descendants and its session. Without a valid *record*, as with
+    ocf:heartbeat agents, all processes must form a single tree.
     """
-    known = {process.pid: process for process in processes}
-    ours = [
+    by_pid = {process.pid: process for process in processes}
+    candidates = [
         process
         for process in processes
         if process.comm in service.commands
         and (not service.user or process.user == service.user)
-        and not process.gone
-        and not _under_way(process, known)
+        and not process.exited
+        and not _is_transient(process, by_pid)
     ]
-    main = known.get(record[0]) if record else None
-    if record and main and main.start == record[1] and not main.gone:
+    main = by_pid.get(record[0]) if record else None
+    if record and main and main.start == record[1] and not main.exited:
         return [
-            f"{process} of {service.name} is not of the instance with pid {main.pid}"
-            for process in ours
-            if process.session != main.pid and main not in (process, *_ancestors(process, known))
+            f"{process} of {service.name} is not part of the instance with pid {main.pid}"
+            for process in candidates
+            if process.session != main.pid and main not in (process, *_ancestors(process, by_pid))
         ]
-    pids = {process.pid for process in ours}
-    roots = [process for process in ours if not any(each.pid in pids for each in _ancestors(process, known))]
+    pids = {process.pid for process in candidates}
+    roots = [process for process in candidates if not any(each.pid in pids for each in _ancestors(process, by_pid))]
     if len(roots) > 1:
         return [f"{service.name} runs {len(roots)} times: {', '.join(map(str, roots))}"]
     return []
 
 
-def _ancestors(process: Process, known: Mapping[int, Process]) -> Iterator[Process]:
-    seen = {process.pid}
-    above = known.get(process.parent)
-    while above is not None and above.pid not in seen:
-        seen.add(above.pid)
-        yield above
-        above = known.get(above.parent)
+def _ancestors(process: Process, by_pid: Mapping[int, Process]) -> Iterator[Process]:
+    visited = {process.pid}
+    ancestor = by_pid.get(process.parent)
+    while ancestor is not None and ancestor.pid not in visited:
+        visited.add(ancestor.pid)
+        yield ancestor
+        ancestor = by_pid.get(ancestor.parent)
 
 
-def _under_way(process: Process, known: Mapping[int, Process]) -> bool:
-    """Part of a command that will end by itself: an agent's action, or a question of this lab.
+def _is_transient(process: Process, by_pid: Mapping[int, Process]) -> bool:
+    """Return whether *process* belongs to an agent action or a lab command, and will exit by itself.
 
-    The command line of RubbitMQ is an Erlang VM like its server.
+    This matters for rabbitmqctl, which runs as ``beam.smp`` like the broker.
     """
-    chain = list(_ancestors(process, known))
-    if any(above.comm == "pacemaker-execd" for above in chain):
+    chain = list(_ancestors(process, by_pid))
+    if any(ancestor.comm == "pacemaker-execd" for ancestor in chain):
         return True
     top = chain[-1] if chain else process
     return top.pid != 1 and top.parent == 0 and top.comm == "timeout"
 
 
 def orphans(evidence: Evidence) -> Opinion:
-    """One instance of each service on a node, and no process of it besides."""
-    wrong = []
-    for node, seen in _told(evidence):
+    """Check that no node has stray service processes or a second instance of a service."""
+    problems = []
+    for node, host in _host_states(evidence):
         for service in (each for each in SERVICES if each.name in evidence.services):
-            wrong += [f"{node}: {one}" for one in strays(service, seen.processes, seen.records.get(service.name))]
-    return Opinion("every service process is of its one instance", tuple(wrong), _untold(evidence))
+            problems += [
+                f"{node}: {message}" for message in strays(service, host.processes, host.records.get(service.name))
+            ]
+    return Opinion("no stray service processes", tuple(problems), _query_errors(evidence))
 
 
 def stopped(evidence: Evidence) -> Opinion:
-    """No process is held by SIGSTOP."""
-    wrong = [
+    """Check that no process is stopped by SIGSTOP."""
+    problems = [
         f"{node}: {process} is stopped by a signal"
-        for node, seen in _told(evidence)
-        for process in seen.processes
+        for node, host in _host_states(evidence)
+        for process in host.processes
         if process.state in "Tt"
     ]
-    return Opinion("none", tuple(wrong), _untold(evidence))
+    return Opinion("no stopped processes", tuple(problems), _query_errors(evidence))
 
 
 # -- packet filter and disks -----------------------------------------------------------------------------------------
 
 
 def firewall(evidence: Evidence) -> Opinion:
-    """No rule is left in a packet filter."""
-    wrong = []
-    for answer in evidence.told(FIREWALL):
-        if answer.rc:
-            wrong.append(f"{answer.node} does not tell its rules: {answer.complaint}")
-        wrong += [f"{answer.node}: {rule}" for rule in rules(answer.out)]
-    return Opinion("no rule on any node", tuple(wrong), evidence.silent(FIREWALL))
+    """Check that no firewall rules remain."""
+    problems = []
+    for response in evidence.told(FIREWALL):
+        if response.rc:
+            problems.append(f"iptables-save failed on {response.node}: {response.complaint}")
+        problems += [f"{response.node}: {rule}" for rule in rules(response.out)]
+    return Opinion("no rule on any node", tuple(problems), evidence.silent(FIREWALL))
 
 
 def rules(saved: str) -> list[str]:
-    """The rules, chains and policies in the text of ``iptables-save`` that a fresh node does not have.
-
-    The engine's own rules for its name server are not counted.
-    """
+    """Describe the rules, chains and policies in ``iptables-save`` output, except defaults and Docker's DNS rules."""
     found = []
     table = ""
     for line in saved.splitlines():
-        words = line.split()
+        fields = line.split()
         if line.startswith("*"):
             table = line[1:]
-        elif not words or "DOCKER_OUTPUT" in words or "DOCKER_POSTROUTING" in words:
+        elif not fields or "DOCKER_OUTPUT" in fields or "DOCKER_POSTROUTING" in fields:
             continue
         elif line.startswith("-A"):
-            found.append(f"the rule {line} is left")
-        elif line.startswith(":") and words[0][1:] not in ("DOCKER_OUTPUT", "DOCKER_POSTROUTING"):
-            if words[1] == "-":
-                found.append(f"the chain {words[0][1:]} is left in the table {table}")
-            elif words[1] != "ACCEPT":
-                found.append(f"the policy of {words[0][1:]} is {words[1]}")
+            found.append(f"leftover rule {line}")
+        elif line.startswith(":") and fields[0][1:] not in ("DOCKER_OUTPUT", "DOCKER_POSTROUTING"):
+            if fields[1] == "-":
+                found.append(f"leftover chain {fields[0][1:]} in table {table}")
+            elif fields[1] != "ACCEPT":
+                found.append(f"the policy of {fields[0][1:]} is {fields[1]}")
     return found
 
 
 def disks(evidence: Evidence) -> Opinion:
-    """No disk is full: nothing that was made to fill one is left."""
-    wrong = [
+    """Check that no disk is full."""
+    problems = [
         f"{node}: the disk of {path} is full: {free >> 20} of {size >> 20} MiB are free"
-        for node, seen in _told(evidence)
-        for path, (size, free) in seen.disks.items()
-        if size and free < FULL * size
+        for node, host in _host_states(evidence)
+        for path, (size, free) in host.disks.items()
+        if size and free < MIN_FREE_FRACTION * size
     ]
-    return Opinion("none is full", tuple(wrong), _untold(evidence))
+    return Opinion("no disk is full", tuple(problems), _query_errors(evidence))
 
 
-def _told(evidence: Evidence) -> Iterator[tuple[str, Seen]]:
-    for answer in evidence.told(MACHINE):
-        if answer.rc == 0:
-            yield answer.node, parse(answer.out)
+def _host_states(evidence: Evidence) -> Iterator[tuple[str, HostState]]:
+    for response in evidence.told(MACHINE):
+        if response.rc == 0:
+            yield response.node, parse(response.out)
 
 
-def _untold(evidence: Evidence) -> tuple[str, ...]:
-    failed = tuple(f"{a.node}: {a.complaint}" for a in evidence.told(MACHINE) if a.rc)
+def _query_errors(evidence: Evidence) -> tuple[str, ...]:
+    failed = tuple(f"{response.node}: {response.complaint}" for response in evidence.told(MACHINE) if response.rc)
     return (*evidence.silent(MACHINE), *failed)
 
 

@@ -1,7 +1,7 @@
-"""Audits of the cluster after a run: what no client can see.
+"""Run the audits, which check cluster state that clients cannot see.
 
-Everything is asked of all nodes at once. What is not as it should be at first sight is looked at again for a while:
-a queue that is just being synchronised, or a transition that is under way, is no finding.
+All nodes are queried in parallel. Audits that do not pass are retried for a while, so that transient states such as a
+synchronising queue or a running transition are not reported.
 """
 
 from __future__ import annotations
@@ -22,73 +22,75 @@ if TYPE_CHECKING:
 
 AUDITS: tuple[Audit, ...] = (*cluster.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
 PATIENCE = 10.0
-"""Seconds in which a state that is only passing may pass."""
-_PAUSE = 1.0
+"""Seconds for transient states to clear."""
+_RETRY_INTERVAL = 1.0
 
 
 @dataclass(frozen=True)
 class Finding:
-    """What one audit found: *value* is a verdict, *seen* says why in a sentence."""
+    """The result of one audit. *value* is the verdict (valid, invalid or unknown), and *detail* explains it."""
 
     name: str
     value: str
     detail: str
 
 
-def audit(lab: Lab, cib_before: str = "", patience: float = PATIENCE) -> Iterator[Finding]:
-    """Every audit of what *lab* has, in a fixed order; with *cib_before* also that the configuration is as it was.
+def audit(lab: Lab, cib_before: str = "", timeout: float = PATIENCE) -> Iterator[Finding]:
+    """Yield the findings of all applicable audits in a fixed order, retrying for up to *timeout* seconds.
 
-    What cannot be looked at (a node without power, an engine that is gone) is unknown. Nothing is raised.
+    With *cib_before*, also check that the configuration is unchanged. Never raises: anything that cannot be checked,
+    such as a powered-off node, gives an unknown verdict.
     """
     audits = (*AUDITS, *([cluster.unchanged(cib_before)] if cib_before else []))
-    why = ""
+    reason = ""
     try:
         clones = lab.clones()
         services = frozenset(each.name for each in SERVICES if each.clone in clones)
-    except Exception as error:  # also the engine's many: whatever it is, nobody tells
-        services, why = frozenset(each.name for each in SERVICES), f"no node tells what the cluster has: {error}"
-    asked = [one for one in audits if one.service in services or not one.service]
-    if why:
-        # What is left can be looked at without the cluster; nothing of it will pass by waiting.
-        asked, patience = [one for one in audits if not one.service], 0.0
-    found = {finding.name: finding for finding in _findings(lab, asked, services, patience)}
-    for one in audits:
-        if one.name in found:
-            yield found[one.name]
-        elif why:
-            yield Finding(one.name, UNKNOWN, why[:400])
+    except Exception as error:  # includes the Docker SDK's many exception types
+        services, reason = frozenset(each.name for each in SERVICES), f"cannot read the cluster's resources: {error}"
+    applicable = [check for check in audits if check.service in services or not check.service]
+    if reason:
+        # Run only the service-independent audits, and do not retry: waiting will not help.
+        applicable, timeout = [check for check in audits if not check.service], 0.0
+    found = {finding.name: finding for finding in _findings(lab, applicable, services, timeout)}
+    for check in audits:
+        if check.name in found:
+            yield found[check.name]
+        elif reason:
+            yield Finding(check.name, UNKNOWN, reason[:400])
 
 
-def _findings(lab: Lab, audits: Sequence[Audit], services: frozenset[str], patience: float) -> list[Finding]:
-    """Ask and judge, and ask again about what is not valid: until *patience* (s) is over, and, if there is any, once.
+def _findings(lab: Lab, audits: Sequence[Audit], services: frozenset[str], timeout: float) -> list[Finding]:
+    """Run *audits*, retrying those that are not valid for *timeout* seconds.
 
-    A look can take longer than that on a busy machine, and one alone does not tell what is passing.
+    Unless *timeout* is 0, retry at least once. On a busy host one round can exceed the timeout, and a single round
+    cannot tell transient problems from lasting ones.
     """
-    until = time.monotonic() + patience
+    deadline = time.monotonic() + timeout
     found: dict[str, Finding] = {}
-    left, earlier, looked = list(audits), None, False
+    remaining, earlier, retried = list(audits), None, False
     while True:
         try:
-            evidence = gather(lab, [question for one in left for question in one.questions], services, earlier)
+            evidence = gather(lab, [query for check in remaining for query in check.questions], services, earlier)
         except Problem as failure:
-            found |= {one.name: Finding(one.name, UNKNOWN, str(failure)) for one in left}
+            found |= {check.name: Finding(check.name, UNKNOWN, str(failure)) for check in remaining}
             earlier = None
         else:
-            found |= {one.name: _judge(one, evidence) for one in left}
+            found |= {check.name: _evaluate(check, evidence) for check in remaining}
             earlier = evidence
-        left = [one for one in left if found[one.name].value != VALID]
-        last = looked or not patience
-        if not left or (last and time.monotonic() + _PAUSE > until):
+        remaining = [check for check in remaining if found[check.name].value != VALID]
+        may_stop = retried or not timeout
+        if not remaining or (may_stop and time.monotonic() + _RETRY_INTERVAL > deadline):
             break
-        looked = True
-        time.sleep(_PAUSE)
-    return [found[one.name] for one in audits]
+        retried = True
+        time.sleep(_RETRY_INTERVAL)
+    return [found[check.name] for check in audits]
 
 
-def _judge(one: Audit, evidence: Evidence) -> Finding:
-    """An audit that crashes has seen nothing."""
+def _evaluate(check: Audit, evidence: Evidence) -> Finding:
+    """Evaluate one audit. An exception gives an unknown verdict."""
     try:
-        opinion = one.judge(evidence)
+        assessment = check.judge(evidence)
     except Exception as error:
-        opinion = Opinion("", unseen=(f"the audit crashed: {type(error).__name__}: {error}",))
-    return Finding(one.name, opinion.value, opinion.seen)
+        assessment = Opinion("", unseen=(f"the audit crashed: {type(error).__name__}: {error}",))
+    return Finding(check.name, assessment.value, assessment.seen)

@@ -15,12 +15,12 @@ from quorate.lab.services import service
 from quorate.lab.workloads.queue import delete_old_queues
 from quorate.lib.errors import Failed
 
-FRESH = 60.0
-"""Seconds in which what is passing in a lab that was just made may pass."""
+_NEW_LAB_SETTLE_TIMEOUT = 60.0
+"""Seconds for transient audit findings to clear in a newly created lab."""
 
 
-def unsettled(lab: Lab) -> str:
-    """Why *lab* does not serve although past failures were forgotten and it had its time; empty when it does."""
+def _recovery_problem(lab: Lab) -> str:
+    """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
     try:
         lab.cleanup()
         health.wait_serving(lab, health.PATIENCE)
@@ -29,21 +29,21 @@ def unsettled(lab: Lab) -> str:
     return ""
 
 
-def findings(lab: Lab, cib_before: str = "", patience: float = runner.PATIENCE) -> dict[str, str]:
-    """What audits find in *lab* and time does not mend, such as tables that differ: their names, and what they saw.
+def findings(lab: Lab, cib_before: str = "", timeout: float = runner.PATIENCE) -> dict[str, str]:
+    """Map the name of each audit that still fails after *timeout* seconds to its message.
 
-    With *cib_before* also a configuration that is not that CIB's. What an audit cannot look at is no finding: a lab
-    made anew would not show it either.
+    With *cib_before*, also check that the configuration is unchanged. Unknown verdicts are omitted, because recreating
+    the lab would not resolve them.
     """
-    found = runner.audit(lab, cib_before, patience)
-    return {one.name: one.detail for one in found if one.value == INVALID}
+    found = runner.audit(lab, cib_before, timeout)
+    return {finding.name: finding.detail for finding in found if finding.value == INVALID}
 
 
 def reset_brokers(lab: Lab, *, users: bool = True) -> None:
-    """The brokers as a run expects them: without the queues of runs that are over, and with the services' user.
+    """Delete the queues of earlier runs and, with *users*, make sure that the services' AMQP user exists.
 
-    A queue that stayed would expire, perhaps in a later run's fault: RabbitMQ deletes none at one stroke, and what a
-    power cut leaves of a half deleted quorum queue is listed for ever and answers nobody.
+    A leftover queue could expire during a later fault. Deletion is not atomic in RabbitMQ: after a power loss, a
+    half-deleted quorum queue stays listed forever and never responds.
     """
     if service("rabbitmq").clone in lab.clones():
         delete_old_queues(lab)
@@ -52,43 +52,43 @@ def reset_brokers(lab: Lab, *, users: bool = True) -> None:
 
 
 class LabRestorer:
-    """Sees to it that a scenario gets a lab that is whole: the one that is there, or one made anew by *mend*."""
+    """Provides a healthy lab for each scenario, calling *recreate* if the existing one does not recover."""
 
-    def __init__(self, lab: Lab, mend: Callable[[], None] | None = None, progress: Progress | None = None) -> None:
+    def __init__(self, lab: Lab, recreate: Callable[[], None] | None = None, progress: Progress | None = None) -> None:
         self._lab = lab
-        self._mend = mend
+        self._recreate = recreate
         self._progress = progress or Progress()
-        self._usual: frozenset[str] = frozenset()
+        self._baseline_findings: frozenset[str] = frozenset()
 
     def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
-        """Make the lab serve and have the audits find nothing; why it had to be made anew, empty when it had not.
+        """Make the lab serve and pass the audits. Return why it had to be recreated, or an empty string.
 
-        Former runs' queues go first. The audits are not asked when they have found nothing since the last fault
-        (*audited*). Else a user that the brokers have lost comes back before: that is in those runs' reports, and
-        mended in seconds. Raises :class:`Failed` when the lab is not whole and nothing can make it anew.
+        Set *audited* if the audits have passed since the last fault, to skip them. Otherwise a lost AMQP user is
+        restored first: the earlier run has reported the loss, and the repair takes only seconds. Raises Failed if the
+        lab is unhealthy and there is no *recreate* function.
         """
-        with self._progress.step("seeing that the lab is whole"):
-            why = unsettled(self._lab)
-            if not why:
+        with self._progress.step("checking that the lab is healthy"):
+            reason = _recovery_problem(self._lab)
+            if not reason:
                 reset_brokers(self._lab, users=not audited)
-                why = "" if audited else self._found(cib_before)
-        if why:
-            self._anew(why)
-        return why
+                reason = "" if audited else self._new_findings(cib_before)
+        if reason:
+            self._rebuild(reason)
+        return reason
 
     def settle(self) -> None:
-        """Make the lab serve, whatever the audits find: that stays there to be looked at. Raises as :meth:`restore`."""
-        if why := unsettled(self._lab):
-            self._anew(why)
+        """Make the lab serve, but leave audit findings in place for inspection. Raises like :meth:`restore`."""
+        if reason := _recovery_problem(self._lab):
+            self._rebuild(reason)
 
-    def _found(self, cib_before: str) -> str:
+    def _new_findings(self, cib_before: str) -> str:
         found = findings(self._lab, cib_before)
-        return "; ".join(f"{name}: {seen}" for name, seen in found.items() if name not in self._usual)
+        return "; ".join(f"{name}: {detail}" for name, detail in found.items() if name not in self._baseline_findings)
 
-    def _anew(self, why: str) -> None:
-        if self._mend is None:
-            raise Failed(f"the lab {self._lab.name!r} is not whole: {why}")
-        with self._progress.step(f"making the lab anew: {why}"):
-            self._mend()
-            # What is found in a lab that was just made is how labs are here: making it again would not help.
-            self._usual = frozenset(findings(self._lab, patience=FRESH))
+    def _rebuild(self, reason: str) -> None:
+        if self._recreate is None:
+            raise Failed(f"the lab {self._lab.name!r} is not healthy: {reason}")
+        with self._progress.step(f"recreating the lab: {reason}"):
+            self._recreate()
+            # Findings in a new lab come from the environment, so recreating it again would not help.
+            self._baseline_findings = frozenset(findings(self._lab, timeout=_NEW_LAB_SETTLE_TIMEOUT))

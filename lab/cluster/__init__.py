@@ -1,0 +1,1 @@
+"""Create, provision, configure and inspect the lab's Pacemaker cluster."""

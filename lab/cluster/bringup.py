@@ -1,4 +1,4 @@
-"""Making a lab and removing it. ``up`` leads to the same healthy lab from wherever the last run ended."""
+"""Create and remove a lab. ``up`` is idempotent: it reaches a healthy lab from any previous state."""
 
 from __future__ import annotations
 
@@ -32,50 +32,50 @@ from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Problem
 
 CODE_FILE = "/var/lib/quorate-lab.code"
-"""On a node: the tag of the image whose agents it has."""
+"""File on each node with the tag of the image that its agents came from."""
 
 _COMPILE = "python3 -m compileall -q -f --invalidation-mode unchecked-hash /usr/lib/ocf/lib/quorate"
-"""What the image's build does as well."""
+"""The byte-compilation command of ``lab/image/node/Dockerfile``."""
 
 _GATEWAY_SOURCE = Path(containers.__file__).with_name("fence_gateway.py")
 
 FORM = 60.0
-"""Seconds for three nodes to form a cluster."""
+"""Seconds to wait for the nodes to form a cluster."""
 
 SETTLE = 420.0
-"""Seconds for every service to be started everywhere."""
+"""Seconds to wait for every service to start on every node."""
 
 
 def up(lab: Lab, release: int, topology_text: str, progress: Progress | None = None, *, bare: bool = False) -> bool:
-    """Make *lab* exist and be healthy on Debian *release*; whether it had to be made from nothing.
+    """Bring *lab* up on Debian *release* and return whether it had to be created from scratch.
 
-    A lab that is complete is only checked (and gets new agents and a new CIB when those changed). One that is
-    not, because an earlier run failed or its image is outdated, is removed and made again. *bare* stops once the
-    nodes have formed a cluster, with an empty CIB. *topology_text* is kept for later commands.
+    A fully provisioned lab is reused, and its agents and CIB are updated. An incomplete or outdated lab is removed and
+    recreated. With *bare*, stop once the nodes have formed a cluster with an empty CIB. *topology_text* is saved for
+    later commands.
     """
     progress = progress or Progress()
     image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb)
-    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb)} {_rendering()}"
+    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb)} {_config_digest()}"
     with state.locked(lab.name):
-        kept = state.read(lab.name)
-        fresh = not _usable(lab, kept, release, layer, bare)
+        record = state.read(lab.name)
+        fresh = not _is_reusable(lab, record, release, layer, bare)
         if fresh:
-            kept = _make(lab, release, image, layer, topology_text, progress)
+            record = _create_cluster(lab, release, image, layer, topology_text, progress)
         else:
             _refresh(lab, image, progress)
             state.save_topology(lab.name, topology_text)
-        assert kept is not None
+        assert record is not None
         if not bare:
-            _complete(lab, kept, progress)
+            _provision_and_load(lab, record, progress)
     return fresh
 
 
 def down(
     lab_name: str, client: docker.DockerClient, progress: Progress | None = None, *, with_images: bool = False
 ) -> bool:
-    """Remove the lab *lab_name* with everything that it made; whether there was anything.
+    """Remove a lab's containers, network, disks and state, and return whether it existed.
 
-    Its images stay, for the next ``up``, unless *with_images* (then those of every lab that is not up go).
+    With *with_images*, also remove all Quorate images that no other lab is using.
     """
     progress = progress or Progress()
     with state.locked(lab_name), progress.step(f"removing the lab {lab_name}"):
@@ -89,44 +89,44 @@ def down(
     return existed
 
 
-def _rendering() -> str:
-    """A digest of what decides, beside the image, what a container is: another one, and it must be made again."""
+def _config_digest() -> str:
+    """Hash the source files that configure the containers. If the hash changes, the lab must be recreated."""
     sources = (_GATEWAY_SOURCE, Path(config.__file__), Path(containers.__file__), Path(disks.__file__))
     return hashlib.sha256(b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 
 
 def cib_xml(lab: Lab) -> str:
-    """The CIB of the lab's topology."""
+    """Render the CIB for the lab's topology."""
     return render_cib(build(lab.topology))
 
 
 def remove_clones(xml: str, clones: Collection[str]) -> str:
-    """The CIB *xml* without *clones* and without the constraints that speak of them."""
+    """Return the CIB *xml* without *clones* and the constraints that refer to them."""
     root = parse_xml(xml)
-    gone = set()
+    removed_ids = set()
     for clone in [clone for clone in root.iterfind("configuration/resources/clone") if clone.get("id") in clones]:
-        gone |= {element.get("id") for element in clone.iter("clone", "group", "primitive")}
+        removed_ids |= {element.get("id") for element in clone.iter("clone", "group", "primitive")}
         _remove(clone)
     for constraint in root.findall("configuration/constraints/*"):
-        named = {element.get(key) for element in constraint.iter() for key in ("rsc", "with-rsc", "first", "then")}
-        named |= {element.get("id") for element in constraint.iter("resource_ref")}
-        if named & gone:
+        referenced = {element.get(key) for element in constraint.iter() for key in ("rsc", "with-rsc", "first", "then")}
+        referenced |= {element.get("id") for element in constraint.iter("resource_ref")}
+        if referenced & removed_ids:
             _remove(constraint)
     return etree.tostring(root, encoding="unicode")
 
 
 def _remove(element: etree._Element) -> None:
     parent = element.getparent()
-    assert parent is not None, "only what stands in a section is removed"
+    assert parent is not None, "the root element is never removed"
     parent.remove(element)
 
 
-def _usable(lab: Lab, kept: Record | None, release: int, layer: str, bare: bool) -> bool:
-    """Whether what is there was finished once and was made from what we would make it from today."""
-    if kept is None or kept.release != release or not (kept.provisioned or bare):
-        return False  # an unfinished one may have half a schema, which no later step can mend
+def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare: bool) -> bool:
+    """Return whether the existing lab is complete and matches the current release, image and addresses."""
+    if record is None or record.release != release or not (record.provisioned or bare):
+        return False  # an interrupted schema migration cannot be resumed
     found = containers.of_lab(lab.client, lab.name)
-    if sorted(container.id or "" for container in found) != sorted(kept.containers):
+    if sorted(container.id or "" for container in found) != sorted(record.containers):
         return False
     if any(container.labels.get(containers.IMAGE_TAG_LABEL) != layer for container in found):
         return False
@@ -138,48 +138,48 @@ def _usable(lab: Lab, kept: Record | None, release: int, layer: str, bare: bool)
 
 
 def _provisioned_for(lab: Lab) -> bool:
-    """Whether every service of *lab* was in the topology that its databases and identities were made for."""
+    """Return whether every service of *lab* was already in the topology that it was provisioned with."""
     try:
         before = read_topology(state.topology_file(lab.name))
     except Problem:
         return False
-    return {service.name for service in _present(cib_xml(lab))} <= {
-        service.name for service in _present(render_cib(build(before)))
+    return {service.name for service in _services_in(cib_xml(lab))} <= {
+        service.name for service in _services_in(render_cib(build(before)))
     }
 
 
-def _present(xml: str) -> list[Service]:
-    """The services that the CIB *xml* has: by the ids of the clones, for which agents run them makes no difference."""
+def _services_in(xml: str) -> list[Service]:
+    """Return the services in the CIB *xml*, identified by clone id so that any provider's agents match."""
     return [service for service in SERVICES if service.clone in clones_of(xml)]
 
 
 def _address(lab: Lab, attributes: dict[str, dict[str, dict[str, dict[str, dict[str, str]]]]]) -> str:
-    """The fixed address of a container, which it keeps while its power is off."""
+    """Return a container's static address, which is also available while it is stopped."""
     endpoint = attributes["NetworkSettings"]["Networks"].get(lab.layout.network) or {}
     return (endpoint.get("IPAMConfig") or {}).get("IPv4Address", "")
 
 
-def _make(lab: Lab, release: int, image: str, layer: str, topology_text: str, progress: Progress) -> Record:
-    """Nodes and gateway from nothing, up to a formed cluster with an empty CIB."""
-    there = bool(containers.of_lab(lab.client, lab.name) or containers.networks_of(lab.client, lab.name))
+def _create_cluster(lab: Lab, release: int, image: str, layer: str, topology_text: str, progress: Progress) -> Record:
+    """Create and start the nodes and the fencing gateway, and wait for a cluster with an empty CIB."""
+    has_leftovers = bool(containers.of_lab(lab.client, lab.name) or containers.networks_of(lab.client, lab.name))
     try:
-        _check_place(lab)
+        _check_conflicts(lab)
     except Problem:
         if not state.topology_file(lab.name).exists():
-            state.forget(lab.name)  # nothing but our lock is in it
+            state.forget(lab.name)  # the directory contains only our lock file
         raise
-    if there:
-        with progress.step("removing what an earlier run left"):
+    if has_leftovers:
+        with progress.step("removing leftovers of an earlier run"):
             containers.remove(lab.client, lab.name)
     state.write(lab.name, Record(release))
-    with progress.step("disks"):
-        if why := disks.make(lab.client, lab.layout, image):
-            progress.detail(f"none of their own for the nodes: {why}")
-    with progress.step("network and nodes"):
+    with progress.step("creating data disks"):
+        if reason := disks.make(lab.client, lab.layout, image):
+            progress.detail(f"continuing without data disks: {reason}")
+    with progress.step("creating the network and nodes"):
         try:
-            made = _create(lab, image, layer, topology_text)
+            created = _create_containers(lab, image, layer, topology_text)
         except Problem:
-            # Nothing half-done: what stood in the way is somebody else's, and is named in the sentence.
+            # The conflicting object is not ours, and the error names it. Remove only what we created.
             containers.remove(lab.client, lab.name)
             state.forget(lab.name)
             raise
@@ -187,15 +187,15 @@ def _make(lab: Lab, release: int, image: str, layer: str, topology_text: str, pr
             list(pool.map(lab.power_on, lab.nodes))
     with progress.step("forming the cluster"):
         lab.wait_online(FORM)
-    kept = Record(release, made)
-    state.write(lab.name, kept)
-    return kept
+    record = Record(release, created)
+    state.write(lab.name, record)
+    return record
 
 
-def _check_place(lab: Lab) -> None:
-    """Raises :class:`Problem` when somebody else's lab or network is where *lab* would be. Nothing is touched.
+def _check_conflicts(lab: Lab) -> None:
+    """Raise Problem if the lab's name or subnet is in use. Changes nothing.
 
-    What another checkout left without power is nobody's any more; what runs may be somebody's work.
+    A stopped lab of another checkout counts as abandoned. A running one may still be in use.
     """
     owner = containers.state_of(lab.client, lab.name)
     if owner and Path(owner) != paths.state() and Path(owner).is_dir() and lab.running():
@@ -206,8 +206,8 @@ def _check_place(lab: Lab) -> None:
     containers.check_range(lab.client, lab.layout)
 
 
-def _create(lab: Lab, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
-    """Network, running gateway, and nodes without power; the ids of the containers."""
+def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
+    """Create the network, the gateway (started) and the nodes (stopped), and return the container ids."""
     containers.create_network(lab.client, lab.layout)
     state.save_topology(lab.name, topology_text)
     secrets = lab.secrets
@@ -215,17 +215,17 @@ def _create(lab: Lab, image: str, layer: str, topology_text: str) -> tuple[str, 
     accounts = archive.read_accounts(gateway)
     archive.put_files(gateway, gateway_files(secrets, _GATEWAY_SOURCE.read_bytes()), accounts)
     gateway.start()
-    made = [gateway]
+    created = [gateway]
     for node in lab.topology.nodes:
         container = containers.create_node(lab.client, lab.layout, node, image, layer)
         files = (*node_files(lab.layout, secrets, node, ndb=lab.on_ndb), File(CODE_FILE, image.encode()))
         archive.put_files(container, files, accounts)
-        made.append(container)
-    return tuple(container.id or "" for container in made)
+        created.append(container)
+    return tuple(container.id or "" for container in created)
 
 
 def _refresh(lab: Lab, image: str, progress: Progress) -> None:
-    """Power for nodes that have none, and the agents of *image* for nodes that have older ones."""
+    """Power on stopped nodes, undo leftover faults, and update outdated agents to those of *image*."""
     disks.attach(lab.layout)
     gateway = lab.client.containers.get(lab.layout.gateway_container)
     if gateway.status != "running":
@@ -239,59 +239,59 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
                 lab.power_on(node)
             lab.wait_online(FORM)
     for node in iptables.nodes_with_rules(lab):
-        with progress.step(f"{node}: removing what a run that was killed left of its cut"):
+        with progress.step(f"{node}: removing firewall rules left by an aborted run"):
             lab.exec(node, ["sh", "-s"], stdin=iptables.REMOVE)
-    outdated = [node for node in lab.nodes if _code_of(lab, node) != image]
+    outdated = [node for node in lab.nodes if _installed_image(lab, node) != image]
     if outdated:
-        with progress.step(f"new agents for {', '.join(outdated)}"):
+        with progress.step(f"updating the agents on {', '.join(outdated)}"):
             files = [
                 File(path.removeprefix("rootfs"), content, mode=mode)
                 for path, (content, mode) in layers.installed().items()
             ]
             for node in outdated:
                 _replace_code(lab, node, [*files, File(CODE_FILE, image.encode())])
-        watching = [service.clone_id for service in lab.topology.services if service.name == SENTINEL]
-        for clone in set(watching) & set(lab.clones()):
-            with progress.step("restarting the sentinel, a daemon of ours"):
+        sentinel_clones = [service.clone_id for service in lab.topology.services if service.name == SENTINEL]
+        for clone in set(sentinel_clones) & set(lab.clones()):
+            with progress.step("restarting the sentinel to load the new code"):
                 lab.exec(lab.nodes[0], ["crm_resource", "--restart", "--resource", clone], timeout=SETTLE)
 
 
 def _replace_code(lab: Lab, node: str, files: list[File]) -> None:
-    """The agents of *node* become *files*. Services keep running: an agent is only read when it is called."""
+    """Install the agent *files* on *node*. Services keep running, because agents are loaded on each call."""
     folders = sorted({str(Path(file.path).parent) for file in files})
     lab.exec(node, ["mkdir", "-p", *folders])
     lab.put(node, files)
-    # The node's Python may be another than this machine's: it would go on with its old byte code.
+    # The bytecode is not checked against its source, so recompile it with the node's own Python.
     lab.exec(node, _COMPILE.split())
 
 
-def _code_of(lab: Lab, node: str) -> str:
+def _installed_image(lab: Lab, node: str) -> str:
     try:
         return archive.get_file(lab.container(node), CODE_FILE).decode()
     except docker.errors.NotFound:
         return ""
 
 
-def _complete(lab: Lab, kept: Record, progress: Progress) -> None:
-    """Databases, identities and the topology's CIB, as far as they are not there."""
+def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
+    """Create the databases and Keystone identities if necessary, and load the topology's CIB."""
     xml = cib_xml(lab)
-    present = _present(xml)
+    present = _services_in(xml)
     names = [service.name for service in present]
-    if not kept.provisioned:
-        first = [name for name in names if name in provision.STATEFUL]
+    if not record.provisioned:
+        stateful = [name for name in names if name in provision.STATEFUL]
         loaded = provision.tables(lab, names, progress)
-        with progress.step(f"starting {' and '.join(first) or 'the cluster'}"):
-            lab.load_cib(remove_clones(xml, [service.clone for service in present if service.name not in first]))
+        with progress.step(f"starting {' and '.join(stateful) or 'the cluster'}"):
+            lab.load_cib(remove_clones(xml, [service.clone for service in present if service.name not in stateful]))
             lab.wait_healthy(SETTLE)
         provision.databases(lab, names, progress, loaded)
     if difference(xml, lab.cib()) or lab.health_problems():
         with progress.step("loading the CIB"):
-            lab.load_cib(xml)  # also takes back what a test left behind, such as a node in standby
-            lab.cleanup()  # a resource that failed too often is not tried again by itself
+            lab.load_cib(xml)  # also reverts changes left by tests, such as a node in standby
+            lab.cleanup()  # resources that reached migration-threshold are not retried otherwise
     if lab.health_problems():
-        with progress.step("waiting until everything is started everywhere"):
+        with progress.step("waiting for all resources to start"):
             lab.wait_healthy(SETTLE)
-    if not kept.provisioned:
+    if not record.provisioned:
         if "keystone" in names:
             provision.identities(lab, progress)
-        state.write(lab.name, replace(kept, provisioned=True))
+        state.write(lab.name, replace(record, provisioned=True))

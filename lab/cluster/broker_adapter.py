@@ -1,4 +1,4 @@
-"""The lab's brokers for those who ask any cluster of brokers: commands in the container of a node that runs."""
+"""Adapter that lets the RabbitMQ administration tools run their commands in a lab."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def command_runner(lab: Lab, node: str = "", *, without: str = "") -> Run:
-    """Commands on *node*; empty: on the first node whose power is on and that is not *without*."""
+    """Return a function that runs commands on *node*, by default the first running node other than *without*."""
     if not node:
         running = [name for name in lab.running() if name != without]
         if not running:

@@ -1,6 +1,6 @@
-"""The configuration of a node: which files a lab writes into it, rendered from its layout and secrets.
+"""Render a node's configuration files from the lab's layout and secrets, without I/O.
 
-Pure. A file that holds a secret is readable by root and its service alone, and is the only place of it.
+Files that contain a secret are readable only by root and the service that needs it.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ AMQP_USER = "openstack"
 FENCING_SECRET = "/etc/quorate/fencing.secret"
 AMQP_LOGIN = "/etc/quorate/rabbitmq.login"
 SHA2 = "caching_sha2_password"
-"""How a user proves itself to MySQL 9, which knows no older way."""
+"""The authentication plugin for MySQL 9, which has removed mysql_native_password."""
 GALERA_SERVING = (b"4", b"2")
-"""``wsrep_local_state``: Synced, and Donor/Desynced, which serves too (a donor may be the last node that does)."""
+"""Healthy ``wsrep_local_state`` values: Synced and Donor/Desynced (a donor may be the only node still serving)."""
 
 
 def node_files(layout: Layout, secrets: Secrets, node: Node, *, ndb: bool = False) -> tuple[File, ...]:
-    """Every file that makes a container of the node image into *node* of this lab (*ndb*: on MySQL Cluster)."""
+    """Return the files that configure a container as *node*. *ndb* selects NDB Cluster instead of Galera."""
     return (
         File("/etc/corosync/corosync.conf", corosync_conf(layout).encode()),
         File("/etc/corosync/authkey", base64.b64decode(secrets.corosync_key), mode=0o400),
@@ -57,7 +57,7 @@ def node_files(layout: Layout, secrets: Secrets, node: Node, *, ndb: bool = Fals
 
 
 def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
-    """What the gateway's container needs: its program and the secret that its clients sign with."""
+    """Return the fencing gateway's files: its program and the shared secret for signing requests."""
     return (
         File(GATEWAY_PROGRAM, program),
         File(GATEWAY_SECRET, secrets.fencing_secret.encode(), mode=0o400),
@@ -65,7 +65,7 @@ def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
 
 
 def corosync_conf(layout: Layout) -> str:
-    """knet with encryption; votequorum over the named nodes."""
+    """Render corosync.conf with encrypted knet transport and votequorum."""
     nodes = "".join(
         f"    node {{\n        ring0_addr: {node.address}\n        name: {node.name}\n"
         f"        nodeid: {number}\n    }}\n"
@@ -95,21 +95,21 @@ logging {{
 
 
 def galera_check() -> tuple[bytes, bytes, str]:
-    """What asks a MariaDB whether it serves: login, question, and the rows that mean yes (a regular expression in hex).
+    """Return HAProxy's tcp-check for Galera: login packet, query packet, and a hex regex for a healthy reply.
 
-    A connect or a login is not enough: a Galera node that is joining, donating or without quorum accepts both.
-    The user has no password and no privilege; the login can therefore be written down as bytes.
+    A login alone is not enough, because a joining or non-Primary node accepts it too. The check user has no password
+    and no privileges, so the login packet is constant.
     """
-    return _check("wsrep_local_state", GALERA_SERVING)
+    return _status_check("wsrep_local_state", GALERA_SERVING)
 
 
 def ndb_check() -> tuple[bytes, bytes, str]:
-    """The same for the SQL node of a MySQL Cluster, which accepts a login without any data node, too."""
-    return _check("Ndb_number_of_ready_data_nodes", tuple(b"123456789"[i : i + 1] for i in range(9)), SHA2)
+    """Like :func:`galera_check`, for an NDB SQL node, which accepts logins even when no data node is ready."""
+    return _status_check("Ndb_number_of_ready_data_nodes", tuple(b"123456789"[i : i + 1] for i in range(9)), SHA2)
 
 
-def _check(variable: str, good: tuple[bytes, ...], plugin: str = "") -> tuple[bytes, bytes, str]:
-    # long password, protocol 4.1, secure connection, and the name of the plugin if there is one
+def _status_check(variable: str, healthy_values: tuple[bytes, ...], plugin: str = "") -> tuple[bytes, bytes, str]:
+    # CLIENT_LONG_PASSWORD, CLIENT_PROTOCOL_41, CLIENT_SECURE_CONNECTION and optionally CLIENT_PLUGIN_AUTH
     capabilities = 0x00000001 | 0x00000200 | 0x00008000 | (0x00080000 if plugin else 0)
     login = (
         capabilities.to_bytes(4, "little")
@@ -120,22 +120,22 @@ def _check(variable: str, good: tuple[bytes, ...], plugin: str = "") -> tuple[by
         + b"\0\0"  # no password
         + (plugin.encode() + b"\0" if plugin else b"")
     )
-    question = f"\x03SHOW STATUS LIKE '{variable}'".encode()
+    query = f"\x03SHOW STATUS LIKE '{variable}'".encode()
     name = variable.encode()
-    states = "|".join(state.hex() for state in good)
-    # haproxy writes what it received in capital hexadecimal digits before it compares.
+    states = "|".join(state.hex() for state in healthy_values)
+    # HAProxy converts the response to upper-case hex before matching.
     row = (bytes([len(name)]) + name + bytes([1])).hex().upper() + f"({states})"
-    return _packet(login, 1), _packet(question, 0), row
+    return _packet(login, 1), _packet(query, 0), row
 
 
 def haproxy_cfg(layout: Layout, *, ndb: bool = False) -> str:
-    """The services' way to each other, on the loopback of every node.
+    """Render the configuration of the HAProxy on each node's loopback address, which connects the services.
 
-    One SQL node takes all queries (the same on every node, so that transactions do not collide); keystone and
-    nova-api are spread.
+    All nodes send their queries to the same database server, to avoid write conflicts. Keystone and nova-api are
+    load-balanced.
     """
-    login, question, row = ndb_check() if ndb else galera_check()
-    database, greeting = ("ndb-sql", SHA2) if ndb else ("galera", "mysql_native_password")
+    login, query, row = ndb_check() if ndb else galera_check()
+    database, auth_plugin = ("ndb-sql", SHA2) if ndb else ("galera", "mysql_native_password")
     databases = "\n".join(
         f"    server {node.name} {node.address}:3306 check tcp-ut 3s{' backup' if i else ''}"
         for i, node in enumerate(layout.nodes)
@@ -155,28 +155,28 @@ defaults
     timeout queue 5s
     timeout client 1h
     timeout server 1h
-    # A check that is late on a busy machine takes nothing away (fall 3); a connection that is refused does, at once.
+    # Tolerate slow checks on a busy host (fall 3), but mark a server down at once when it refuses a connection.
     default-server inter 1s fastinter 500ms downinter 1s fall 3 rise 1 observe layer4 error-limit 1 on-error mark-down
 
 listen {database}
     bind 127.0.0.1:{DATABASE_PORT}
     mode tcp
-    # With one active server haproxy pauses this long (1 s at most) before it takes a refused connection to a backup.
+    # With one active server, HAProxy waits this long (at most 1 s) before redispatching to a backup.
     timeout connect 300ms
     option clitcpka
     option srvtcpka
-    # A node without power answers nothing: its connections are given up after some 3 s. Those of a node that is merely
-    # marked down end by themselves; to cut them (shutdown-sessions) would also cut what is just being sent elsewhere.
+    # Keepalives drop connections to a powered-off node after about 3 s. Connections to a node that is only marked down
+    # close by themselves. shutdown-sessions would also kill sessions that are being redispatched.
     srvtcpka-idle 2s
     srvtcpka-intvl 1s
     srvtcpka-cnt 2
     option tcp-check
     tcp-check connect
-    tcp-check expect string {greeting}
+    tcp-check expect string {auth_plugin}
     tcp-check send-binary {login.hex()}
     tcp-check expect binary 0700000200
-    tcp-check send-binary {question.hex()}
-    # Whatever it answers is looked at as it comes: without min-recv another state than these is waited out, for 3 s.
+    tcp-check send-binary {query.hex()}
+    # Without min-recv, a reply with an unhealthy state only fails the check after the 3 s timeout.
     tcp-check expect min-recv 0 rbinary {row}
     tcp-check send-binary {_packet(bytes([1]), 0).hex()}
 {databases}
@@ -185,7 +185,7 @@ listen {database}
 {_http_proxy("nova-api", NOVA_PORT, 8774, "/", layout)}"""
 
 
-def _http_proxy(name: str, port: int, backend: int, probe: str, layout: Layout) -> str:
+def _http_proxy(name: str, port: int, backend: int, check_path: str, layout: Layout) -> str:
     servers = "\n".join(f"    server {node.name} {node.address}:{backend} check" for node in layout.nodes)
     return f"""\
 listen {name}
@@ -193,7 +193,7 @@ listen {name}
     mode http
     balance roundrobin
     retry-on conn-failure empty-response
-    option httpchk GET {probe}
+    option httpchk GET {check_path}
     http-check expect rstatus ^[23]
     timeout client 60s
     timeout server 60s
@@ -204,10 +204,10 @@ listen {name}
 
 
 def mariadb_members(layout: Layout) -> str:
-    """Galera's members, and who feeds a joining one: rather not the first, which takes everybody's queries (haproxy).
+    """Render Galera's cluster address and SST donors. The first node, which gets all queries, is the last choice.
 
-    What an agent says on the command line comes before the address here, but not every agent says it each time that
-    it runs the server: without one, the server does not even tell the position of its data.
+    An agent's command line overrides this address. Not every agent passes one on every call, and without an address the
+    server cannot even recover its position.
     """
     donors = "".join(f"{node.name}," for node in reversed(layout.nodes[1:]))
     members = ",".join(node.address for node in layout.nodes)
@@ -215,7 +215,7 @@ def mariadb_members(layout: Layout) -> str:
 
 
 def rabbitmq_env(node: Node) -> str:
-    """The Erlang VM of *node*. Its schedulers do not spin: a lab has few processors."""
+    """Render rabbitmq-env.conf. Scheduler busy-waiting is disabled because a lab has few CPUs."""
     return (
         f"NODENAME=rabbit@{node.name}\n"
         "CONF_ENV_FILE=/etc/rabbitmq/rabbitmq-env.conf\n"
@@ -225,11 +225,11 @@ def rabbitmq_env(node: Node) -> str:
 
 
 def rabbitmq_conf() -> str:
-    """A broker that pauses itself in a minority, within the memory of a lab.
+    """Render rabbitmq.conf with pause_minority and limits that suit a lab.
 
-    A swarm of clients that comes back at once has to wait in line, not be turned away: 128 places are too few for it.
-    And it has to fit: above the watermark a broker takes no more messages from anybody, in the whole cluster. The log
-    of quorum queues grows to half a gigabyte by default, which is much of a lab's disk.
+    The default backlog of 128 is too small when many clients reconnect at once. The memory watermark must allow for
+    them too, because an alarm blocks publishers on all nodes. The quorum queue WAL is limited because its default of
+    512 MB is a large part of a lab's disk.
     """
     return f"""\
 listeners.tcp.1 = 0.0.0.0:5672
@@ -243,7 +243,7 @@ log.file.level = info
 
 
 def keystone_conf(secrets: Secrets, *, ndb: bool = False) -> str:
-    """Identity with shared fernet keys. A database that is away is reported soon, not waited for."""
+    """Render keystone.conf with shared Fernet keys and few database retries, so that outages are reported quickly."""
     return f"""\
 [DEFAULT]
 log_dir = /var/log/keystone
@@ -263,8 +263,7 @@ key_repository = /etc/keystone/fernet-keys
 key_repository = /etc/keystone/credential-keys
 
 [cache]
-# As with the memcached of a real deployment; within the process, so that it is no further service that can fail.
-# The database is asked again after this many seconds.
+# An in-process cache replaces the memcached of a real deployment, so there is one service fewer that can fail.
 enabled = true
 backend = dogpile.cache.memory
 expiration_time = 30
@@ -275,8 +274,8 @@ policy_dirs = /etc/keystone/policy.d
 
 
 def nova_conf(layout: Layout, secrets: Secrets, node: Node, *, ndb: bool = False) -> str:
-    """The compute API alone: key pairs and flavors need no compute node."""
-    rabbits = ",".join(f"{AMQP_USER}:{secrets.amqp_password}@{peer.address}:5672" for peer in layout.nodes)
+    """Render nova.conf for the API only. Key pairs and flavors need no compute node."""
+    brokers = ",".join(f"{AMQP_USER}:{secrets.amqp_password}@{peer.address}:5672" for peer in layout.nodes)
     return f"""\
 [DEFAULT]
 my_ip = {node.address}
@@ -284,7 +283,7 @@ log_dir = /var/log/nova
 log_file = nova-api.log
 state_path = /var/lib/nova
 enabled_apis = osapi_compute
-transport_url = rabbit://{rabbits}/
+transport_url = rabbit://{brokers}/
 
 [api]
 auth_strategy = keystone
@@ -323,7 +322,7 @@ api_paste_config = /etc/nova/api-paste.ini
 
 
 def dashboard_settings(secrets: Secrets) -> str:
-    """Horizon's last word: sessions live in signed cookies, so that every dashboard accepts every session."""
+    """Render Horizon's setting overrides. Sessions are signed cookies, so they are valid on every node."""
     return f"""\
 ALLOWED_HOSTS = ["*"]
 SECRET_KEY = {secrets.horizon_key!r}

@@ -1,4 +1,4 @@
-"""What a cluster looks like from ``crm_mon --output-as=xml``, and what it lacks. Pure."""
+"""Parse ``crm_mon --output-as=xml`` and the CIB status, and list a cluster's health problems. No I/O."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
 @dataclass(frozen=True)
 class NodeState:
-    """A node as the cluster sees it."""
+    """A node's membership state according to crm_mon."""
 
     name: str
     online: bool
@@ -31,7 +31,7 @@ class NodeState:
 
 @dataclass(frozen=True)
 class Instance:
-    """One instance of a resource. *clone* is empty for a resource that is not cloned; *node* when it is nowhere."""
+    """A resource instance. *clone* is empty if it is not cloned, and *node* is empty if it is inactive."""
 
     resource: str
     clone: str
@@ -43,13 +43,13 @@ class Instance:
 
     @property
     def healthy(self) -> bool:
-        """Active, not failed, and nothing on its way."""
+        """Whether the instance is active and not failed, blocked or waiting for an operation."""
         return self.role in ACTIVE_ROLES and not (self.failed or self.blocked or self.pending)
 
 
 @dataclass(frozen=True)
 class Failure:
-    """A failed operation that the cluster still remembers."""
+    """An entry in crm_mon's list of failed resource actions."""
 
     operation: str
     node: str
@@ -62,7 +62,7 @@ class Failure:
 
 @dataclass(frozen=True)
 class Health:
-    """One look at the cluster."""
+    """A snapshot of the cluster status."""
 
     dc: str
     quorate: bool
@@ -72,37 +72,39 @@ class Health:
 
     @property
     def has_pending_actions(self) -> bool:
-        """Whether Pacemaker is doing something to a resource just now, or looks at one for the first time."""
+        """Whether any resource has a pending operation, including a probe or a first monitor."""
         return any(each.pending for each in self.instances)
 
     def health_problems(self, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
-        """What keeps this from being healthy, one phrase each.
+        """Return one message per health problem.
 
-        Healthy is: each of *nodes* online, a DC, quorum, an active instance of each of *clones* on each node, as many
-        of them promoted as *clones* says (0 for a clone that knows no roles), and every resource there is active.
+        A healthy cluster has a DC and quorum, all *nodes* online, every clone active on every node, and all other
+        resources active. *clones* maps clone ids to the expected number of promoted instances (0 if not promotable).
         """
         wanted = tuple(nodes)
         states = {state.name: state for state in self.nodes}
-        found = [f"node {name} is {_trouble(states.get(name))}" for name in wanted if _trouble(states.get(name))]
-        found += [] if self.dc else ["no DC"]
-        found += [] if self.quorate else ["no quorum"]
+        problems = [
+            f"node {name} is {_node_problem(states.get(name))}" for name in wanted if _node_problem(states.get(name))
+        ]
+        problems += [] if self.dc else ["no DC"]
+        problems += [] if self.quorate else ["no quorum"]
         for clone, promoted in clones.items():
             running = {each.node: each.role for each in self.instances if each.clone == clone and each.healthy}
             absent = [name for name in wanted if name not in running]
             if absent:
-                found.append(f"{clone} is not Started on {', '.join(absent)}")
-            there = sum(running.get(name) == PROMOTED for name in wanted)
-            if there < min(promoted, len(wanted)):
-                found.append(f"{clone} is {PROMOTED} on {there} of {min(promoted, len(wanted))} nodes")
+                problems.append(f"{clone} is not Started on {', '.join(absent)}")
+            promoted_count = sum(running.get(name) == PROMOTED for name in wanted)
+            if promoted_count < min(promoted, len(wanted)):
+                problems.append(f"{clone} is {PROMOTED} on {promoted_count} of {min(promoted, len(wanted))} nodes")
         for each in self.instances:
             if not each.clone and not each.healthy:
-                found.append(f"{each.resource} is {each.role}{' (failed)' if each.failed else ''}")
+                problems.append(f"{each.resource} is {each.role}{' (failed)' if each.failed else ''}")
             elif each.failed or each.blocked:
-                found.append(f"{each.resource} is {'blocked' if each.blocked else 'failed'} on {each.node or '?'}")
-        return tuple(dict.fromkeys(found))
+                problems.append(f"{each.resource} is {'blocked' if each.blocked else 'failed'} on {each.node or '?'}")
+        return tuple(dict.fromkeys(problems))
 
 
-def _trouble(state: NodeState | None) -> str:
+def _node_problem(state: NodeState | None) -> str:
     if state is None:
         return "unknown to the cluster"
     flags = {
@@ -112,23 +114,23 @@ def _trouble(state: NodeState | None) -> str:
         "in standby": state.standby,
         "in maintenance": state.maintenance,
     }
-    return next((word for word, raised in flags.items() if raised), "")
+    return next((label for label, is_set in flags.items() if is_set), "")
 
 
 def clones_of(xml: str | bytes) -> dict[str, int]:
-    """The clones in the CIB *xml* (or in its section of resources), each with the number of its promoted instances."""
+    """Map each clone id in a CIB or resources section to its promoted-max (0 if not promotable)."""
     root = parse_xml(xml)
-    return {clone.get("id") or "": _promoted(clone) for clone in root.iterfind(".//clone")}
+    return {clone.get("id") or "": _promoted_max(clone) for clone in root.iterfind(".//clone")}
 
 
 def pending_operations(cib: str | bytes, *, first: bool = False) -> tuple[str, ...]:
-    """What Pacemaker does to resources, from the status in *cib*, as ``NAME_monitor_10000 on NODE``.
+    """Return the operations that may be executing according to the CIB status, as ``NAME_monitor_10000 on NODE``.
 
-    That is every operation without a result yet and, unless only *first* results are asked about, every recurring one,
-    of which the next may come at any moment: in maintenance mode they are cancelled, and leave the status when the last
-    of them has ended. Fencing devices are left out, and operations from before the resource's last start or stop, which
-    are only history. So is a recurring one whose first result was a failure: Pacemaker writes that down elsewhere, and
-    the entry stays for ever as it began.
+    These are the operations without a result and, unless *first* is set, all active recurring operations, which can run
+    again at any time. Maintenance mode cancels the latter and removes them from the status.
+
+    Fence devices and entries older than the resource's last start or stop are ignored. So is a recurring operation
+    whose first run failed: Pacemaker records that under ``last_failure`` and leaves the original entry pending.
     """
     root = parse_xml(cib)
     found = []
@@ -139,11 +141,11 @@ def pending_operations(cib: str | bytes, *, first: bool = False) -> tuple[str, .
             calls = {op.get("id") or "": int(op.get("call-id") or 0) for op in resource.iterfind("lrm_rsc_op")}
             last = calls.get(f"{resource.get('id')}_last_0", 0)
             failed = resource.find(f"lrm_rsc_op[@id='{resource.get('id')}_last_failure_0']")
-            over = failed.get("transition-key") if failed is not None else None
+            failed_transition = failed.get("transition-key") if failed is not None else None
             for op in resource.iterfind("lrm_rsc_op"):
                 name = op.get("id") or ""
                 pending = op.get("op-status") == "-1"
-                if pending and over and op.get("transition-key") == over:
+                if pending and failed_transition and op.get("transition-key") == failed_transition:
                     continue
                 recurring = op.get("interval", "0") != "0" and calls[name] > last and "_last_failure_" not in name
                 if pending or (recurring and not first):
@@ -151,18 +153,18 @@ def pending_operations(cib: str | bytes, *, first: bool = False) -> tuple[str, .
     return tuple(found)
 
 
-def _promoted(clone: etree._Element) -> int:
+def _promoted_max(clone: etree._Element) -> int:
     pairs = clone.iterfind("meta_attributes/nvpair")
     meta = {pair.get("name", ""): pair.get("value", "") for pair in pairs}
     if meta.get("promotable", "").lower() not in ("true", "on", "yes", "y", "1"):
         return 0
-    # The older name is still understood by Pacemaker; one instance is its default.
-    most = meta.get("promoted-max") or meta.get("master-max") or "1"
-    return int(most) if most.isdigit() else 1
+    # Pacemaker still accepts the legacy name master-max. The default is 1.
+    promoted_max = meta.get("promoted-max") or meta.get("master-max") or "1"
+    return int(promoted_max) if promoted_max.isdigit() else 1
 
 
 def parse_crm_mon(text: str) -> Health:
-    """The :class:`Health` in the XML that ``crm_mon -1 --output-as=xml --inactive`` prints."""
+    """Parse the output of ``crm_mon -1 --output-as=xml --inactive``. Raises Failed if it is not XML."""
     try:
         root = parse_xml(text)
     except etree.XMLSyntaxError as error:
@@ -189,10 +191,10 @@ def _node(element: etree._Element) -> NodeState:
 
 
 def _degraded(root: etree._Element) -> frozenset[tuple[str, str]]:
-    """The resources, each with its node, that a recurring monitor has found degraded.
+    """Return the (resource, node) pairs for which a recurring monitor returned OCF_DEGRADED.
 
-    Pacemaker writes such a result down elsewhere. If it was the monitor's first, its entry stays as it began, and the
-    resource, which is left alone, looks for minutes as if it had never been looked at.
+    Pacemaker records this result as a failure entry. If it was the monitor's first result, the original entry stays
+    pending, and crm_mon shows the resource as "Monitoring" for minutes.
     """
     found = set()
     for failure in root.iterfind("failures/failure"):

@@ -1,4 +1,4 @@
-"""The database of a lab as each node's own server tells it: its version, and its place in the cluster."""
+"""Query each node's database server for its version and cluster state."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE
  ('WSREP_CLUSTER_STATUS', 'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID', 'WSREP_LOCAL_STATE_COMMENT', 'WSREP_READY');
 """
 # Lists both Galera and NDB variables. A server returns only those it has.
-_QUESTION = """\
+_STATUS_QUERY = """\
 SELECT 'version', VERSION();
 SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_local_state_comment', 'wsrep_cluster_status', 'wsrep_cluster_size',
  'Ndb_cluster_node_id', 'Ndb_number_of_ready_data_nodes', 'Ndb_number_of_data_nodes');
@@ -29,26 +29,26 @@ def parse_rows(output: str) -> dict[str, str]:
 
 
 def places(lab: Lab) -> dict[str, str]:
-    """Of each node with power, in words: which server it runs, and what that is in its cluster; why not, if silent."""
+    """Map each running node to a one-line description of its database server, or to the error of the query."""
     if not {service("galera").clone, service("ndb-sql").clone} & set(lab.clones()):
         return {}
-    found = {}
+    descriptions = {}
     for node in lab.running():
         try:
-            found[node] = place(lab.exec(node, CLIENT, stdin=_QUESTION, timeout=10).out)
+            descriptions[node] = place(lab.exec(node, CLIENT, stdin=_STATUS_QUERY, timeout=10).out)
         except Failed as failure:
-            found[node] = f"does not answer: {str(failure).splitlines()[0]}"
-    return found
+            descriptions[node] = f"does not answer: {str(failure).splitlines()[0]}"
+    return descriptions
 
 
-def place(said: str) -> str:
-    """The rows that a server has *said*, in words."""
-    status = parse_rows(said)
-    words = status.get("version", "?")
+def place(output: str) -> str:
+    """Summarize the *output* of the status query in one line."""
+    status = parse_rows(output)
+    version = status.get("version", "?")
     if "Ndb_cluster_node_id" in status:
-        ready, all_of_them = status.get("Ndb_number_of_ready_data_nodes"), status.get("Ndb_number_of_data_nodes")
-        return f"{words}, SQL node {status['Ndb_cluster_node_id']}, {ready} of {all_of_them} data nodes ready"
+        ready, total = status.get("Ndb_number_of_ready_data_nodes"), status.get("Ndb_number_of_data_nodes")
+        return f"{version}, SQL node {status['Ndb_cluster_node_id']}, {ready} of {total} data nodes ready"
     if "wsrep_cluster_status" in status:
         component = f"{status['wsrep_cluster_status']} component of {status.get('wsrep_cluster_size')}"
-        return f"{words}, {status.get('wsrep_local_state_comment')} in a {component}"
-    return f"{words}, in no cluster"
+        return f"{version}, {status.get('wsrep_local_state_comment')} in a {component}"
+    return f"{version}, not clustered"

@@ -1,4 +1,4 @@
-"""Whether a lab is whole: for the cluster, for a client at each node's door, and for the audits; and making it so."""
+"""Check that a lab is serving: healthy according to Pacemaker, and answering clients on every node."""
 
 from __future__ import annotations
 
@@ -10,51 +10,51 @@ from quorate.lab.services import SERVICES, service
 from quorate.lib.errors import Failed
 
 PATIENCE = 180.0
-"""Seconds that a lab gets to be whole by itself."""
+"""Seconds to wait for a lab to recover without intervention."""
 POLL_INTERVAL = 0.5
-"""Seconds between two looks at the cluster."""
+"""Seconds between status checks."""
 
 
 def health_problems(lab: Lab) -> tuple[str, ...]:
-    """What keeps the lab from serving just now: in the cluster's eyes, or in those of a client at each node's door.
+    """Return the problems that Pacemaker reports or, if there are none, those that a client would see.
 
-    A service that is killed or frozen is wanting before Pacemaker has noticed.
+    This detects a killed or hung service before Pacemaker does.
     """
-    missing = lab.health_problems()
-    if missing:
-        return missing
+    problems = lab.health_problems()
+    if problems:
+        return problems
     try:
         clones = lab.clones()
     except Failed as failure:
         return (str(failure),)
-    silent = tuple(
-        f"{service.name} on {node} {silence}"
+    unreachable = tuple(
+        f"{service.name} on {node} {problem}"
         for service in SERVICES
         if service.clone in clones
         for node in lab.nodes
-        if (silence := service.connection_problem(lab.address(node)))
+        if (problem := service.connection_problem(lab.address(node)))
     )
-    if not silent and service("ndb-sql").clone in clones:
+    if not unreachable and service("ndb-sql").clone in clones:
         return ndb.health_problems(lab)
-    if silent or service("galera").clone not in clones:
-        return silent
-    return tuple(f"galera on {node} {refusal}" for node in lab.nodes if (refusal := _refusal(lab, node)))
+    if unreachable or service("galera").clone not in clones:
+        return unreachable
+    return tuple(f"galera on {node} {problem}" for node in lab.nodes if (problem := _galera_problem(lab, node)))
 
 
-def _refusal(lab: Lab, node: str) -> str:
-    """What keeps Galera on *node* from taking queries, though it accepts connections; empty when nothing does."""
+def _galera_problem(lab: Lab, node: str) -> str:
+    """Return why Galera on *node* rejects queries although it accepts connections, or an empty string."""
     try:
-        said = lab.exec(node, database.CLIENT, stdin=database.GALERA_STATUS, timeout=10).out
+        output = lab.exec(node, database.CLIENT, stdin=database.GALERA_STATUS, timeout=10).out
     except Failed as failure:
-        return f"cannot be asked ({failure})"
-    status = {name.lower(): value for name, value in database.parse_rows(said).items()}
-    return "" if status.get("wsrep_ready") == "ON" else f"takes no queries ({status.get('wsrep_local_state_comment')})"
+        return f"cannot be queried ({failure})"
+    status = {name.lower(): value for name, value in database.parse_rows(output).items()}
+    return "" if status.get("wsrep_ready") == "ON" else f"rejects queries ({status.get('wsrep_local_state_comment')})"
 
 
-def wait_serving(lab: Lab, patience: float = PATIENCE) -> None:
-    """Until nothing is wanting. Raises :class:`Failed` after *patience* seconds, saying what is and, below, why."""
-    until = time.monotonic() + patience
-    while missing := health_problems(lab):
-        if time.monotonic() > until:
-            raise Failed(f"the lab {lab.name!r} is not whole after {patience:.0f} s: {'; '.join(missing)}{lab.why()}")
+def wait_serving(lab: Lab, timeout: float = PATIENCE) -> None:
+    """Wait until there are no health problems. Raises Failed, with diagnostics, after *timeout* seconds."""
+    deadline = time.monotonic() + timeout
+    while problems := health_problems(lab):
+        if time.monotonic() > deadline:
+            raise Failed(f"the lab {lab.name!r} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{lab.why()}")
         time.sleep(POLL_INTERVAL)

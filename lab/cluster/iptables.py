@@ -10,9 +10,9 @@ set -e
 while iptables -w -C INPUT -j {CHAIN} 2>/dev/null; do iptables -w -D INPUT -j {CHAIN}; done
 if iptables -w -n -L {CHAIN} >/dev/null 2>&1; then iptables -w -F {CHAIN}; iptables -w -X {CHAIN}; fi
 """
-"""The shell commands that leave nothing of the chain; nothing there is fine."""
+"""Idempotent shell script that removes the chain."""
 
 
 def nodes_with_rules(lab: Lab) -> tuple[str, ...]:
-    """The running nodes that hold anything of our chain."""
+    """Return the running nodes that have the chain."""
     return tuple(node for node in lab.running() if CHAIN in lab.exec(node, ["iptables-save"], timeout=10).out)

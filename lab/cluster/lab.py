@@ -1,4 +1,4 @@
-"""A lab that exists: its nodes, commands in them, their power, and the health of the cluster they form."""
+"""The :class:`Lab` handle: run commands on nodes, switch their power, and query or configure the cluster."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from quorate.cib.plan.predict import clock
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
-from quorate.lab.cluster import secrets as secret_store
 from quorate.lab.cluster import state
 from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon, pending_operations
+from quorate.lab.cluster.secrets import Secrets, load_or_generate
 from quorate.lab.docker import archive, containers, engine
 from quorate.lab.docker import exec as remote
 from quorate.lab.docker.archive import File
@@ -33,16 +33,16 @@ if TYPE_CHECKING:
     from docker.models.containers import Container
 
 CIB_FILE = "/var/lib/pacemaker/lab-cib.xml"
-_LOOK = 0.5
-"""Seconds between two looks at the cluster."""
-_FIRST_RESULTS = 40.0
-"""Seconds in which the operations that are under way end: a deep monitor has 35."""
-_PROBES = 30.0
-"""Seconds in which Pacemaker has probed again what it was made to forget."""
+_POLL_INTERVAL = 0.5
+"""Seconds between status checks."""
+_PENDING_OPERATIONS_TIMEOUT = 40.0
+"""Seconds to wait for pending operations. A depth-10 monitor times out after 35."""
+_REPROBE_TIMEOUT = 30.0
+"""Seconds to wait for the probes that follow a cleanup."""
 
 
 class Lab:
-    """One lab, by name. It may be up, down, or half way: :mod:`quorate.lab.cluster.bringup` makes and removes it."""
+    """A named lab, which need not be running. :mod:`quorate.lab.cluster.bringup` creates and removes it."""
 
     def __init__(self, name: str, topology: Topology, client: docker.DockerClient) -> None:
         self.name = name
@@ -51,7 +51,7 @@ class Lab:
         self.layout: Layout = make_layout(name, topology.nodes)
         self.folder: Path = state_dir(name)
 
-    # -- who is there ------------------------------------------------------------------------------------
+    # -- nodes --------------------------------------------------------------------------------------------------------
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -64,16 +64,16 @@ class Lab:
         return any(service.name == "ndb-sql" for service in self.topology.services)
 
     @property
-    def secrets(self) -> secret_store.Secrets:
-        """The lab's secrets, made at the first use."""
-        return secret_store.load_or_generate(self.folder)
+    def secrets(self) -> Secrets:
+        """The lab's secrets, generated and saved on first use."""
+        return load_or_generate(self.folder)
 
     def address(self, node: str) -> str:
-        """The address of *node*."""
+        """Return the IPv4 address of *node*. Raises Problem for an unknown node."""
         return self.layout.address(node)
 
     def container(self, node: str) -> Container:
-        """The container of *node*. Raises :class:`Failed` when the lab is not up."""
+        """Return the container of *node*. Raises Failed if it does not exist."""
         self.address(node)
         try:
             return self.client.containers.get(self.layout.container(node))
@@ -81,7 +81,7 @@ class Lab:
             raise Failed(f"node {node} of the lab {self.name!r} does not exist: run `quorate lab up`") from None
 
     def running(self) -> tuple[str, ...]:
-        """The nodes whose power is on."""
+        """Return the nodes that are powered on and not paused."""
         found = containers.of_lab(self.client, self.name, "node")
         up = {container.labels.get(engine.NODE_LABEL) for container in found if container.status == "running"}
         return tuple(node for node in self.nodes if node in up)
@@ -99,10 +99,10 @@ class Lab:
         env: Mapping[str, str] | None = None,
         user: str = "root",
     ) -> ExecResult:
-        """Run *argv* on *node* within *timeout* seconds.
+        """Run *argv* on *node*.
 
-        With *check*, an exit code other than 0 is a :class:`Failed` that quotes the command's last words. A
-        command that is not done in time is a :class:`Failed` in any case, even when the node is frozen.
+        Raises ExecTimeout after *timeout* seconds, even if the node is paused. With *check*, a non-zero exit code
+        raises Failed with the end of the command's output.
         """
         self.address(node)
         data = stdin.encode() if isinstance(stdin, str) else stdin
@@ -110,19 +110,21 @@ class Lab:
             self.client, self.layout.container(node), argv, timeout=timeout, stdin=data, env=env, user=user
         )
         if check and result.rc:
-            said = (result.err.strip() or result.out.strip())[-600:]
-            raise Failed(f"node {node}: `{' '.join(argv)[:160]}` ended with {result.rc}: {said or '(silent)'}")
+            output = (result.err.strip() or result.out.strip())[-600:]
+            raise Failed(
+                f"node {node}: `{' '.join(argv)[:160]}` exited with code {result.rc}: {output or '(no output)'}"
+            )
         return result
 
     def put(self, node: str, files: Iterable[File]) -> None:
-        """Write *files* on *node*, whose power may be off."""
+        """Write *files* on *node*, even if it is powered off."""
         container = self.container(node)
         archive.put_files(container, files, archive.read_accounts(container))
 
     # -- power -------------------------------------------------------------------------------------------
 
     def power_off(self, node: str) -> None:
-        """Cut the power of *node*, as pulling its plug does. It is off on return; off already is fine."""
+        """Kill the container of *node*, simulating a power loss. Synchronous and idempotent."""
         container = self.container(node)
         try:
             container.kill()
@@ -131,7 +133,7 @@ class Lab:
                 raise Failed(f"node {node} cannot be powered off: {error.explanation}") from error
 
     def power_on(self, node: str) -> None:
-        """Give *node* its power back; it boots by itself. On already is fine."""
+        """Start the container of *node* without waiting for it to boot. Idempotent."""
         try:
             self.container(node).start()
         except docker.errors.APIError as error:
@@ -140,12 +142,12 @@ class Lab:
     # -- the cluster -------------------------------------------------------------------------------------
 
     def health(self, timeout: float = 10.0) -> Health:
-        """The cluster as the first node sees it that is in a quorate partition (else: as any node sees it).
+        """Return the cluster status from the first node with quorum and a DC, or else from any node.
 
-        Raises :class:`Failed` when no node tells within *timeout* seconds each.
+        Raises Failed if no node responds. *timeout* is in seconds per node.
         """
-        seen: Health | None = None
-        trouble = "no node is running"
+        fallback: Health | None = None
+        error = "no node is running"
         for node in self.running():
             try:
                 result = self.exec(
@@ -153,61 +155,60 @@ class Lab:
                 )
                 health = parse_crm_mon(result.out) if result.rc == 0 else None
             except Failed as failure:
-                trouble = str(failure)
+                error = str(failure)
                 continue
             if health is None:
-                trouble = f"node {node}: {(result.err or result.out).strip()[-200:]}"
+                error = f"node {node}: {(result.err or result.out).strip()[-200:]}"
             elif health.quorate and health.dc:
                 return health
             else:
-                seen = seen or health
-        if seen is None:
-            raise Failed(f"the cluster of the lab {self.name!r} does not tell its state: {trouble}")
-        return seen
+                fallback = fallback or health
+        if fallback is None:
+            raise Failed(f"cannot read the cluster status of lab {self.name!r}: {error}")
+        return fallback
 
     def clones(self) -> dict[str, int]:
-        """The clones that the loaded CIB holds, each with the number of instances that are to be promoted."""
-        return clones_of(self._cib_section(next(iter(self.running()), self.nodes[0]), "resources"))
+        """Map each clone id in the live CIB to its promoted-max (0 if not promotable)."""
+        return clones_of(self._cib_section(self._any_node(), "resources"))
 
     def health_problems(self) -> tuple[str, ...]:
-        """What keeps the lab from being healthy just now, one phrase each; nothing when all is well."""
+        """Return one message per problem that Pacemaker currently reports."""
         try:
             return self.health().health_problems(self.nodes, self.clones())
         except Failed as failure:
             return (str(failure),)
 
-    def wait_healthy(self, deadline: float = 120.0) -> float:
-        """Wait until every node is online and every clone of the CIB is active on every node; the seconds it took.
+    def wait_healthy(self, timeout: float = 120.0) -> float:
+        """Wait until all nodes are online and run every clone, and return the elapsed seconds.
 
-        Raises :class:`Failed` after *deadline* seconds, saying what is missing, with the failed operations and
-        the last lines of the logs.
+        Raises Failed after *timeout* seconds, with the remaining problems and :meth:`diagnostics`.
         """
-        return self._wait(deadline, self.health_problems)
+        return self._wait(timeout, self.health_problems)
 
-    def wait_online(self, deadline: float = 60.0) -> float:
-        """Wait until every node is a member, with quorum and a DC, whatever the resources do; the seconds it took."""
+    def wait_online(self, timeout: float = 60.0) -> float:
+        """Wait for full membership, quorum and a DC, ignoring resources. Return the elapsed seconds."""
 
-        def missing() -> tuple[str, ...]:
+        def problems() -> tuple[str, ...]:
             try:
                 health = self.health()
             except Failed as failure:
                 return (str(failure),)
             return Health(health.dc, health.quorate, health.nodes, (), ()).health_problems(self.nodes, {})
 
-        return self._wait(deadline, missing)
+        return self._wait(timeout, problems)
 
-    def _wait(self, deadline: float, look: Callable[[], tuple[str, ...]]) -> float:
-        begun = time.monotonic()
-        while missing := look():
-            if time.monotonic() - begun > deadline:
+    def _wait(self, timeout: float, check: Callable[[], tuple[str, ...]]) -> float:
+        started = time.monotonic()
+        while problems := check():
+            if time.monotonic() - started > timeout:
                 raise Failed(
-                    f"the lab {self.name!r} is not healthy after {deadline:.0f} s: {'; '.join(missing)}{self.why()}"
+                    f"the lab {self.name!r} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{self.why()}"
                 )
-            time.sleep(_LOOK)
-        return time.monotonic() - begun
+            time.sleep(_POLL_INTERVAL)
+        return time.monotonic() - started
 
     def why(self) -> str:
-        """The failed operations and the last log lines, for an error message."""
+        """Return failed actions and recent log lines, formatted for appending to an error message."""
         lines: list[str] = []
         try:
             lines += [f"  failed: {failure}" for failure in self.health().failures]
@@ -221,7 +222,7 @@ class Lab:
         return "".join(f"\n{line}" for line in lines)
 
     def last_words(self, node: str, lines: int = 4) -> list[str]:
-        """The last *lines* warnings and errors of Pacemaker on *node*; of its boot when it is off."""
+        """Return the last Pacemaker warnings and errors of *node*, or its console output if it is powered off."""
         if node not in self.running():
             text = self.container(node).logs(tail=lines).decode("utf-8", "replace")
             return [f"(power is off) {line}" for line in text.splitlines()]
@@ -230,14 +231,13 @@ class Lab:
         return self.exec(node, ["sh", "-c", command], timeout=10, check=False).out.splitlines()
 
     def load_cib(self, xml: str) -> None:
-        """Replace the cluster's configuration by *xml*, whatever it was.
+        """Replace the cluster's configuration with *xml*.
 
-        Into an empty cluster it goes by the command that an operator would use, `crm configure load xml
-        replace`. That command cannot be used again: crmsh empties the CIB first, which it refuses while a
-        resource runs, and what it then merges nests a second ``rsc_defaults`` in the first (crmsh 4.4). From then
-        on it is `cibadmin --replace`, one atomic change.
+        An empty cluster is loaded with the documented command, `crm configure load xml replace`. That works only once:
+        crmsh 4.4 refuses to erase the CIB while resources run, and then nests a second ``rsc_defaults`` inside the
+        first. Later loads therefore use the atomic `cibadmin --replace`.
         """
-        node = next(iter(self.running()), self.nodes[0])
+        node = self._any_node()
         self.put(node, [File(CIB_FILE, xml.encode(), "hacluster", "haclient", 0o600)])
         if len(parse_xml(self._cib_section(node, "resources"))) == 0:
             self.exec(node, ["crm", "-F", "configure", "load", "xml", "replace", CIB_FILE])
@@ -252,47 +252,47 @@ class Lab:
         )
 
     def cib(self) -> str:
-        """The CIB that the cluster holds now, with its status."""
-        return self.exec(next(iter(self.running()), self.nodes[0]), ["cibadmin", "--query"], timeout=20).out
+        """Return the live CIB, including its status section."""
+        return self.exec(self._any_node(), ["cibadmin", "--query"], timeout=20).out
 
     def cleanup(self) -> None:
-        """Forget failed operations, so that the cluster tries again at once what it had given up.
+        """Run `crm_resource --cleanup`, so that Pacemaker retries failed resources immediately.
 
-        Not while a first monitor is under way: Pacemaker would end it, wait for its result all the same, and recover
-        nothing until the monitor's timeout and ``cluster-delay`` were over. What was forgotten is still shown for a
-        moment, then not at all, then probed again: a look before would find the wrong things whole or missing. A
-        cluster that goes on to start what takes long is not waited for. Nor do the probes' records stay that would
-        make a changed parameter restart what can reload it.
+        Waits for pending operations first. Pacemaker would cancel a monitor's first run but still wait for its result,
+        blocking recovery for the monitor's timeout plus ``cluster-delay``.
+
+        Afterwards waits for the new probes, because the status is misleading until they finish, but not for slow
+        starts. Finally deletes the probe records that would turn a reload after a parameter change into a restart.
         """
-        until = time.monotonic() + _FIRST_RESULTS
-        while pending_operations(self.cib(), first=True) and time.monotonic() < until:
-            time.sleep(_LOOK)
-        self.exec(next(iter(self.running()), self.nodes[0]), ["crm_resource", "--cleanup"], timeout=60)
+        deadline = time.monotonic() + _PENDING_OPERATIONS_TIMEOUT
+        while pending_operations(self.cib(), first=True) and time.monotonic() < deadline:
+            time.sleep(_POLL_INTERVAL)
+        self.exec(self._any_node(), ["crm_resource", "--cleanup"], timeout=60)
         with suppress(Failed):
-            self.settle(_PROBES)
+            self.settle(_REPROBE_TIMEOUT)
         if not probe_records_recur(parse(self.cib())):
-            self.exec(next(iter(self.running()), self.nodes[0]), FORGET, timeout=20, check=False)
+            self.exec(self._any_node(), FORGET, timeout=20, check=False)
 
-    def settle(self, deadline: float = 60.0) -> None:
-        """Wait until Pacemaker has nothing more to do, probes of what it was made to forget included.
-
-        Raises :class:`Failed` after *deadline* seconds.
-        """
-        until = time.monotonic() + deadline
+    def settle(self, timeout: float = 60.0) -> None:
+        """Wait until Pacemaker has no pending actions, including probes. Raises Failed after *timeout* seconds."""
+        deadline = time.monotonic() + timeout
         while True:
-            seconds = max(1, min(WAIT, round(until - time.monotonic())))
+            seconds = max(1, min(WAIT, round(deadline - time.monotonic())))
             argv = ["crm_resource", "--wait", f"--timeout={seconds}"]
-            node = next(iter(self.running()), self.nodes[0])
-            done = self.exec(node, argv, timeout=deadline + 10, check=False)
-            if done.rc == 0:
+            node = self._any_node()
+            result = self.exec(node, argv, timeout=timeout + 10, check=False)
+            if result.rc == 0:
                 return
             with suppress(Problem):
                 if only_stale_operations_pending(self.cib(), clock()):
                     return
-            if time.monotonic() > until:
-                said = (done.err.strip() or done.out.strip())[-600:]
-                raise Failed(f"the lab {self.name!r} has not come to rest after {deadline:.0f} s: {said}")
-            time.sleep(_LOOK)
+            if time.monotonic() > deadline:
+                output = (result.err.strip() or result.out.strip())[-600:]
+                raise Failed(f"the lab {self.name!r} still has pending actions after {timeout:.0f} s: {output}")
+            time.sleep(_POLL_INTERVAL)
+
+    def _any_node(self) -> str:
+        return next(iter(self.running()), self.nodes[0])
 
     def _cib_section(self, node: str, name: str) -> bytes:
         return self.exec(node, ["cibadmin", "--query", "--scope", name], timeout=20).out.encode()
@@ -304,19 +304,21 @@ def open_lab(
     topology: Path | None = None,
     subnet: str | None = None,
 ) -> Lab:
-    """The lab *name*: from *topology* (moved to *subnet*) when given, else from what its folder remembers.
+    """Return a handle for lab *name*, using *topology* (moved to *subnet*) or else the topology saved by ``up``.
 
-    Raises :class:`Problem` when there is neither, or when another checkout made the lab.
+    Raises Problem if there is neither, for example because another checkout created the lab.
     """
     if topology is not None:
         return Lab(name, read_topology(topology, subnet), client)
-    kept = state.topology_file(name)
-    if not kept.exists():
-        if elsewhere := containers.state_of(client, name):
+    saved = state.topology_file(name)
+    if not saved.exists():
+        if owner_state := containers.state_of(client, name):
             raise Problem(
-                f"the lab {name!r} belongs to another checkout, which keeps its secrets in {elsewhere}: "
-                f"run this there, or set QUORATE_STATE={elsewhere}"
+                f"the lab {name!r} belongs to another checkout, which keeps its secrets in {owner_state}: "
+                f"run this there, or set QUORATE_STATE={owner_state}"
             )
         known = ", ".join(containers.names(client))
-        raise Problem(f"there is no lab {name!r} here{f' (there is {known})' if known else ''}: run `quorate lab up`")
-    return Lab(name, read_topology(kept), client)
+        raise Problem(
+            f"there is no lab {name!r} here{f' (existing labs: {known})' if known else ''}: run `quorate lab up`"
+        )
+    return Lab(name, read_topology(saved), client)

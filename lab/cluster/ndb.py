@@ -1,7 +1,7 @@
-"""The services' tables in MySQL Cluster: made by the services themselves in a plain server, converted, and loaded.
+"""Create the OpenStack schemas in NDB Cluster, and check its SQL nodes.
 
-The services' own migrations do not run on NDB as they are, and need not: what they leave behind is a schema with some
-rows, which `quorate.lib.admin.ndb_schema` brings to NDB with the smallest changes (docs/ndb.md).
+The services' migrations do not run on NDB. They are run on a temporary InnoDB server instead, and the result is dumped,
+converted by :mod:`quorate.lib.admin.ndb_schema` and loaded into NDB.
 """
 
 from __future__ import annotations
@@ -19,41 +19,41 @@ if TYPE_CHECKING:
     from quorate.lib.admin.ndb_schema.convert import Conversion
 
 SOCKET = "/run/mysqld/mysqld.sock"
-_FOLDER = "/var/lib/quorate-plain"
+_DATADIR = "/var/lib/quorate-plain"
 _SOCKET = "/run/mysqld/plain.sock"
-_LOAD = 900.0
-"""Seconds for one database to be loaded: each table of NDB takes a part of a second on every data node."""
+_LOAD_TIMEOUT = 900.0
+"""Seconds to load one database. Each NDB table takes a fraction of a second on every data node."""
 
 _START = f"""\
 set -eu
-rm -rf {_FOLDER}
-mariadb-install-db --no-defaults --user=mysql --datadir={_FOLDER} --auth-root-authentication-method=socket \\
+rm -rf {_DATADIR}
+mariadb-install-db --no-defaults --user=mysql --datadir={_DATADIR} --auth-root-authentication-method=socket \\
   --skip-test-db >/dev/null
-setsid mariadbd --no-defaults --user=mysql --datadir={_FOLDER} --socket={_SOCKET} --pid-file={_FOLDER}/pid \\
-  --bind-address=127.0.0.1 --port={DATABASE_PORT} --innodb-flush-log-at-trx-commit=0 </dev/null >{_FOLDER}/log 2>&1 &
-for turn in $(seq 300); do
+setsid mariadbd --no-defaults --user=mysql --datadir={_DATADIR} --socket={_SOCKET} --pid-file={_DATADIR}/pid \\
+  --bind-address=127.0.0.1 --port={DATABASE_PORT} --innodb-flush-log-at-trx-commit=0 </dev/null >{_DATADIR}/log 2>&1 &
+for attempt in $(seq 300); do
   if mariadb --socket={_SOCKET} --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi
   sleep 0.2
 done
-tail -n 5 {_FOLDER}/log >&2
+tail -n 5 {_DATADIR}/log >&2
 exit 1
 """
 _STOP = f"""\
-if [ -e {_FOLDER}/pid ]; then
-  pid=$(cat {_FOLDER}/pid)
+if [ -e {_DATADIR}/pid ]; then
+  pid=$(cat {_DATADIR}/pid)
   kill "$pid" 2>/dev/null || true
-  for turn in $(seq 150); do kill -0 "$pid" 2>/dev/null || break; sleep 0.2; done
+  for attempt in $(seq 150); do kill -0 "$pid" 2>/dev/null || break; sleep 0.2; done
   ! kill -0 "$pid" 2>/dev/null || kill -KILL "$pid"
 fi
-rm -rf {_FOLDER}
+rm -rf {_DATADIR}
 """
-# A server that has found its data nodes again takes no writes until it has compared its tables with theirs.
-_SERVES = "DELETE FROM quorate.receipts WHERE id = 'nobody has this.'; SHOW STATUS LIKE 'Ndb_number_of%data_nodes'"
+# After reconnecting to the data nodes, an SQL node rejects writes until schema synchronization completes.
+_WRITE_CHECK = "DELETE FROM quorate.receipts WHERE id = 'nobody has this.'; SHOW STATUS LIKE 'Ndb_number_of%data_nodes'"
 
 
 @dataclass(frozen=True)
 class Tables:
-    """One database as NDB takes it: its *conversion*, and the statements that insert its *rows*."""
+    """A database ready for NDB: the schema *conversion*, and the INSERT statements for its *rows*."""
 
     conversion: Conversion
     rows: str
@@ -61,9 +61,9 @@ class Tables:
 
 @contextmanager
 def plain_server(lab: Lab, node: str) -> Iterator[Callable[[str], None]]:
-    """A MariaDB with InnoDB on *node*, where the services there look for their database; gone afterwards.
+    """Run a temporary MariaDB on *node*, and yield a function that executes SQL on it.
 
-    Gives what runs statements on it. The lab's haproxy must not run yet: it has the same port.
+    It listens on the port that the services are configured with, so HAProxy must not be running yet.
     """
 
     def run(statements: str) -> None:
@@ -77,7 +77,7 @@ def plain_server(lab: Lab, node: str) -> Iterator[Callable[[str], None]]:
 
 
 def read(lab: Lab, node: str, database: str) -> Tables:
-    """*database* of the plain server on *node*, converted. Raises :class:`Failed` for what cannot be."""
+    """Dump *database* from the temporary server and convert it. Raises Failed if it cannot be converted."""
     from quorate.lib.admin.ndb_schema.convert import convert
     from quorate.lib.admin.ndb_schema.reading import read_schema
     from quorate.lib.admin.ndb_schema.source import read_source
@@ -87,30 +87,30 @@ def read(lab: Lab, node: str, database: str) -> Tables:
     rows = [*dump, "--no-create-info", "--skip-add-locks", "--skip-disable-keys", "--complete-insert", "--hex-blob"]
     conversion = convert(read_schema(read_source(definitions, f"{database}.sql")), small=True)
     if conversion.refusals:
-        raise Failed(f"the database {database} cannot be brought to NDB: {conversion.refusals[0]}")
+        raise Failed(f"the database {database} cannot be converted to NDB: {conversion.refusals[0]}")
     return Tables(conversion, lab.exec(node, [*rows, database], timeout=120).out)
 
 
 def load(lab: Lab, node: str, tables: Mapping[str, Tables]) -> None:
-    """Make *tables* and insert their rows, by the SQL node on *node*. The databases must exist and be empty."""
+    """Create and fill *tables* through the SQL node on *node*. The databases must exist and be empty."""
     from quorate.lib.admin.ndb_schema.loading import loadable, portable
 
-    for database, one in tables.items():
-        # The header of a dump ends the strict mode, in which no value is cut.
-        rows = portable(one.rows).replace("'NO_AUTO_VALUE_ON_ZERO'", "'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES'")
-        statements = f"{loadable(one.conversion)}\nSET foreign_key_checks = 0;\n{rows}"
-        lab.exec(node, ["mariadb", "--batch", database], stdin=statements, timeout=_LOAD)
+    for database, dump in tables.items():
+        # The dump's header disables strict mode. Keep it on, so that no value is silently truncated.
+        rows = portable(dump.rows).replace("'NO_AUTO_VALUE_ON_ZERO'", "'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES'")
+        statements = f"{loadable(dump.conversion)}\nSET foreign_key_checks = 0;\n{rows}"
+        lab.exec(node, ["mariadb", "--batch", database], stdin=statements, timeout=_LOAD_TIMEOUT)
 
 
 def health_problems(lab: Lab) -> tuple[str, ...]:
-    """Which SQL nodes take no writes or lack a data node. Pacemaker calls all of them started meanwhile."""
-    return tuple(f"ndb-sql on {node} {refusal}" for node in lab.nodes if (refusal := _refusal(lab, node)))
+    """Describe the SQL nodes that reject writes or miss a data node, which Pacemaker still shows as started."""
+    return tuple(f"ndb-sql on {node} {problem}" for node in lab.nodes if (problem := _sql_node_problem(lab, node)))
 
 
-def _refusal(lab: Lab, node: str) -> str:
+def _sql_node_problem(lab: Lab, node: str) -> str:
     try:
-        said = lab.exec(node, ["mariadb", "--batch", "--skip-column-names"], stdin=_SERVES, timeout=10).out
+        output = lab.exec(node, ["mariadb", "--batch", "--skip-column-names"], stdin=_WRITE_CHECK, timeout=10).out
     except Failed as failure:
-        return f"takes no writes ({str(failure).splitlines()[-1]})"
-    every, ready = said.split()[1::2]
-    return "" if ready == every else f"has {ready} of {every} data nodes"
+        return f"rejects writes ({str(failure).splitlines()[-1]})"
+    total, ready = output.split()[1::2]
+    return "" if ready == total else f"has {ready} of {total} data nodes"

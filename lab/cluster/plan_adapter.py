@@ -1,4 +1,4 @@
-"""The door to the cluster of a lab, for `quorate cib plan` and its like."""
+"""Adapter that lets `quorate cib plan` and related commands work on a lab."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from quorate.lib.errors import Failed
 
 
 class LabCluster:
-    """The cluster in a lab's containers; it is asked at the first node whose power is on."""
+    """Runs cluster commands on the lab's first running node."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
 
     @property
     def name(self) -> str:
-        """``lab quorate``."""
+        """The name used in messages, such as ``lab quorate``."""
         return f"lab {self.lab.name}"
 
     def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
-        """Run *argv* on that node, as root. Raises :class:`Failed` when no node runs, or it is not done in time."""
+        """Run *argv* as root. Raises Failed if no node is running or the command times out."""
         node = next(iter(self.lab.running()), None)
         if node is None:
             raise Failed(f"no node of the lab {self.lab.name!r} is running")

@@ -1,4 +1,4 @@
-"""The secrets of one lab: made once, kept in a folder that only its owner can enter."""
+"""Generate a lab's secrets and store them in a directory that only its owner can read."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ FILE = "secrets.json"
 
 @dataclass(frozen=True, repr=False)
 class Secrets:
-    """Generated for one lab; never shown: not by repr, not in a log, not in a collected report."""
+    """A lab's passwords and keys. They must not appear in ``repr``, logs or reports."""
 
     corosync_key: str  # base64 of 256 bytes
     erlang_cookie: str
@@ -35,7 +35,7 @@ class Secrets:
         return "Secrets(...)"
 
     def values(self) -> tuple[str, ...]:
-        """Every secret, to look for where none must be."""
+        """Return every secret, for redaction and leak checks."""
         found: list[str] = []
         for value in asdict(self).values():
             found += [value] if isinstance(value, str) else value
@@ -43,8 +43,8 @@ class Secrets:
 
 
 def generate() -> Secrets:
-    """New secrets from the machine's random source."""
-    word = {
+    """Generate new random secrets."""
+    passwords = {
         field.name: secrets.token_hex(20)
         for field in fields(Secrets)
         if field.name not in ("corosync_key", "fernet_keys", "credential_keys")
@@ -53,7 +53,7 @@ def generate() -> Secrets:
         corosync_key=base64.b64encode(secrets.token_bytes(256)).decode(),
         fernet_keys=(_fernet(), _fernet()),
         credential_keys=(_fernet(), _fernet()),
-        **word,
+        **passwords,
     )
 
 
@@ -62,29 +62,28 @@ def _fernet() -> str:
 
 
 def load_or_generate(folder: Path) -> Secrets:
-    """The secrets kept in *folder* (made with mode 0700), generated at the first call.
-
-    Raises :class:`Failed` when the file is there but is not ours.
-    """
+    """Load the secrets from *folder* (mode 0700), generating them on first use. Raises Failed if they are corrupt."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     folder.chmod(0o700)
     path = folder / FILE
     if path.exists():
         return load(path)
-    made = generate()
-    fresh = path.with_suffix(".new")
-    handle = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    created = generate()
+    temporary = path.with_suffix(".new")
+    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(handle, "w", encoding="utf-8") as file:
-        json.dump(asdict(made), file, indent=1)
-    fresh.replace(path)
-    return made
+        json.dump(asdict(created), file, indent=1)
+    temporary.replace(path)
+    return created
 
 
 def load(path: Path) -> Secrets:
-    """The secrets in the file *path*."""
+    """Read secrets from *path*. Raises Failed if the file is unreadable or malformed."""
     try:
-        kept = json.loads(path.read_text(encoding="utf-8"))
-        lists = {name: tuple(value) for name, value in kept.items() if isinstance(value, list)}
-        return Secrets(**{**kept, **lists})
+        data = json.loads(path.read_text(encoding="utf-8"))
+        lists = {name: tuple(value) for name, value in data.items() if isinstance(value, list)}
+        return Secrets(**{**data, **lists})
     except (OSError, ValueError, TypeError) as error:
-        raise Failed(f"{path} does not hold a lab's secrets ({error}): run `quorate lab down` and `up` again") from None
+        raise Failed(
+            f"{path} is not a valid lab secrets file ({error}): run `quorate lab down` and `up` again"
+        ) from None

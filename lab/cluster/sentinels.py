@@ -1,4 +1,4 @@
-"""The sentinel in a running lab: what each node's daemon says, and a lab that has it for the length of a ``with``."""
+"""Query the sentinels of a running lab, and switch them on or off temporarily."""
 
 from __future__ import annotations
 
@@ -30,21 +30,21 @@ RESOURCE = "sentinel"
 CLONE = f"{RESOURCE}-clone"
 ALIVE = "alive"
 
-_WATCHING = 120.0
-"""Seconds that the daemons get to run and to watch everything."""
-_GONE = 120.0
-_WHOLE = 240.0
-_LOOK = 0.5
-_BEFORE_COUNTING = 10.0
-"""Seconds after a change of the CIB in which Pacemaker still probes and arranges its monitors anew."""
+_WATCH_TIMEOUT = 120.0
+"""Seconds to wait until the sentinels are running and watching every service."""
+_STOP_TIMEOUT = 120.0
+_HEALTHY_TIMEOUT = 240.0
+_POLL_INTERVAL = 0.5
+_SETTLE_DELAY = 10.0
+"""Seconds to wait after a CIB change, while Pacemaker still runs probes and reschedules monitors."""
 
 
-# -- what a daemon says ----------------------------------------------------------------------------------------------
+# -- status -----------------------------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)
 class Watch:
-    """One instance that a daemon watches. *agent* is empty for another provider's; *last_check* is seconds ago."""
+    """A watched resource instance. *agent* is empty for other providers. *last_check* is an age in seconds."""
 
     instance: str
     agent: str
@@ -58,7 +58,7 @@ class Watch:
 
 @dataclass(frozen=True)
 class FailureReport:
-    """One report of a daemon, at *at* (wall clock): *why*, and what became of it."""
+    """A failure that a sentinel detected at Unix time *at*, and the *outcome* of reporting it to Pacemaker."""
 
     at: float
     instance: str
@@ -68,7 +68,7 @@ class FailureReport:
 
 @dataclass(frozen=True)
 class Status:
-    """What one node's daemon says: since when it runs (wall clock), how often it was late, how much it reported."""
+    """The status of one sentinel. *since* is its Unix start time, and *reported* its total number of reports."""
 
     node: str
     pid: int
@@ -79,143 +79,143 @@ class Status:
     reported: int
 
     def of(self, instance: str) -> Watch | None:
-        """What it says of *instance*; None when it does not watch it."""
+        """Return the entry for *instance*, or None if it is not watched."""
         return next((watch for watch in self.watched if watch.instance == instance), None)
 
 
 def parse_status(text: str) -> Status:
-    """The :class:`Status` in the JSON that ``quorate-sentinel status --json`` prints. Raises :class:`Failed`."""
+    """Parse the output of ``quorate-sentinel status --json``. Raises Failed if it is malformed."""
     try:
-        said = json.loads(text)
+        data = json.loads(text)
         return Status(
-            str(said["node"]),
-            int(said["pid"]),
-            float(said["since"]),
-            int(said["stalls"]),
-            tuple(_watch(each) for each in said["watched"]),
+            str(data["node"]),
+            int(data["pid"]),
+            float(data["since"]),
+            int(data["stalls"]),
+            tuple(_parse_watch(each) for each in data["watched"]),
             tuple(
-                FailureReport(float(one["at"]), str(one["instance"]), str(one["reason"]), str(one["outcome"]))
-                for one in said["reports"]
+                FailureReport(
+                    float(report["at"]), str(report["instance"]), str(report["reason"]), str(report["outcome"])
+                )
+                for report in data["reports"]
             ),
-            int(said["reported"]),
+            int(data["reported"]),
         )
     except (ValueError, TypeError, KeyError) as error:
-        said = " ".join(text.split())[:120] or "nothing"
-        raise Failed(f"not the status of a sentinel ({type(error).__name__}: {error}): {said}") from None
+        data = " ".join(text.split())[:120] or "nothing"
+        raise Failed(f"invalid sentinel status ({type(error).__name__}: {error}): {data}") from None
 
 
-def _watch(said: dict[str, Any]) -> Watch:
-    look = said["last_check"]
+def _parse_watch(data: dict[str, Any]) -> Watch:
+    last_check = data["last_check"]
     return Watch(
-        str(said["instance"]),
-        str(said["agent"]),
-        int(said["pid"]),
-        str(said["state"]),
-        int(said["failed_checks"]),
-        str(said["detail"]),
-        None if look is None else float(look),
-        int(said["reports"]),
+        str(data["instance"]),
+        str(data["agent"]),
+        int(data["pid"]),
+        str(data["state"]),
+        int(data["failed_checks"]),
+        str(data["detail"]),
+        None if last_check is None else float(last_check),
+        int(data["reports"]),
     )
 
 
 def status(lab: Lab, node: str, timeout: float = 10.0) -> Status:
-    """What the daemon of *node* says within *timeout* seconds. Raises :class:`Failed` when there is none."""
-    told = lab.exec(node, [PROGRAM, "status", "--json"], timeout=timeout, check=False)
-    if told.rc:
-        said = (told.err.strip() or told.out.strip())[-300:] or f"ended with {told.rc}"
-        raise Failed(f"node {node}: the sentinel does not tell its status: {said}")
+    """Query the sentinel on *node*. Raises Failed if it does not respond within *timeout* seconds."""
+    result = lab.exec(node, [PROGRAM, "status", "--json"], timeout=timeout, check=False)
+    if result.rc:
+        output = (result.err.strip() or result.out.strip())[-300:] or f"exit code {result.rc}"
+        raise Failed(f"node {node}: cannot read the sentinel status: {output}")
     try:
-        return parse_status(told.out)
+        return parse_status(result.out)
     except Failed as failure:
         raise Failed(f"node {node}: {failure}") from None
 
 
-def unwatched(seen: Status, instances: Sequence[str]) -> list[str]:
-    """Which of *instances* this daemon does not watch as alive, one phrase each."""
-    found = []
+def unwatched(node_status: Status, instances: Sequence[str]) -> list[str]:
+    """Return a message for each of *instances* that the sentinel does not watch or does not consider alive."""
+    problems = []
     for instance in instances:
-        watch = seen.of(instance)
+        watch = node_status.of(instance)
         if watch is None:
-            found.append(f"node {seen.node}: the sentinel does not watch {instance}")
+            problems.append(f"node {node_status.node}: the sentinel does not watch {instance}")
         elif watch.state != ALIVE:
-            found.append(f"node {seen.node}: to the sentinel {instance} is {watch.state}{_because(watch.detail)}")
-    return found
-
-
-def _because(seen: str) -> str:
-    return f" ({seen})" if seen else ""
+            detail = f" ({watch.detail})" if watch.detail else ""
+            problems.append(f"node {node_status.node}: the sentinel reports {instance} as {watch.state}{detail}")
+    return problems
 
 
 def wanting(lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = ()) -> tuple[str, ...]:
-    """What keeps the daemons of *nodes* (default: all) from watching *instances* (default: every service there is)."""
+    """Return the :func:`unwatched` messages for *instances* (default: all services) on *nodes* (default: all)."""
     names = tuple(instances) or tuple(service.name for service in SERVICES if service.clone in lab.clones())
-    found: list[str] = []
+    problems: list[str] = []
     for node in nodes or lab.nodes:
         try:
-            found += unwatched(status(lab, node), names)
+            problems += unwatched(status(lab, node), names)
         except Failed as failure:
-            found.append(str(failure))
-    return tuple(found)
+            problems.append(str(failure))
+    return tuple(problems)
 
 
 def await_watching(
-    lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = (), patience: float = _WATCHING
+    lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = (), timeout: float = _WATCH_TIMEOUT
 ) -> None:
-    """Until nothing is :func:`wanting`. Raises :class:`Failed` after *patience* seconds."""
-    _await(lambda: wanting(lab, nodes, instances), patience)
+    """Wait until *instances* are watched and alive on *nodes*. Raises Failed after *timeout* seconds."""
+    _await(lambda: wanting(lab, nodes, instances), timeout)
 
 
-def await_status(lab: Lab, node: str, patience: float = _WATCHING) -> Status:
-    """The status of the daemon of *node*, once it tells one. Raises :class:`Failed` after *patience* seconds."""
-    until = time.monotonic() + patience
+def await_status(lab: Lab, node: str, timeout: float = _WATCH_TIMEOUT) -> Status:
+    """Wait for the sentinel on *node* to respond and return its status. Raises Failed after *timeout* seconds."""
+    deadline = time.monotonic() + timeout
     while True:
         try:
             return status(lab, node)
         except Failed:
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 raise
-            time.sleep(_LOOK)
+            time.sleep(_POLL_INTERVAL)
 
 
 def kill(lab: Lab, node: str) -> int:
-    """kill -9 of the daemon of *node*, once it tells its pid; the pid, which is seen gone. Raises :class:`Failed`."""
+    """Send SIGKILL to the sentinel on *node*, wait for it to exit and return its pid. Raises Failed on timeout."""
     pid = await_status(lab, node).pid
     lab.exec(node, ["kill", "-KILL", str(pid)], timeout=10)
-    # One that nobody has waited for yet is gone too.
+    # A zombie counts as exited.
     alive = ["grep", "-qs", "^State:.[^ZX]", f"/proc/{pid}/status"]
     problem = f"node {node}: the sentinel (pid {pid}) is still running"
     _await(lambda: [] if lab.exec(node, alive, timeout=10, check=False).rc else [problem], 10)
     return pid
 
 
-def _await(missing: Callable[[], Sequence[str]], patience: float) -> None:
-    until = time.monotonic() + patience
-    while left := missing():
-        if time.monotonic() > until:
-            raise Failed(f"not within {patience:.0f} s: {'; '.join(left)}")
-        time.sleep(_LOOK)
+def _await(check: Callable[[], Sequence[str]], timeout: float) -> None:
+    deadline = time.monotonic() + timeout
+    while problems := check():
+        if time.monotonic() > deadline:
+            raise Failed(f"timed out after {timeout:.0f} s: {'; '.join(problems)}")
+        time.sleep(_POLL_INTERVAL)
 
 
-# -- a lab that has it -----------------------------------------------------------------------------------------------
+# -- switching between the sentinel and polling -----------------------------------------------------------------------
 
 
 def is_configured(lab: Lab) -> bool:
-    """Whether the loaded CIB has the sentinel."""
+    """Return whether the live CIB contains the sentinel."""
     return CLONE in lab.clones()
 
 
-def conflicts(held: str, wanted: str) -> list[str]:
-    """Resources that the CIB *wanted* would run by another agent than *held* does, or not at all: one phrase each."""
-    ours, theirs = _agents(wanted), _agents(held)
+def conflicts(current: str, target: str) -> list[str]:
+    """Describe the resources, other than the sentinel, that the CIB *target* would remove or give another agent."""
+    new_agents, old_agents = _agents(target), _agents(current)
     return [
-        f"{name} is run by {agent}, {'not by ' + ours[name] if name in ours else 'which it does not have'}"
-        for name, agent in theirs.items()
-        if name != RESOURCE and ours.get(name) != agent
+        f"{name} is run by {agent}, "
+        + (f"not by {new_agents[name]}" if name in new_agents else "but is missing from the new CIB")
+        for name, agent in old_agents.items()
+        if name != RESOURCE and new_agents.get(name) != agent
     ]
 
 
 def _agents(xml: str) -> dict[str, str]:
-    """The agent of each resource in the CIB *xml*."""
+    """Map each resource id in the CIB *xml* to its agent."""
     found = parse_xml(xml).iterfind("configuration/resources//primitive")
     return {
         each.get("id") or "": ":".join(filter(None, (each.get(key) for key in ("class", "provider", "type"))))
@@ -262,7 +262,7 @@ def _switched(lab: Lab, sentinel: bool, progress: Progress) -> Iterator[None]:
     with healed_by(partial(_load, lab, previous, cleanup=True)):
         with progress.step(f"loading the CIB {'with' if sentinel else 'without'} the sentinel"):
             _load(lab, target, cleanup=not sentinel)
-            time.sleep(_BEFORE_COUNTING)
+            time.sleep(_SETTLE_DELAY)
         yield
 
 
@@ -275,12 +275,12 @@ def _load(lab: Lab, xml: str, *, cleanup: bool) -> None:
         retry(lab.cleanup)
     retry(partial(lab.load_cib, xml))
     if not sentinel:
-        _await(partial(_remaining_instances, lab), _GONE)
+        _await(partial(_remaining_instances, lab), _STOP_TIMEOUT)
     if cleanup:
         retry(lab.cleanup)
-    lab.wait_healthy(_WHOLE)
+    lab.wait_healthy(_HEALTHY_TIMEOUT)
     if sentinel:
-        _await(partial(wanting, lab), _WATCHING)
+        _await(partial(wanting, lab), _WATCH_TIMEOUT)
 
 
 def _remaining_instances(lab: Lab) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""What a lab's folder remembers of it between two commands."""
+"""The state that a lab keeps on disk between commands, and its locks."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _TOPOLOGY = "topology.yaml"
 
 @dataclass(frozen=True)
 class Record:
-    """How far a lab is. *containers* are the ids of what it was made of."""
+    """The progress of a lab's creation: Debian *release*, ids of its *containers*, and whether it is provisioned."""
 
     release: int
     containers: tuple[str, ...] = ()
@@ -27,31 +27,31 @@ class Record:
 
 
 def read(name: str) -> Record | None:
-    """The record of the lab *name*; None when there is none, or none that can be read."""
+    """Return the record of lab *name*, or None if it is missing or unreadable."""
     try:
-        kept = json.loads((state_dir(name) / _FILE).read_text(encoding="utf-8"))
-        return Record(**{**kept, "containers": tuple(kept["containers"])})
+        data = json.loads((state_dir(name) / _FILE).read_text(encoding="utf-8"))
+        return Record(**{**data, "containers": tuple(data["containers"])})
     except (OSError, ValueError, TypeError, KeyError):
         return None
 
 
 def write(name: str, record: Record) -> None:
-    """Keep *record* as that of the lab *name*."""
+    """Save the record of lab *name* atomically."""
     _write(state_dir(name) / _FILE, json.dumps(asdict(record), indent=1))
 
 
 def topology_file(name: str) -> Path:
-    """Where the topology that the lab *name* was made from is kept."""
+    """Return the path of the saved topology of lab *name*."""
     return state_dir(name) / _TOPOLOGY
 
 
 def save_topology(name: str, text: str) -> None:
-    """Keep the *text* of the lab's topology, so that later commands need no option to find it."""
+    """Save the lab's topology, so that later commands do not need ``--topology``."""
     _write(topology_file(name), text)
 
 
 def forget(name: str) -> None:
-    """Remove the lab's folder, and the folder of labs when it was the last one."""
+    """Delete the lab's state directory, and its parent if no other lab remains."""
     shutil.rmtree(state_dir(name), ignore_errors=True)
     try:
         state_dir(name).parent.rmdir()
@@ -61,30 +61,27 @@ def forget(name: str) -> None:
 
 @contextmanager
 def locked(name: str, file: str = "lock", busy: str = "being changed") -> Iterator[None]:
-    """Nobody else changes the lab *name* meanwhile (or does what another *file* stands for).
-
-    Raises :class:`Failed` when somebody does already; *busy* says what.
-    """
-    home = state_dir(name)
-    home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with (home / file).open("w") as held:
+    """Hold the lock *file* of lab *name*. If it is taken, raise Failed with *busy* describing the other activity."""
+    directory = state_dir(name)
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with (directory / file).open("w") as lock_file:
         try:
-            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise Failed(f"the lab {name!r} is {busy} by another command: wait for it to end") from None
         yield
 
 
 def exclusive_lock(name: str) -> AbstractContextManager[None]:
-    """Nobody else hurts the lab *name* or measures it within; raises :class:`Failed` when somebody does.
+    """Lock lab *name* for fault injection or a benchmark. Raises Failed if it is already locked.
 
-    Two at once would undo each other's faults, and take each other's tables and objects for leftovers.
+    Concurrent runs would heal each other's faults and delete each other's test data as leftovers.
     """
-    return locked(name, "chaos.lock", "being hurt")
+    return locked(name, "chaos.lock", "in use")
 
 
 def _write(path: Path, text: str) -> None:
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    fresh = path.with_name(path.name + ".new")
-    fresh.write_text(text, encoding="utf-8")
-    fresh.replace(path)
+    temporary = path.with_name(path.name + ".new")
+    temporary.write_text(text, encoding="utf-8")
+    temporary.replace(path)

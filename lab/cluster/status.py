@@ -1,4 +1,4 @@
-"""What ``quorate lab status`` tells, as data."""
+"""Collect the data that ``quorate lab status`` shows."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.lib.errors import Failed
 
 @dataclass(frozen=True)
 class NodeStatus:
-    """One node: its address, its power, and what the cluster thinks of it."""
+    """A node's address, power state ("on" or "off") and cluster membership."""
 
     name: str
     address: str
@@ -23,7 +23,7 @@ class NodeStatus:
 
 @dataclass(frozen=True)
 class LabStatus:
-    """One lab. *missing* says, phrase by phrase, what keeps it from being healthy; *database* what each node's is."""
+    """A lab's status. *resources* pairs each resource with its nodes, and *database* describes each node's server."""
 
     name: str
     healthy: bool
@@ -34,34 +34,34 @@ class LabStatus:
     database: dict[str, str]
 
     def as_json(self) -> dict[str, Any]:
-        """The same as plain values, for programs."""
-        return {**asdict(self), "resources": {name: list(where) for name, where in self.resources}}
+        """Return the status as JSON-serializable values."""
+        return {**asdict(self), "resources": {name: list(nodes) for name, nodes in self.resources}}
 
 
 def status(lab: Lab) -> LabStatus:
-    """Look at *lab* once."""
+    """Query the current status of *lab*."""
     health: Health | None
     try:
         health = lab.health()
-        missing = health.health_problems(lab.nodes, lab.clones())
+        problems = health.health_problems(lab.nodes, lab.clones())
     except Failed as failure:
-        health, missing = None, (str(failure),)
+        health, problems = None, (str(failure),)
     running = lab.running()
     online = {state.name for state in health.nodes if state.online} if health else set()
     active: dict[str, list[str]] = {}
     for each in health.instances if health else ():
-        where = active.setdefault(each.resource, [])
+        nodes = active.setdefault(each.resource, [])
         if each.node and each.healthy:
-            where.append(each.node)
+            nodes.append(each.node)
     return LabStatus(
         name=lab.name,
-        healthy=not missing,
+        healthy=not problems,
         nodes=tuple(
             NodeStatus(node, lab.address(node), "on" if node in running else "off", node in online)
             for node in lab.nodes
         ),
-        missing=missing,
-        resources=tuple((name, tuple(sorted(where))) for name, where in active.items()),
+        missing=problems,
+        resources=tuple((name, tuple(sorted(nodes))) for name, nodes in active.items()),
         failures=tuple(str(failure) for failure in health.failures) if health else (),
         database=places(lab) if health else {},
     )

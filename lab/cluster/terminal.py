@@ -1,4 +1,4 @@
-"""A shell in a node, on the terminal that we were called from."""
+"""Attach the local terminal to an interactive command on a node."""
 
 from __future__ import annotations
 
@@ -20,44 +20,44 @@ from quorate.lib.errors import Failed, Problem
 
 
 def interactive(lab: Lab, node: str, argv: Sequence[str]) -> int:
-    """Run *argv* on *node* with our terminal as its own; its exit code. Raises :class:`Problem` without a terminal."""
+    """Run *argv* on *node* in a pseudo-terminal and return its exit code. Raises Problem if stdin is not a TTY."""
     if not sys.stdin.isatty():
         raise Problem("a shell needs a terminal: use `quorate lab exec` instead")
     name = str(lab.container(node).name)
     api = lab.client.api
     try:
-        made = api.exec_create(
+        created = api.exec_create(
             name, list(argv), stdin=True, tty=True, environment={"TERM": os.environ.get("TERM", "xterm")}
         )
-        stream = api.exec_start(made["Id"], tty=True, socket=True)
+        stream = api.exec_start(created["Id"], tty=True, socket=True)
     except docker.errors.APIError as error:
-        raise Failed(f"node {node}: no shell: {error.explanation}") from error
-    link = cast(socket.socket, getattr(stream, "_sock", None) or stream)
+        raise Failed(f"node {node}: cannot open a shell: {error.explanation}") from error
+    sock = cast(socket.socket, getattr(stream, "_sock", None) or stream)
 
     def resize(_signal: int = 0, _frame: FrameType | None = None) -> None:
         size = os.get_terminal_size(sys.stdin.fileno())
-        api.exec_resize(made["Id"], height=size.lines, width=size.columns)
+        api.exec_resize(created["Id"], height=size.lines, width=size.columns)
 
-    ours = sys.stdin.fileno()
-    before = termios.tcgetattr(ours)
+    stdin_fd = sys.stdin.fileno()
+    saved_attributes = termios.tcgetattr(stdin_fd)
     previous = signal.signal(signal.SIGWINCH, resize)
     try:
-        tty.setraw(ours)
+        tty.setraw(stdin_fd)
         resize()
-        _relay(ours, link)
+        _relay(stdin_fd, sock)
     finally:
-        termios.tcsetattr(ours, termios.TCSADRAIN, before)
+        termios.tcsetattr(stdin_fd, termios.TCSADRAIN, saved_attributes)
         signal.signal(signal.SIGWINCH, previous)
-    return int(api.exec_inspect(made["Id"])["ExitCode"] or 0)
+    return int(api.exec_inspect(created["Id"])["ExitCode"] or 0)
 
 
-def _relay(ours: int, link: socket.socket) -> None:
+def _relay(stdin_fd: int, sock: socket.socket) -> None:
     while True:
-        ready, _, _ = select.select([ours, link.fileno()], [], [])
-        if link.fileno() in ready:
-            received = link.recv(65536)
+        ready, _, _ = select.select([stdin_fd, sock.fileno()], [], [])
+        if sock.fileno() in ready:
+            received = sock.recv(65536)
             if not received:
                 return
             os.write(sys.stdout.fileno(), received)
-        if ours in ready:
-            link.sendall(os.read(ours, 65536))
+        if stdin_fd in ready:
+            sock.sendall(os.read(stdin_fd, 65536))

@@ -1,0 +1,1 @@
+"""Docker primitives: containers, networks, disks, command execution and the fencing gateway."""

@@ -1,4 +1,4 @@
-"""Files into and out of containers, as the tar streams that the engine speaks."""
+"""Copy files into and out of containers through Docker's tar archive API."""
 
 from __future__ import annotations
 
@@ -35,17 +35,17 @@ class Accounts:
 
 
 def parse_accounts(passwd: str, group: str) -> Accounts:
-    """The accounts in the text of ``/etc/passwd`` and ``/etc/group``."""
+    """Parse the contents of ``/etc/passwd`` and ``/etc/group``."""
     return Accounts(_ids(passwd), _ids(group))
 
 
 def read_accounts(container: Container) -> Accounts:
-    """The accounts of *container*, which need not run."""
+    """Read the accounts of *container*, which may be stopped."""
     return parse_accounts(get_file(container, "/etc/passwd").decode(), get_file(container, "/etc/group").decode())
 
 
 def pack(files: Iterable[File], accounts: Accounts) -> bytes:
-    """A tar of *files* with their owners and modes. The folders that they are in must exist already."""
+    """Return a tar archive of *files* with their owners and modes. It has no entries for parent directories."""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as archive:
         for file in files:
@@ -60,13 +60,13 @@ def pack(files: Iterable[File], accounts: Accounts) -> bytes:
 
 
 def put_files(container: Container, files: Iterable[File], accounts: Accounts) -> None:
-    """Write *files* into *container*, which need not run."""
+    """Write *files* into *container*, which may be stopped."""
     if not container.put_archive("/", pack(files, accounts)):
-        raise Failed(f"the engine did not write files into {container.name}")
+        raise Failed(f"Docker could not copy files into {container.name}")
 
 
 def get_file(container: Container, path: str) -> bytes:
-    """The content of the file *path* of *container*. Raises ``docker.errors.NotFound``."""
+    """Read the file *path* from *container*. Raises ``docker.errors.NotFound`` if it is missing."""
     stream, _ = container.get_archive(path)
     return next((content for _, content in regular_files(stream)), b"")
 

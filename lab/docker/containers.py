@@ -1,4 +1,4 @@
-"""The engine's objects of one lab: its network, its nodes' containers and its gateway. All carry the lab's label."""
+"""Create, find and remove a lab's Docker network and containers. All of them carry the lab's label."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from docker.models.networks import Network
 
 IMAGE_TAG_LABEL = "quorate.layer"
-"""Label of a container: what a code update cannot change (the image layer below our code, our configuration)."""
+"""Container label for what cannot be updated in place: the image layer below the agents, and the configuration."""
 
 BOOT = "/usr/lib/quorate-lab/boot"
 GATEWAY_SECRET = "/etc/quorate/gateway.secret"
@@ -34,30 +34,30 @@ _ROUTES = Path("/proc/net/route")
 
 
 def of_lab(client: docker.DockerClient, name: str, role: str | None = None) -> list[Container]:
-    """The containers of the lab *name*, running or not; only those of *role* (``node``, ``gateway``) if given."""
+    """Return the running and stopped containers of lab *name*, optionally by *role* (``node`` or ``gateway``)."""
     labels = [f"{engine.LAB_LABEL}={name}"] + ([f"{engine.ROLE_LABEL}={role}"] if role else [])
     return client.containers.list(all=True, ignore_removed=True, filters={"label": labels})
 
 
 def networks_of(client: docker.DockerClient, name: str) -> list[Network]:
-    """The networks of the lab *name*."""
+    """Return the networks of lab *name*."""
     return client.networks.list(filters={"label": f"{engine.LAB_LABEL}={name}"})
 
 
 def names(client: docker.DockerClient) -> tuple[str, ...]:
-    """The names of all labs that have a container here."""
+    """Return the names of all labs that have a container on this Docker engine."""
     labelled = client.containers.list(all=True, ignore_removed=True, filters={"label": engine.LAB_LABEL})
     return tuple(sorted({container.labels[engine.LAB_LABEL] for container in labelled}))
 
 
 def state_of(client: docker.DockerClient, name: str) -> str:
-    """The folder where whoever made the lab *name* keeps its secrets and record; empty if there is no such lab."""
+    """Return the state directory of the checkout that created lab *name*, or an empty string if there is no lab."""
     found = [(network.attrs.get("Labels") or {}).get(engine.STATE_LABEL) for network in networks_of(client, name)]
     return next(filter(None, found), "")
 
 
 def remove(client: docker.DockerClient, name: str) -> int:
-    """Remove all containers, networks and disks of the lab *name*; how many there were."""
+    """Remove the containers, networks and disks of lab *name*, and return their number."""
     removed = 0
     for container in of_lab(client, name):
         try:
@@ -67,25 +67,25 @@ def remove(client: docker.DockerClient, name: str) -> int:
             continue
     for network in networks_of(client, name):
         network.reload()
-        for guest in network.attrs.get("Containers") or {}:
-            network.disconnect(guest, force=True)  # not ours: ours are gone already
+        for foreign_container in network.attrs.get("Containers") or {}:
+            network.disconnect(foreign_container, force=True)  # our own containers were removed above
         network.remove()
         removed += 1
     return removed + disks.remove(client, name)
 
 
 def check_range(client: docker.DockerClient, layout: Layout) -> None:
-    """Raises :class:`Problem` naming who has the lab's range when somebody else than the lab itself has."""
-    taken = overlapping(layout.subnet, _taken(client, layout.name))
+    """Raise Problem if the lab's subnet overlaps another Docker network or a host route."""
+    taken = overlapping(layout.subnet, _used_subnets(client, layout.name))
     if taken:
         raise Problem(
-            f"the range {layout.subnet} of the lab {layout.name!r} is taken by {taken}: "
-            "choose another with --subnet, or take that one down"
+            f"the subnet {layout.subnet} of the lab {layout.name!r} is taken by {taken}: "
+            "choose another with --subnet, or remove the other network"
         )
 
 
 def create_network(client: docker.DockerClient, layout: Layout) -> None:
-    """The lab's bridge, in a range that is free (:func:`check_range`)."""
+    """Create the lab's bridge network. Call :func:`check_range` first."""
     pool = docker.types.IPAMPool(subnet=layout.subnet, gateway=layout.bridge)
     try:
         client.networks.create(
@@ -95,11 +95,11 @@ def create_network(client: docker.DockerClient, layout: Layout) -> None:
             labels={engine.LAB_LABEL: layout.name, engine.STATE_LABEL: str(paths.state())},
         )
     except docker.errors.APIError as error:
-        raise Failed(f"the engine did not make the network {layout.network}: {error.explanation}") from error
+        raise Failed(f"Docker could not create the network {layout.network}: {error.explanation}") from error
 
 
-def _taken(client: docker.DockerClient, name: str) -> list[tuple[str, str]]:
-    """(owner, CIDR) of every range that others than the lab *name* use: the engine's networks, the machine's routes."""
+def _used_subnets(client: docker.DockerClient, name: str) -> list[tuple[str, str]]:
+    """Return (owner, CIDR) for the Docker networks and host routes that do not belong to lab *name*."""
     found, own = [], set()
     for network in client.networks.list():
         lab = (network.attrs.get("Labels") or {}).get(engine.LAB_LABEL)
@@ -114,7 +114,7 @@ def _taken(client: docker.DockerClient, name: str) -> list[tuple[str, str]]:
 
 
 def create_node(client: docker.DockerClient, layout: Layout, node: Node, image: str, layer: str) -> Container:
-    """The container of *node*, not started."""
+    """Create the container of *node* without starting it."""
     return _create(
         client,
         layout,
@@ -124,19 +124,19 @@ def create_node(client: docker.DockerClient, layout: Layout, node: Node, image: 
         address=node.address,
         command=[BOOT],
         labels={engine.ROLE_LABEL: "node", engine.NODE_LABEL: node.name, IMAGE_TAG_LABEL: layer},
-        # Corosync wants a realtime priority and Galera's peers are cut off with iptables.
+        # Corosync needs real-time priority, and network faults need iptables.
         cap_add=["NET_ADMIN", "SYS_NICE", "IPC_LOCK", "SYS_PTRACE"],
         shm_size="256m",
         mem_limit=NODE_MEMORY,
         sysctls={"net.core.somaxconn": str(ACCEPT_QUEUE)},
-        # A power cycle must leave nothing in /run, as on a machine.
+        # As on a real machine, a power cycle must empty /run.
         tmpfs={"/run": "mode=755,size=64m"},
         volumes=disks.volumes(layout, node.name),
     )
 
 
 def create_gateway(client: docker.DockerClient, layout: Layout, image: str, layer: str) -> Container:
-    """The container of the fencing gateway, not started: the only one that holds the engine's socket."""
+    """Create the fencing gateway without starting it. It is the only container with access to the Docker socket."""
     host = os.environ.get("DOCKER_HOST") or engine.DEFAULT_HOST
     path = host.removeprefix("unix://") if host.startswith("unix://") else "/var/run/docker.sock"
     return _create(
@@ -150,7 +150,7 @@ def create_gateway(client: docker.DockerClient, layout: Layout, image: str, laye
         labels={engine.ROLE_LABEL: "gateway", IMAGE_TAG_LABEL: layer},
         mem_limit=GATEWAY_MEMORY,
         volumes={path: {"bind": "/var/run/docker.sock", "mode": "rw"}},
-        # Without it the lab could not power a node on after the engine restarted.
+        # Otherwise fencing would be unavailable after a restart of the Docker engine.
         restart_policy={"Name": "unless-stopped"},
     )
 
@@ -181,7 +181,7 @@ def _create(
     except docker.errors.APIError as error:
         if error.status_code == 409:
             raise Problem(
-                f"the engine has a container {name!r} that is not of the lab {layout.name!r}: "
+                f"a Docker container {name!r} already exists and is not part of the lab {layout.name!r}: "
                 "remove or rename it, or give the lab another name with --name"
             ) from error
-        raise Failed(f"the engine did not make the container {name}: {error.explanation}") from error
+        raise Failed(f"Docker could not create the container {name}: {error.explanation}") from error

@@ -1,8 +1,8 @@
-"""A disk of limited size for the data of each clustered service on each node, so that it can fill up like a real one.
+"""Size-limited data disks for the clustered services, used by the disk-full faults.
 
-Each is an ext4 file system in a file of the lab's folder, mounted on this machine; a folder of it is the volume that
-the node's container has its data in. Contents survive whatever happens to the container and to the engine. It takes
-root here and an engine on this machine; a lab without disks works all the same, but none of them can be filled.
+Each disk is an ext4 image in the lab's state directory, loop-mounted on the host. One of its directories is the node's
+data volume, so the data survives restarts of the container and of Docker. This requires root and a local Docker engine.
+A lab also works without disks, but then the disk-full faults are unavailable.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from quorate.lab.layout import Layout, state_dir
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed
 
-_COMMAND = 60.0
-"""Seconds that a command on a file system gets."""
+_COMMAND_TIMEOUT = 60.0
+"""Seconds allowed for mkfs, mount and umount."""
 _DATA = "data"
 _FILL = "fill"
 _IMAGE = ".img"
@@ -31,7 +31,7 @@ _IMAGE = ".img"
 
 @dataclass(frozen=True)
 class Disk:
-    """The disk of *service* on *node* of the lab *lab*."""
+    """The data disk of one service on one node."""
 
     lab: str
     node: str
@@ -39,22 +39,22 @@ class Disk:
 
     @property
     def image(self) -> Path:
-        """The file that holds the file system."""
+        """The file system image."""
         return _folder(self.lab) / f"{self.node}-{self.service.name}{_IMAGE}"
 
     @property
     def mount_point(self) -> Path:
-        """Where it is mounted on this machine."""
+        """The mount point on the host."""
         return _mount_point(self.image)
 
     @property
     def data(self) -> Path:
-        """The service's data on it. What lies beside takes space, but the service does not see it."""
+        """The directory that the service sees. Files outside it use disk space but are invisible to the service."""
         return self.mount_point / _DATA
 
     @property
     def volume(self) -> str:
-        """The engine's name for the data."""
+        """The name of the Docker volume."""
         return f"{self.lab}-{self.node}-{self.service.name}"
 
     @property
@@ -62,7 +62,7 @@ class Disk:
         return self.mount_point.is_mount()
 
     def make(self) -> None:
-        """An empty file system, mounted. Raises :class:`Failed` when this machine cannot."""
+        """Create and mount an empty file system. Raises Failed if the host cannot."""
         self.mount_point.mkdir(mode=0o700, parents=True, exist_ok=True)
         with self.image.open("wb") as file:
             file.truncate(self.service.disk)
@@ -71,25 +71,25 @@ class Disk:
         self.data.mkdir(mode=0o755)
 
     def mount(self) -> None:
-        """Mount it; mounted already is fine."""
+        """Mount the disk if it is not mounted."""
         if not self.mounted:
             _command("mount", "-o", "loop", str(self.image), str(self.mount_point))
 
     def unmount(self) -> None:
-        """Unmount it; not mounted is fine."""
+        """Unmount the disk if it is mounted."""
         if self.mounted:
             _command("umount", str(self.mount_point))
 
     def free(self) -> int:
-        """Bytes that can still be written to it."""
+        """Return the free space in bytes."""
         state = os.statvfs(self.mount_point)
         return state.f_bavail * state.f_frsize
 
     def fill(self) -> None:
-        """Take all the space that is left."""
+        """Use up all free space with a filler file."""
         with (self.mount_point / _FILL).open("ab", buffering=0) as file:
             size = self.free()
-            # What is reserved is gone like what is written, and costs this machine's disk nothing.
+            # fallocate uses up blocks without writing them, so the sparse image on the host does not grow.
             while size >= 4096:
                 try:
                     os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
@@ -99,33 +99,33 @@ class Disk:
                     size = min(size, self.free())
 
     def relieve(self) -> None:
-        """Give back what :meth:`fill` took; nothing taken is fine."""
+        """Delete the filler file, if there is one."""
         (self.mount_point / _FILL).unlink(missing_ok=True)
 
 
 def disks_of(lab: str, nodes: tuple[str, ...]) -> tuple[Disk, ...]:
-    """Every disk that the lab *lab* with *nodes* can have."""
+    """Return a :class:`Disk` for each node and each service with a data directory, whether or not it exists."""
     return tuple(Disk(lab, node, service) for node in nodes for service in SERVICES if service.data)
 
 
 def objection() -> str:
-    """Why this machine cannot give a lab's nodes disks of their own; empty when it may be able to."""
+    """Return why this host cannot provide data disks, or an empty string if the prerequisites are met."""
     if os.geteuid() != 0:
-        return "only root can mount a disk for a node's data"
+        return "mounting data disks requires root"
     if not (os.environ.get("DOCKER_HOST") or engine.DEFAULT_HOST).startswith("unix://"):
-        return "the engine is on another machine, which cannot mount a disk of this one"
+        return "data disks require a local Docker engine"
     missing = [name for name in ("mkfs.ext4", "mount", "umount") if shutil.which(name) is None]
-    return f"this machine has no {missing[0]}, which a disk for a node's data takes" if missing else ""
+    return f"data disks require {missing[0]}, which is not installed" if missing else ""
 
 
 def make(client: docker.DockerClient, layout: Layout, image: str) -> str:
-    """Disks and volumes for all nodes of *layout*, which will be made from *image*; or none, and why there are none."""
-    why = objection()
-    made = disks_of(layout.name, tuple(node.name for node in layout.nodes))
+    """Create all disks and volumes and return an empty string. On failure, create none and return the reason."""
+    reason = objection()
+    disks = disks_of(layout.name, tuple(node.name for node in layout.nodes))
     remove(client, layout.name)
-    if not why:
+    if not reason:
         try:
-            for disk in made:
+            for disk in disks:
                 disk.make()
                 client.volumes.create(
                     disk.volume,
@@ -133,16 +133,16 @@ def make(client: docker.DockerClient, layout: Layout, image: str) -> str:
                     driver_opts={"type": "none", "o": "bind", "device": str(disk.data)},
                     labels={engine.LAB_LABEL: layout.name},
                 )
-            # The engine may not see what is mounted here: a first container, which is never started, tells.
+            # Docker may be in another mount namespace. Creating a throwaway container tests that it sees the mounts.
             client.containers.create(image, volumes=volumes(layout, layout.nodes[0].name)).remove()
         except (Failed, OSError, docker.errors.APIError) as error:
-            why = str(error)
+            reason = str(error)
             remove(client, layout.name)
-    return why
+    return reason
 
 
 def volumes(layout: Layout, node: str) -> dict[str, dict[str, str]]:
-    """What the container of *node* has its data in, as the engine wants to hear it; nothing without disks."""
+    """Return the ``volumes`` argument for the container of *node*. It is empty if the lab has no disks."""
     return {
         disk.volume: {"bind": disk.service.data, "mode": "rw"}
         for disk in disks_of(layout.name, (node,))
@@ -151,7 +151,7 @@ def volumes(layout: Layout, node: str) -> dict[str, dict[str, str]]:
 
 
 def attach(layout: Layout) -> None:
-    """Mount the disks that there are, for this machine may have been started anew; none of them is filled up by us."""
+    """Mount the existing disks, as needed after a host reboot, and delete leftover filler files."""
     for disk in disks_of(layout.name, tuple(node.name for node in layout.nodes)):
         if disk.image.exists():
             disk.mount()
@@ -159,9 +159,9 @@ def attach(layout: Layout) -> None:
 
 
 def remove(client: docker.DockerClient, name: str) -> int:
-    """Remove the volumes and the disks of the lab *name*, whose containers are gone; how many there were.
+    """Remove the volumes and disks of lab *name* and return the number of disks. Remove its containers first.
 
-    The volumes tell where the disks are: a lab may have been made from another checkout.
+    The disks are located through the volumes, because another checkout may have created the lab.
     """
     removed = 0
     folders = {_folder(name)}
@@ -172,11 +172,11 @@ def remove(client: docker.DockerClient, name: str) -> int:
         with contextlib.suppress(docker.errors.NotFound):
             volume.remove(force=True)
     for folder in folders:
-        removed += _clear(folder)
+        removed += _remove_disks_in(folder)
     return removed
 
 
-def _clear(folder: Path) -> int:
+def _remove_disks_in(folder: Path) -> int:
     removed = 0
     points = {_mount_point(entry) for entry in folder.iterdir()} if folder.is_dir() else set()
     for point in sorted(points):
@@ -192,7 +192,7 @@ def _clear(folder: Path) -> int:
 
 
 def _mount_point(path: Path) -> Path:
-    """Where the disk is mounted that *path*, its file or its mount point, belongs to. A node's name may have dots."""
+    """Return the mount point for an image or mount point *path*. Node names may contain dots."""
     return path.with_name(path.name.removesuffix(_IMAGE))
 
 
@@ -202,9 +202,9 @@ def _folder(lab: str) -> Path:
 
 def _command(*argv: str) -> None:
     try:
-        done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=_COMMAND)
+        result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=_COMMAND_TIMEOUT)
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise Failed(f"`{' '.join(argv)}` did not work: {error}") from error
-    if done.returncode:
-        said = (done.stderr or done.stdout).strip()
-        raise Failed(f"`{' '.join(argv)}` ended with {done.returncode}: {said[-300:]}")
+        raise Failed(f"`{' '.join(argv)}` failed: {error}") from error
+    if result.returncode:
+        output = (result.stderr or result.stdout).strip()
+        raise Failed(f"`{' '.join(argv)}` exited with code {result.returncode}: {output[-300:]}")

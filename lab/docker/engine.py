@@ -1,4 +1,4 @@
-"""The connection to the Docker engine, and one sentence for each way in which it can be refused."""
+"""Connect to the Docker engine and explain connection errors."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ LAB_LABEL = "quorate.lab"
 """Label of every container and network of a lab; its value is the lab's name."""
 
 STATE_LABEL = "quorate.state"
-"""Label of a lab's network: the folder where whoever made the lab keeps what belongs to it."""
+"""Label of a lab's network: the state directory of the checkout that created the lab."""
 
 IMAGE_LABEL = "quorate.image"
-"""Label of every image of ours; its value is the layer's name."""
+"""Label of every Quorate image; its value is the layer's name."""
 
 ROLE_LABEL = "quorate.role"
 """Label of a container: ``node`` or ``gateway``."""
@@ -29,9 +29,9 @@ DEFAULT_HOST = "unix:///var/run/docker.sock"
 
 
 def connect(timeout: float = 60.0) -> docker.DockerClient:
-    """A client of the engine at ``DOCKER_HOST``, or at the default socket; *timeout* is in seconds per call.
+    """Connect to ``DOCKER_HOST`` or the default socket. *timeout* is in seconds per API call.
 
-    Raises :class:`Unavailable` when nobody answers, or when this user may not ask.
+    Raises Unavailable if the engine is not running or the user lacks permission.
     """
     host = os.environ.get("DOCKER_HOST") or DEFAULT_HOST
     try:
@@ -43,7 +43,7 @@ def connect(timeout: float = 60.0) -> docker.DockerClient:
 
 
 def refusal(host: str, error: BaseException) -> str:
-    """Why the engine at *host* cannot be used, told from the first cause of *error* that we know."""
+    """Return an error message with advice, based on the first recognized cause of *error*."""
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, PermissionError):

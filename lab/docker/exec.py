@@ -1,7 +1,7 @@
-"""Running a command in a container with a deadline that holds even when the container is frozen.
+"""Run a command in a container with a timeout that also works if the container is paused.
 
-The engine's own client reads the answer through a buffer that can swallow the first bytes of a fast command,
-and blocks without end; this speaks the engine's stream on a socket of its own.
+The Docker SDK buffers the response, which can lose the first bytes of a fast command, and it can block forever. This
+module therefore reads the exec stream from its own socket.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ import requests.exceptions
 from quorate.lab.docker.engine import DEFAULT_HOST
 from quorate.lib.errors import Failed, Unavailable
 
-_HEADER = 8
+_HEADER_SIZE = 8
 _STDOUT, _STDERR = 1, 2
-_GRACE = 2.0
-"""Seconds that the command's own time limit gets to end it before the connection is dropped."""
+_KILL_GRACE_PERIOD = 2.0
+"""Extra seconds for timeout(1) in the container to kill the command before the connection is dropped."""
 
 
 @dataclass(frozen=True)
 class ExecResult:
-    """How a command ended: its exit code (137: killed at its deadline) and what it wrote."""
+    """A command's exit code (137 after SIGKILL), standard output and standard error."""
 
     rc: int
     out: str
@@ -37,7 +37,7 @@ class ExecResult:
 
 
 class ExecTimeout(Failed):
-    """The command was not done in time."""
+    """The command timed out."""
 
 
 def run(
@@ -50,97 +50,97 @@ def run(
     env: Mapping[str, str] | None = None,
     user: str = "root",
 ) -> ExecResult:
-    """Run *argv* in *container*; at most *timeout* seconds, then it is killed there and :class:`ExecTimeout` raised.
+    """Run *argv* in *container*. After *timeout* seconds, kill it and raise :class:`ExecTimeout`.
 
-    Raises :class:`Failed` when the engine cannot run it at all (no such container, not running, paused).
+    Raises Failed if the container is missing, stopped or paused.
     """
-    begun = time.monotonic()
-    # `timeout` inside the container ends what we would otherwise leave behind there.
+    started = time.monotonic()
+    # Closing the connection does not end the command, so run it under timeout(1).
     limited = ["timeout", "--signal=KILL", f"{timeout:.2f}", *argv]
     try:
-        made = client.api.exec_create(
+        created = client.api.exec_create(
             container, limited, stdin=stdin is not None, environment=dict(env or {}), user=user
         )
-        out, err = _attach(made["Id"], stdin, begun + timeout + _GRACE)
-        rc = client.api.exec_inspect(made["Id"])["ExitCode"]
+        out, err = _attach(created["Id"], stdin, started + timeout + _KILL_GRACE_PERIOD)
+        rc = client.api.exec_inspect(created["Id"])["ExitCode"]
     except TimeoutError:
-        raise ExecTimeout(_late(container, argv, timeout)) from None
+        raise ExecTimeout(_timeout_message(container, argv, timeout)) from None
     except docker.errors.APIError as error:
         raise Failed(f"{container}: cannot run {argv[0]}: {error.explanation or error}") from error
     except (OSError, requests.exceptions.RequestException) as error:
-        raise Failed(f"{container}: the connection to the engine broke while {argv[0]} ran: {error}") from error
-    if rc == 137 and time.monotonic() - begun >= timeout:
-        raise ExecTimeout(f"{_late(container, argv, timeout)}{_quoted(out, err)}")
+        raise Failed(f"{container}: lost the connection to Docker while running {argv[0]}: {error}") from error
+    if rc == 137 and time.monotonic() - started >= timeout:
+        raise ExecTimeout(f"{_timeout_message(container, argv, timeout)}{_output_tail(out, err)}")
     return ExecResult(-1 if rc is None else rc, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
 
-def _late(container: str, argv: Sequence[str], timeout: float) -> str:
-    return f"{container}: `{' '.join(argv)[:120]}` was not done within {timeout:g} s"
+def _timeout_message(container: str, argv: Sequence[str], timeout: float) -> str:
+    return f"{container}: `{' '.join(argv)[:120]}` timed out after {timeout:g} s"
 
 
-def _quoted(out: bytes, err: bytes) -> str:
-    said = (err or out).decode("utf-8", "replace").strip()
-    return f"; its last words: {said[-300:]}" if said else ""
+def _output_tail(out: bytes, err: bytes) -> str:
+    output = (err or out).decode("utf-8", "replace").strip()
+    return f"; last output: {output[-300:]}" if output else ""
 
 
 def _attach(exec_id: str, stdin: bytes | None, deadline: float) -> tuple[bytes, bytes]:
-    link = _connect(deadline)
-    with link:
+    sock = _connect(deadline)
+    with sock:
         body = json.dumps({"Detach": False, "Tty": False}).encode()
-        link.sendall(
+        sock.sendall(
             f"POST /exec/{exec_id}/start HTTP/1.1\r\nHost: engine\r\nContent-Type: application/json\r\n"
             f"Connection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: {len(body)}\r\n\r\n".encode()
             + body
         )
         pending = b""
         while b"\r\n\r\n" not in pending:
-            pending += _receive(link, deadline) or _broken("the engine closed the connection")
+            pending += _receive(sock, deadline) or _raise_os_error("the engine closed the connection")
         head, _, pending = pending.partition(b"\r\n\r\n")
         status = head.split(b" ", 2)[1]
         if status not in (b"101", b"200"):
             raise OSError(pending.decode("utf-8", "replace").strip() or head.decode("latin-1"))
         if stdin is not None:
-            link.settimeout(max(0.01, deadline - time.monotonic()))
-            link.sendall(stdin)
-            link.shutdown(socket.SHUT_WR)
-        return _demultiplex(link, pending, deadline)
+            sock.settimeout(max(0.01, deadline - time.monotonic()))
+            sock.sendall(stdin)
+            sock.shutdown(socket.SHUT_WR)
+        return _demultiplex(sock, pending, deadline)
 
 
-def _demultiplex(link: socket.socket, pending: bytes, deadline: float) -> tuple[bytes, bytes]:
+def _demultiplex(sock: socket.socket, pending: bytes, deadline: float) -> tuple[bytes, bytes]:
     streams = {_STDOUT: bytearray(), _STDERR: bytearray()}
     while True:
-        while len(pending) >= _HEADER:
-            size = int.from_bytes(pending[4:_HEADER], "big")
-            if len(pending) < _HEADER + size:
+        while len(pending) >= _HEADER_SIZE:
+            size = int.from_bytes(pending[4:_HEADER_SIZE], "big")
+            if len(pending) < _HEADER_SIZE + size:
                 break
-            streams.get(pending[0], streams[_STDERR]).extend(pending[_HEADER : _HEADER + size])
-            pending = pending[_HEADER + size :]
-        received = _receive(link, deadline)
+            streams.get(pending[0], streams[_STDERR]).extend(pending[_HEADER_SIZE : _HEADER_SIZE + size])
+            pending = pending[_HEADER_SIZE + size :]
+        received = _receive(sock, deadline)
         if not received:
             return bytes(streams[_STDOUT]), bytes(streams[_STDERR])
         pending += received
 
 
-def _receive(link: socket.socket, deadline: float) -> bytes:
-    left = deadline - time.monotonic()
-    if left <= 0:
+def _receive(sock: socket.socket, deadline: float) -> bytes:
+    remaining = deadline - time.monotonic()
+    if remaining <= 0:
         raise TimeoutError
-    link.settimeout(left)
-    return link.recv(65536)
+    sock.settimeout(remaining)
+    return sock.recv(65536)
 
 
 def _connect(deadline: float) -> socket.socket:
     host = urlsplit(os.environ.get("DOCKER_HOST") or DEFAULT_HOST)
-    left = max(0.01, deadline - time.monotonic())
+    remaining = max(0.01, deadline - time.monotonic())
     if host.scheme == "unix":
-        link = socket.socket(socket.AF_UNIX)
-        link.settimeout(left)
-        link.connect(host.path)
-        return link
+        sock = socket.socket(socket.AF_UNIX)
+        sock.settimeout(remaining)
+        sock.connect(host.path)
+        return sock
     if host.scheme in ("tcp", "http") and not os.environ.get("DOCKER_TLS_VERIFY"):
-        return socket.create_connection((host.hostname or "localhost", host.port or 2375), left)
-    raise Unavailable(f"the lab needs an engine at a socket or at plain tcp, not at {host.geturl()}")
+        return socket.create_connection((host.hostname or "localhost", host.port or 2375), remaining)
+    raise Unavailable(f"unsupported DOCKER_HOST {host.geturl()}: use a Unix socket or TCP without TLS")
 
 
-def _broken(reason: str) -> bytes:
+def _raise_os_error(reason: str) -> bytes:
     raise OSError(reason)

@@ -1,8 +1,8 @@
-"""The lab's power switch: the one container that reaches the engine's socket, and all that it will do with it.
+"""The lab's fence device: a server that powers node containers on and off through the Docker socket.
 
-It runs alone in its container (standard library only): ``gateway.py LAB SECRET_FILE [PORT]``. A client gets a
-nonce, answers ``SIGNATURE ACTION NODE`` with the signature HMAC-SHA256(secret, "NONCE ACTION NODE"), and is told
-``OK …`` or ``ERROR …``. Actions are on, off, reboot, status and list, for nodes of this lab only.
+It runs in its own container as ``gateway.py LAB SECRET_FILE [PORT]`` and uses only the standard library. It sends a
+nonce, reads ``SIGNATURE ACTION NODE``, and replies ``OK …`` or ``ERROR …``. The signature is HMAC-SHA256(secret, "NONCE
+ACTION NODE"). The actions are on, off, reboot, status and list, for this lab's nodes only.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from typing import Any
 
 PORT = 7421
 ENGINE_SOCKET = "/var/run/docker.sock"
-ON_A_NODE = ("on", "off", "reboot", "status")
+NODE_ACTIONS = ("on", "off", "reboot", "status")
 DEADLINE = 10.0
-"""Seconds for one exchange with a client, and for a node to be seen off."""
+"""Seconds allowed for a request, and for a killed node to stop."""
 
 
 class Refused(Exception):
-    """The request is not granted, or the engine did not do it."""
+    """The request is invalid, or Docker could not carry it out."""
 
 
 class EngineConnection(http.client.HTTPConnection):
-    """HTTP over the engine's socket."""
+    """An HTTP connection over the Docker socket."""
 
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
@@ -41,31 +41,31 @@ class EngineConnection(http.client.HTTPConnection):
 
 
 def call_engine(method: str, path: str) -> tuple[int, Any]:
-    """One request to the engine: the HTTP status and the decoded answer."""
-    link = EngineConnection("engine")
+    """Call the Docker API and return the HTTP status and the decoded JSON body."""
+    connection = EngineConnection("engine")
     try:
-        link.request(method, path)
-        answer = link.getresponse()
-        body = answer.read()
-        return answer.status, json.loads(body) if body else None
+        connection.request(method, path)
+        response = connection.getresponse()
+        body = response.read()
+        return response.status, json.loads(body) if body else None
     except (OSError, ValueError, http.client.HTTPException) as error:
-        raise Refused(f"the engine does not answer: {error}") from error
+        raise Refused(f"Docker does not respond: {error}") from error
     finally:
-        link.close()
+        connection.close()
 
 
 class Switch:
-    """What may be done to the nodes of the lab *name*, through *engine*."""
+    """Power control for the nodes of lab *name*. *engine* calls the Docker API."""
 
     def __init__(self, name: str, engine: Callable[[str, str], tuple[int, Any]] = call_engine) -> None:
         self.name = name
         self._engine = engine
 
     def handle(self, action: str, node: str) -> str:
-        """Carry out *action* on *node*; the answer's text. Raises :class:`Refused`."""
+        """Perform *action* on *node* and return the reply text. Raises :class:`Refused` on failure."""
         if action == "list":
             return " ".join(f"{name}={power}" for name, (_, power) in sorted(self._nodes().items()))
-        if action not in ON_A_NODE:
+        if action not in NODE_ACTIONS:
             raise Refused(f"unknown action {action!r}")
         nodes = self._nodes()
         if node not in nodes:
@@ -87,18 +87,18 @@ class Switch:
                 raise Refused(f"{node!r} is still running {DEADLINE:.0f} s after it was killed")
             time.sleep(0.02)
 
-    def _post(self, path: str, *good: int) -> None:
-        status, answer = self._engine("POST", path)
-        if status not in good:
-            raise Refused(f"the engine answered {status}: {(answer or {}).get('message', '')}")
+    def _post(self, path: str, *accepted_statuses: int) -> None:
+        status, response = self._engine("POST", path)
+        if status not in accepted_statuses:
+            raise Refused(f"Docker returned HTTP {status}: {(response or {}).get('message', '')}")
 
     def _nodes(self) -> dict[str, tuple[str, str]]:
-        """Container and power of each node, by name. The labels decide what belongs to the lab."""
+        """Map each node name to its container id and power state. Labels determine which nodes belong to the lab."""
         wanted = {"label": [f"quorate.lab={self.name}", "quorate.role=node"]}
         query = urllib.parse.urlencode({"all": 1, "filters": json.dumps(wanted)})
         status, containers = self._engine("GET", f"/containers/json?{query}")
         if status != 200:
-            raise Refused(f"the engine answered {status} instead of a list of containers")
+            raise Refused(f"Docker returned HTTP {status} instead of a list of containers")
         return {
             entry["Labels"]["quorate.node"]: (
                 entry["Id"],
@@ -109,32 +109,32 @@ class Switch:
 
 
 def answer(line: str, nonce: str, secret: bytes, switch: Switch) -> str:
-    """The answer to the request *line*. A wrong signature is told nothing about the lab."""
+    """Verify and execute the request *line* and return the reply. A bad signature reveals nothing about the lab."""
     signature, _, request = line.strip().partition(" ")
-    right = hmac.new(secret, f"{nonce} {request}".encode(), "sha256").hexdigest()
-    if not hmac.compare_digest(signature.encode(), right.encode()):
+    expected = hmac.new(secret, f"{nonce} {request}".encode(), "sha256").hexdigest()
+    if not hmac.compare_digest(signature.encode(), expected.encode()):
         return "ERROR wrong secret"
     action, _, node = request.partition(" ")
     try:
         return f"OK {switch.handle(action, node)}"
-    except Refused as refusal:
-        return f"ERROR {refusal}"
+    except Refused as error:
+        return f"ERROR {error}"
 
 
 class Server(socketserver.ThreadingTCPServer):
-    """The listening gateway: one thread per request, so that a node can be fenced while another is."""
+    """The gateway server. It uses one thread per request, so that nodes can be fenced concurrently."""
 
     allow_reuse_address = True
     daemon_threads = True
 
     def __init__(self, address: tuple[str, int], secret: bytes, switch: Switch) -> None:
-        super().__init__(address, Exchange)
+        super().__init__(address, RequestHandler)
         self.secret = secret
         self.switch = switch
 
 
-class Exchange(socketserver.StreamRequestHandler):
-    """One nonce, one request, one answer."""
+class RequestHandler(socketserver.StreamRequestHandler):
+    """Handles a connection: sends a nonce, reads one request and replies."""
 
     timeout = DEADLINE
     server: Server
@@ -144,13 +144,13 @@ class Exchange(socketserver.StreamRequestHandler):
         try:
             self.wfile.write(f"{nonce}\n".encode())
             line = self.rfile.readline(512).decode("utf-8", "replace")
-            said = answer(line, nonce, self.server.secret, self.server.switch)
-            self.wfile.write(f"{said}\n".encode())
+            reply = answer(line, nonce, self.server.secret, self.server.switch)
+            self.wfile.write(f"{reply}\n".encode())
         except OSError:
-            return  # the client went away: there is nobody to tell
+            return  # the client disconnected
         request = line.strip().partition(" ")[2]
-        if not request.startswith(("status", "list")) or not said.startswith("OK"):
-            print(f"{self.client_address[0]}: {request}: {said}", flush=True)
+        if not request.startswith(("status", "list")) or not reply.startswith("OK"):
+            print(f"{self.client_address[0]}: {request}: {reply}", flush=True)
 
 
 def main(argv: list[str]) -> None:

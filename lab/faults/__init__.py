@@ -1,4 +1,4 @@
-"""Every fault there is."""
+"""The faults that can be injected into a lab, and their registry."""
 
 from __future__ import annotations
 
@@ -13,39 +13,17 @@ from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Resta
 from quorate.lab.faults.partitions import BRIDGE, DEAF, HALVES, ISOLATE, MUTE, SHATTER
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
+from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
 
-_DISTRIBUTION = Port("tcp", 25672)
-_REPLICATION = Port("tcp", 4567)
+_ERLANG_DISTRIBUTION = Port("tcp", 25672)
+_GALERA_REPLICATION = Port("tcp", 4567)
 _COROSYNC = Port("udp", 5405)
-_APART = 4.0
-"""Seconds from one node to the next: longer than the cluster needs to see that one is gone, shorter than fencing."""
+_STAGGER = 4.0
+"""Seconds between nodes in a staggered fault: longer than failure detection, shorter than fencing."""
 
 FAULTS: tuple[Fault, ...] = (
-    Signal("KILL", "keystone"),
-    Signal("TERM", "keystone"),
-    Signal("STOP", "keystone"),
-    Signal("KILL", "nova-api"),
-    Signal("TERM", "nova-api"),
-    Signal("STOP", "nova-api"),
-    Signal("KILL", "dashboard"),
-    Signal("TERM", "dashboard"),
-    Signal("STOP", "dashboard"),
-    Signal("KILL", "rabbitmq"),
-    Signal("TERM", "rabbitmq"),
-    Signal("STOP", "rabbitmq"),
-    Signal("KILL", "galera"),
-    Signal("TERM", "galera"),
-    Signal("STOP", "galera"),
-    Signal("KILL", "ndb-mgmd"),
-    Signal("TERM", "ndb-mgmd"),
-    Signal("STOP", "ndb-mgmd"),
-    Signal("KILL", "ndb-data"),
-    Signal("TERM", "ndb-data"),
-    Signal("STOP", "ndb-data"),
-    Signal("KILL", "ndb-sql"),
-    Signal("TERM", "ndb-sql"),
-    Signal("STOP", "ndb-sql"),
+    *(Signal(signal, service.name) for service in SERVICES for signal in ("KILL", "TERM", "STOP")),
     Signal("KILL", "rabbitmq", 2),
     Signal("KILL", "rabbitmq", ALL),
     Signal("KILL", "galera", 2),
@@ -55,29 +33,29 @@ FAULTS: tuple[Fault, ...] = (
     Power("power-off"),
     Power("power-off", 2),
     Power("power-off", ALL),
-    Power("power-off", ALL, _APART),
+    Power("power-off", ALL, _STAGGER),
     Power("pause"),
     Power("pause", 2),
     Power("pause", ALL),
-    Power("pause", ALL, _APART),
+    Power("pause", ALL, _STAGGER),
     Power("reset"),
     Power("reset", 2),
     Power("reset", ALL),
-    Power("reset", ALL, _APART),
+    Power("reset", ALL, _STAGGER),
     Power("reboot"),
     Power("reboot", 2),
     Power("reboot", ALL),
-    Power("reboot", ALL, _APART),
+    Power("reboot", ALL, _STAGGER),
     Partition(ISOLATE),
     Partition(HALVES, lead=True),
     Partition(DEAF),
     Partition(MUTE),
     Partition(BRIDGE),
     Partition(SHATTER),
-    Partition(ISOLATE, _DISTRIBUTION),
-    Partition(BRIDGE, _DISTRIBUTION),
-    Partition(ISOLATE, _REPLICATION),
-    Partition(BRIDGE, _REPLICATION),
+    Partition(ISOLATE, _ERLANG_DISTRIBUTION),
+    Partition(BRIDGE, _ERLANG_DISTRIBUTION),
+    Partition(ISOLATE, _GALERA_REPLICATION),
+    Partition(BRIDGE, _GALERA_REPLICATION),
     Partition(ISOLATE, _COROSYNC),
     Loss(0.1),
     DiskFull("rabbitmq"),
@@ -102,7 +80,7 @@ FAULTS: tuple[Fault, ...] = (
 
 
 def find(name: str) -> Fault:
-    """The fault called *name*. Raises :class:`Problem`."""
+    """Return the fault called *name*. Raises Problem if there is none."""
     for fault in FAULTS:
         if fault.name == name:
             return fault

@@ -1,4 +1,4 @@
-"""What is done to a lab, seen to have happened, and taken back: the words that faults are written in."""
+"""The interface of a fault: inject it, verify that it took effect, and heal it."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 class NotInjected(Failed):
-    """The fault was not seen to have happened: whatever the clients saw says nothing about it, the run is void."""
+    """The fault could not be confirmed, so the run proves nothing about it."""
 
 
 @dataclass(frozen=True)
 class Injected:
-    """What was seen to have happened: the *nodes* that were hurt, in *words*, and *facts* such as pids."""
+    """A confirmed fault: the affected *nodes*, a *message* for the report, and JSON-compatible *facts* such as pids."""
 
     nodes: tuple[str, ...]
     message: str
@@ -28,20 +28,21 @@ class Injected:
 
 
 class Fault(Protocol):
-    """Something that breaks, on nodes that *rng* may choose."""
+    """A failure or operator action that can be applied to a lab and undone."""
 
     @property
     def name(self) -> str: ...
 
     @property
     def description(self) -> str:
-        """One line: what breaks, and how it is seen to have."""
+        """A one-line description for `quorate chaos list`."""
 
     def unavailable_reason(self, lab: Lab) -> str:
-        """Empty when this lab can have it (its topology has the service, its kernel the means), else why not."""
+        """Return why *lab* does not support this fault, such as a missing service, or an empty string."""
 
     def inject(self, lab: Lab, rng: random.Random) -> AbstractContextManager[Injected]:
-        """Do it and see that it happened, else raise :class:`NotInjected`; leaving the context heals it.
+        """Inject the fault on entry, choosing nodes with *rng*, and heal it on exit.
 
-        Healing is done whatever happened meanwhile, and does as much as can be done even when parts of it fail.
+        Raises :class:`NotInjected` if the fault cannot be confirmed. Healing always runs, and continues if a step
+        fails.
         """

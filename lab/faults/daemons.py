@@ -1,4 +1,4 @@
-"""The cluster stack itself: kill -9 of Corosync, and of each of Pacemaker's daemons."""
+"""Faults that kill Corosync or a Pacemaker daemon."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ PACEMAKER = (
 )
 DAEMONS = (_COROSYNC, *PACEMAKER)
 _COMMAND_LENGTH = 15
-"""As many letters of a command's name the kernel keeps."""
+"""The kernel truncates command names to this many characters."""
 
 
 @dataclass(frozen=True)
 class KillDaemon:
-    """SIGKILL to *daemon* on one node: on any, or on the DC if *dc*."""
+    """Send SIGKILL to *daemon* on a random node, or on the DC if *dc* is set."""
 
     daemon: str
     dc: bool = False
@@ -46,7 +46,7 @@ class KillDaemon:
 
     @property
     def description(self) -> str:
-        return f"kill -9 of {self.daemon} on {'the DC' if self.dc else 'one node'}, seen gone"
+        return f"SIGKILL to {self.daemon} on {'the DC' if self.dc else 'one node'}"
 
     def unavailable_reason(self, lab: Lab) -> str:
         return ""
@@ -59,28 +59,28 @@ class KillDaemon:
         processes = Processes("", (self.daemon[:_COMMAND_LENGTH],))
         before = helpers.boot_state(lab, node)
         if before[0] != "running":
-            raise NotInjected(f"node {node}: it is {before[0]}, {self.daemon} cannot be killed there")
+            raise NotInjected(f"cannot kill {self.daemon}: node {node} is {before[0]}")
         with healed_by(
             partial(helpers.power_on_if_off, lab, node),
-            partial(helpers.retry_while_powered, lab, node, partial(_stack, lab, node)),
+            partial(helpers.retry_while_powered, lab, node, partial(_reset_if_corosync_down, lab, node)),
         ):
             try:
-                # Once: whoever watches over it starts another one at once, which is not to be hurt.
-                strike = processes.send_signal(lab, node, "KILL", again=0)
-                pid, facts = strike.hit[0][0], moments({node: strike})
-                words = f"{node}: {self.daemon} (pid {pid}) is gone"
+                # The daemon is respawned immediately. Do not kill the new process.
+                result = processes.send_signal(lab, node, "KILL", respawn_window=0)
+                pid, facts = result.hit[0][0], moments({node: result})
+                message = f"{node}: killed {self.daemon} (pid {pid})"
             except NotInjected:
                 raise
             except Failed:
                 if helpers.boot_state(lab, node) == before:
                     raise
-                # Nobody is left there who could tell when it was.
-                pid, facts, words = 0, {}, f"{node}: the machine went down with {self.daemon}"
-            yield Injected((node,), words, {"pid": pid, **facts})
+                # The node went down before it could report the timestamps.
+                pid, facts, message = 0, {}, f"{node}: the node went down when {self.daemon} was killed"
+            yield Injected((node,), message, {"pid": pid, **facts})
 
 
-def _stack(lab: Lab, node: str) -> None:
-    """A node that runs without Corosync, because nobody fenced it, is reset: what its operator would do."""
+def _reset_if_corosync_down(lab: Lab, node: str) -> None:
+    """Reset a node that has lost Corosync but was not fenced, as an operator would."""
     if not Processes("", (_COROSYNC,)).find(lab, node):
         lab.power_off(node)
         lab.power_on(node)

@@ -1,4 +1,4 @@
-"""No space left on the disk that holds a service's data."""
+"""A fault that fills a service's data disk."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-_FULL = 65536
-"""Bytes of free space that nothing of use can be written to any more."""
+_FULL_THRESHOLD = 65536
+"""A disk with at most this many free bytes counts as full."""
 
-# Runs on the node as root, to whom the system gives the last blocks: if root cannot write, nobody can.
-_WRITE = """
+# Runs on the node as root, who may use the reserved blocks: if root cannot write, no user can.
+_WRITE_SCRIPT = """
 import errno, os, sys
 path = os.path.join(sys.argv[1], ".quorate-chaos")
 try:
@@ -43,7 +43,7 @@ finally:
 
 @dataclass(frozen=True)
 class DiskFull:
-    """The disk with the data of *service* is filled to the last block on *count* nodes, and emptied by healing."""
+    """Fill the data disk of *service* on *count* nodes until writes fail with ENOSPC."""
 
     service: str
     count: int = 1
@@ -55,46 +55,48 @@ class DiskFull:
     @property
     def description(self) -> str:
         where = helpers.words(self.count)
-        return f"no space left on the disk with the data of {self.service} on {where}; a write there is seen to fail"
+        return f"fill the data disk of {self.service} on {where} until writes fail"
 
     def unavailable_reason(self, lab: Lab) -> str:
         if service(self.service).clone not in lab.clones():
             return f"{self.service} is not in the lab's topology"
         for node in lab.nodes:
             disk = self._disk(lab, node)
-            there = {mount.get("Name") for mount in lab.container(node).attrs.get("Mounts", ())}
-            if disk.volume not in there or not disk.mounted:
-                why = disks.objection() or "the lab was made without: make it anew with `quorate lab down` and `up`"
-                return f"the data of {self.service} on {node} has no disk of its own that could be filled ({why})"
+            mounted_volumes = {mount.get("Name") for mount in lab.container(node).attrs.get("Mounts", ())}
+            if disk.volume not in mounted_volumes or not disk.mounted:
+                reason = disks.objection() or "recreate the lab with `quorate lab down` and `quorate lab up`"
+                return f"{self.service} on {node} has no separate data disk to fill ({reason})"
         return helpers.too_few(lab, self.count)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         nodes = helpers.choose(lab, rng, self.count)
-        # The space is taken from outside: healing needs nothing of the node, which may be off by then.
-        with healed_by(*(partial(self._relieve, lab, node) for node in nodes)):
-            said = []
+        # The disk is filled from the host, so healing works even if the node is powered off.
+        with healed_by(*(partial(self._unfill, lab, node) for node in nodes)):
+            messages = []
             for node in nodes:
                 disk = self._disk(lab, node)
                 before = disk.free()
                 disk.fill()
                 left = disk.free()
-                seen = self._write(lab, node)
-                if left > _FULL or seen != "ENOSPC":
-                    raise NotInjected(f"node {node}: {left} bytes are left for {self.service}; a write there: {seen}")
-                said.append(f"{node}: {before >> 20} MiB free before, {left >> 10} KiB now, a write ends with ENOSPC")
-            yield Injected(nodes, "; ".join(said))
+                result = self._try_write(lab, node)
+                if left > _FULL_THRESHOLD or result != "ENOSPC":
+                    raise NotInjected(f"node {node}: {self.service} disk not full ({left} bytes free, write: {result})")
+                messages.append(
+                    f"{node}: {before >> 20} MiB free before, {left >> 10} KiB now, writes fail with ENOSPC"
+                )
+            yield Injected(nodes, "; ".join(messages))
 
     def _disk(self, lab: Lab, node: str) -> disks.Disk:
         return disks.Disk(lab.name, node, service(self.service))
 
-    def _relieve(self, lab: Lab, node: str) -> None:
+    def _unfill(self, lab: Lab, node: str) -> None:
         try:
             self._disk(lab, node).relieve()
         except OSError as error:
             raise Failed(f"node {node}: the disk of {self.service} is still full: {error}") from error
 
-    def _write(self, lab: Lab, node: str) -> str:
+    def _try_write(self, lab: Lab, node: str) -> str:
         folder = service(self.service).data
         script = ["/usr/bin/python3", "-I", "-S", "-", folder]
-        return lab.exec(node, script, stdin=_WRITE, timeout=20).out.strip()
+        return lab.exec(node, script, stdin=_WRITE_SCRIPT, timeout=20).out.strip()

@@ -1,4 +1,4 @@
-"""The power switch is gone when it is needed."""
+"""A fault in which a node fails while the fence device is unavailable."""
 
 from __future__ import annotations
 
@@ -22,24 +22,22 @@ if TYPE_CHECKING:
 
     from quorate.lab.cluster.lab import Lab
 
-_STAYS_OFF = 12.0
-"""Seconds after which a node that nobody has given its power back would long have been fenced (6 s are usual)."""
-_LEAVE_IT = 25.0
-"""Seconds that the cluster gets to fence the node once it can, before we give it its power ourselves."""
+_OBSERVATION_PERIOD = 12.0
+"""Seconds the node must stay off to confirm the fault. Fencing normally reboots it within 6 s."""
+_FENCING_TIMEOUT = 25.0
+"""Seconds to wait for the cluster to fence the node once the gateway is back, before powering it on directly."""
 
 
 @dataclass(frozen=True)
 class LostFencing:
-    """The gateway is stopped, then one node loses its power: the cluster cannot know that it is off."""
+    """Stop the fencing gateway, then power off a node. The cluster cannot confirm that the node is down."""
 
     name: str = "lost-fencing"
-    description: str = (
-        "the fencing device is lost, then one node's power: nobody can fence it, and it is seen to stay off"
-    )
+    description: str = "stop the fence device, then power off one node, which cannot be fenced"
 
     def unavailable_reason(self, lab: Lab) -> str:
         if not lab.topology.fencing:
-            return "the lab's topology has no fencing that could be lost"
+            return "the lab's topology has no fence device"
         return "" if _gateway(lab) else "the lab has no gateway"
 
     @contextmanager
@@ -48,18 +46,18 @@ class LostFencing:
         gateway = _gateway(lab)
         if gateway is None:
             raise NotInjected("the lab has no gateway to stop")
-        with healed_by(partial(_start, gateway), partial(_power, lab, node)):
+        with healed_by(partial(_start, gateway), partial(_power_on_unless_fenced, lab, node)):
             gateway.stop(timeout=1)
             gateway.reload()
             if gateway.status == "running":
                 raise NotInjected("the gateway is still running")
             lab.power_off(node)
-            until = time.monotonic() + _STAYS_OFF
-            while time.monotonic() < until:
+            deadline = time.monotonic() + _OBSERVATION_PERIOD
+            while time.monotonic() < deadline:
                 if not helpers.is_off(lab, node):
-                    raise NotInjected(f"node {node} was given its power back: its fencing was not lost")
+                    raise NotInjected(f"node {node} was powered on although the fence device is stopped")
                 time.sleep(0.5)
-            yield Injected((node,), f"gateway stopped; {node} off, and still off after {_STAYS_OFF:.0f} s")
+            yield Injected((node,), f"gateway stopped; {node} off, and still off after {_OBSERVATION_PERIOD:.0f} s")
 
 
 def _gateway(lab: Lab) -> Container | None:
@@ -73,11 +71,11 @@ def _start(gateway: Container) -> None:
     try:
         gateway.start()
     except docker.errors.APIError as error:
-        raise Failed(f"the gateway does not start: {error.explanation}") from error
+        raise Failed(f"cannot start the fencing gateway: {error.explanation}") from error
 
 
-def _power(lab: Lab, node: str) -> None:
-    until = time.monotonic() + _LEAVE_IT
-    while helpers.is_off(lab, node) and time.monotonic() < until:
+def _power_on_unless_fenced(lab: Lab, node: str) -> None:
+    deadline = time.monotonic() + _FENCING_TIMEOUT
+    while helpers.is_off(lab, node) and time.monotonic() < deadline:
         time.sleep(0.5)
     helpers.power_on_if_off(lab, node)

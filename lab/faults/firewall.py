@@ -1,7 +1,7 @@
-"""Packets that do not arrive: rules in a chain of our own on the receiving node, put there, counted and removed.
+"""Drop packets between nodes with iptables rules in a dedicated chain.
 
-A packet is dropped where it would arrive: a rule on the sender would tell the program at once (``EPERM``), which no
-broken cable does. Connections that exist are cut like new ones. Everything but :class:`Cut` is pure.
+Packets are dropped on the receiving node. A rule on the sender would return ``EPERM`` to the application, unlike a real
+network failure. Established connections are affected too.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-_SAVED = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([\d.]+)/32 (.*)")
-_LOOK = 0.5
-_ASK = 10.0
-"""Seconds that a node gets for one of our commands."""
+_COUNTER_LINE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([\d.]+)/32 (.*)")
+_POLL_INTERVAL = 0.5
+_COMMAND_TIMEOUT = 10.0
+"""Seconds allowed for a command on a node."""
 
 
 @dataclass(frozen=True)
@@ -47,81 +47,80 @@ class Port:
 
 @dataclass(frozen=True)
 class Drops:
-    """What is dropped: between the nodes of each of *pairs*, only from and to *port* if given, a *share* of it."""
+    """The traffic to drop: (source, destination) *pairs*, optionally one *port*, and a *share* from 0 to 1."""
 
     pairs: frozenset[Pair]
     port: Port | None = None
     share: float = 1.0
 
     def rules(self, node: str, addresses: Mapping[str, str]) -> tuple[str, ...]:
-        """The rules of the chain on *node*."""
+        """Return the iptables rules for *node*."""
         ports = (
             [f"-p {self.port.protocol} --{end} {self.port.number} " for end in ("dport", "sport")]
             if self.port
             else [""]
         )
-        dice = f"-m statistic --mode random --probability {self.share} " if self.share < 1 else ""
+        sampling = f"-m statistic --mode random --probability {self.share} " if self.share < 1 else ""
         sources = sorted(source for source, destination in self.pairs if destination == node)
         return tuple(
-            f"-A {CHAIN} -s {addresses[source]}/32 {port}{dice}-j DROP" for source in sources for port in ports
+            f"-A {CHAIN} -s {addresses[source]}/32 {port}{sampling}-j DROP" for source in sources for port in ports
         )
 
     def cut(self, node: str, other: str) -> bool:
-        """Whether a conversation between the two is impossible."""
+        """Return whether all packets between the two nodes are dropped in at least one direction."""
         return self.share == 1 and bool({(node, other), (other, node)} & self.pairs)
 
 
 def install_script(rules: Sequence[str]) -> str:
-    """The shell commands that make the chain hold *rules* and every arriving packet pass it: all at once."""
+    """Return a shell script that atomically installs *rules* ahead of all other INPUT rules."""
     lines = ["*filter", f":{CHAIN} - [0:0]", *rules, f"-I INPUT 1 -j {CHAIN}", "COMMIT"]
     body = "\n".join(lines)
     return f"{REMOVE}iptables-restore -w --noflush <<'EOF'\n{body}\nEOF\n"
 
 
 def dropped_packets(saved: str) -> dict[str, int]:
-    """How many packets of each source address the chain has dropped, from what ``iptables-save -c`` prints."""
+    """Parse the output of ``iptables-save -c`` into the number of dropped packets per source address."""
     found: dict[str, int] = defaultdict(int)
     for line in saved.splitlines():
-        if match := _SAVED.match(line):
+        if match := _COUNTER_LINE.match(line):
             found[match[2]] += int(match[1])
     return dict(found)
 
 
-# Runs on a node: who answers? A refusal is an answer, silence is none.
-_PROBE = """
+# Runs on a node and prints which peers are reachable over TCP. "Connection refused" counts as reachable. It also sends
+# UDP packets, so that the rule counters increase.
+_CONNECTIVITY_SCRIPT = """
 import json, socket, sys, threading
-want, said = json.loads(sys.argv[1]), {}
-def ask(name, address):
-    link = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    link.settimeout(want["timeout"])
+request, reachable = json.loads(sys.argv[1]), {}
+def connect(name, address):
+    sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+    sock.settimeout(request["timeout"])
     try:
-        link.connect((address, want["port"]))
-        said[name] = "answers"
-    except ConnectionRefusedError:
-        said[name] = "answers"
+        sock.connect((address, request["port"]))
+        reachable[name] = True
     except OSError as error:
-        said[name] = "is silent"
-    link.close()
-def shower(address):
-    link = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    for _ in range(want["packets"]):
+        reachable[name] = isinstance(error, ConnectionRefusedError)
+    sock.close()
+def send_udp(address):
+    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    for _ in range(request["packets"]):
         try:
-            link.sendto(b"?", (address, want["shower"]))
+            sock.sendto(b"?", (address, request["udp_port"]))
         except OSError:
             pass
-threads = [threading.Thread(target=ask, args=item) for item in want["ask"].items()]
+threads = [threading.Thread(target=connect, args=item) for item in request["peers"].items()]
 for thread in threads: thread.start()
-for address in want["ask"].values(): shower(address)
+for address in request["peers"].values(): send_udp(address)
 for thread in threads: thread.join()
-print(json.dumps(said))
+print(json.dumps(reachable))
 """
-_CLOSED = 9
-"""A port where nobody listens."""
-_PROBE_TIMEOUT = 1.0
+_CLOSED_PORT = 9
+"""The discard port, on which no node listens."""
+_CONNECT_TIMEOUT = 1.0
 
 
-class Cut:
-    """*drops* on a lab: put there and seen to work by :meth:`install`, kept over reboots, removed by :meth:`remove`."""
+class PacketFilter:
+    """Applies *drops* to a lab and keeps the rules in place across node reboots."""
 
     def __init__(self, lab: Lab, drops: Drops) -> None:
         self._lab = lab
@@ -129,27 +128,27 @@ class Cut:
         self._addresses = {node: lab.address(node) for node in lab.nodes}
         self._boots: dict[str, tuple[str, str]] = {}
         self._ended = threading.Event()
-        self._keeper = threading.Thread(target=self._keep, daemon=True, name="cut")
+        self._reboot_watcher = threading.Thread(target=self._reapply_after_reboots, daemon=True, name="packet-filter")
 
     def install(self) -> str:
-        """Put the rules in place on all nodes at once, and see that they do what they say; what was seen.
+        """Install the rules on all nodes in parallel and return a summary of the dropped packets.
 
-        Raises :class:`NotInjected`.
+        Raises :class:`NotInjected` if a node is down or the rules do not have the expected effect.
         """
         lab = self._lab
         self._boots = {node: helpers.boot_state(lab, node) for node in lab.nodes}
         off = [node for node, (status, _) in self._boots.items() if status != "running"]
         if off:
-            raise NotInjected(f"{', '.join(off)} is not running: there is no network to cut")
-        self._everywhere(self._apply)
-        self._keeper.start()
-        return self._audit()
+            raise NotInjected(f"cannot inject a network fault: {', '.join(off)} is not running")
+        self._on_all_nodes(self._apply)
+        self._reboot_watcher.start()
+        return self._verify()
 
     def remove(self) -> None:
-        """Nothing of the rules is left on any node. Raises :class:`Failed` naming the nodes where some may be."""
+        """Remove the rules from all nodes. Raises Failed, naming the nodes where that failed."""
         self._ended.set()
-        if self._keeper.is_alive():
-            self._keeper.join(_ASK + 5)
+        if self._reboot_watcher.is_alive():
+            self._reboot_watcher.join(_COMMAND_TIMEOUT + 5)
         steps = [
             partial(helpers.retry_while_powered, self._lab, node, partial(self._clear, node))
             for node in self._lab.nodes
@@ -157,21 +156,21 @@ class Cut:
         with healed_by(*steps):
             pass
 
-    def _everywhere(self, act: Callable[[str], object]) -> None:
+    def _on_all_nodes(self, action: Callable[[str], object]) -> None:
         with ThreadPoolExecutor(len(self._lab.nodes)) as pool:
-            list(pool.map(act, self._lab.nodes))
+            list(pool.map(action, self._lab.nodes))
 
     def _apply(self, node: str) -> None:
         rules = self._drops.rules(node, self._addresses)
         if rules:
-            self._lab.exec(node, ["sh", "-s"], stdin=install_script(rules), timeout=_ASK)
+            self._lab.exec(node, ["sh", "-s"], stdin=install_script(rules), timeout=_COMMAND_TIMEOUT)
 
     def _clear(self, node: str) -> None:
-        self._lab.exec(node, ["sh", "-s"], stdin=REMOVE, timeout=_ASK)
+        self._lab.exec(node, ["sh", "-s"], stdin=REMOVE, timeout=_COMMAND_TIMEOUT)
 
-    def _keep(self) -> None:
-        """A cable stays cut when a node is fenced; a node that boots has an empty filter, and is cut off anew."""
-        while not self._ended.wait(_LOOK):
+    def _reapply_after_reboots(self) -> None:
+        """Reinstall the rules on rebooted nodes, because fencing does not repair a real network failure."""
+        while not self._ended.wait(_POLL_INTERVAL):
             for node in self._lab.nodes:
                 try:
                     now = helpers.boot_state(self._lab, node)
@@ -179,25 +178,28 @@ class Cut:
                         self._apply(node)
                         self._boots[node] = now
                 except Failed:
-                    continue  # it is on its way down or up: looked at again
+                    continue  # the node is shutting down or booting; retry on the next poll
 
-    # -- seeing that it happened -------------------------------------------------------------------------
+    # -- verification -------------------------------------------------------------------------------------------------
 
-    def _audit(self) -> str:
-        answers: dict[str, dict[str, str]] = {}
+    def _verify(self) -> str:
+        reachability: dict[str, dict[str, bool]] = {}
         counts: dict[str, dict[str, int]] = {}
-        self._everywhere(lambda node: answers.update({node: self._ask(node)}))
-        self._everywhere(lambda node: counts.update({node: self._count(node)}))
-        until = time.monotonic() + 3.0
-        while time.monotonic() < until and self._uncounted(counts):
+        self._on_all_nodes(lambda node: reachability.update({node: self._check_connectivity(node)}))
+        self._on_all_nodes(lambda node: counts.update({node: self._count(node)}))
+        deadline = time.monotonic() + 3.0
+        while time.monotonic() < deadline and self._pairs_without_drops(counts):
             time.sleep(0.2)
-            self._everywhere(lambda node: counts.update({node: self._count(node)}))
-        wrong = [
-            f"{a} is still reached by {b}" if cut else f"{a} does not reach {b}" for a, b, cut in self._wrong(answers)
+            self._on_all_nodes(lambda node: counts.update({node: self._count(node)}))
+        problems = [
+            f"{a} is still reached by {b}" if cut else f"{a} does not reach {b}"
+            for a, b, cut in self._mismatches(reachability)
         ]
-        wrong += [f"nothing from {source} was dropped on {node}" for source, node in self._uncounted(counts)]
-        if wrong:
-            raise NotInjected(f"the cut is not what it should be: {'; '.join(wrong)}")
+        problems += [
+            f"nothing from {source} was dropped on {node}" for source, node in self._pairs_without_drops(counts)
+        ]
+        if problems:
+            raise NotInjected(f"the firewall rules did not have the expected effect: {'; '.join(problems)}")
         dropped = ", ".join(
             f"{source}>{node} {counts[node].get(self._addresses[source], 0)}"
             for source, node in sorted(self._drops.pairs)
@@ -205,63 +207,68 @@ class Cut:
         )
         return f"packets dropped: {dropped}"
 
-    def _wrong(self, answers: Mapping[str, Mapping[str, str]]) -> Iterator[tuple[str, str, bool]]:
-        """(node, other, whether they should be cut) of each conversation that is not what it should be."""
+    def _mismatches(self, reachability: Mapping[str, Mapping[str, bool]]) -> Iterator[tuple[str, str, bool]]:
+        """Yield (node, peer, whether they should be disconnected) for each pair with unexpected connectivity."""
         if self._drops.share < 1:
-            return  # luck decides each of them
-        for node, said in answers.items():
-            for other, answer in said.items():
+            return  # with random packet loss, either result is possible
+        for node, peers in reachability.items():
+            for other, reachable in peers.items():
                 cut = self._drops.cut(node, other)
-                if (answer == "is silent") is not cut:
+                if reachable == cut:
                     yield node, other, cut
 
-    def _uncounted(self, counts: Mapping[str, Mapping[str, int]]) -> list[Pair]:
-        """The pairs of which nothing was dropped, where the node still has the rules that would have counted it."""
+    def _pairs_without_drops(self, counts: Mapping[str, Mapping[str, int]]) -> list[Pair]:
+        """Return the pairs whose rules have not dropped any packet yet."""
         return [
             (source, node)
             for source, node in sorted(self._drops.pairs)
             if node in counts and not counts[node].get(self._addresses[source])
         ]
 
-    def _ask(self, node: str) -> dict[str, str]:
-        """What each other node says to *node*; nothing about a port of UDP, where silence says nothing."""
+    def _check_connectivity(self, node: str) -> dict[str, bool]:
+        """Map each peer to whether *node* can reach it. Empty for a UDP port, where a timeout proves nothing."""
         port = self._drops.port
-        ask = {name: address for name, address in self._addresses.items() if name != node}
-        want = {
-            "ask": ask,
-            "port": port.number if port and port.protocol == "tcp" else _CLOSED,
-            "timeout": _PROBE_TIMEOUT,
-            # Corosync's own port is never showered: its packets are authenticated, ours would only fill its log.
-            "shower": _CLOSED,
+        peers = {name: address for name, address in self._addresses.items() if name != node}
+        request = {
+            "peers": peers,
+            "port": port.number if port and port.protocol == "tcp" else _CLOSED_PORT,
+            "timeout": _CONNECT_TIMEOUT,
+            # Never send to Corosync's port: unauthenticated packets would flood its log.
+            "udp_port": _CLOSED_PORT,
             "packets": 0 if port else 100 if self._drops.share < 1 else 3,
         }
         try:
-            said = self._lab.exec(
-                node, ["/usr/bin/python3", "-I", "-S", "-", json.dumps(want)], stdin=_PROBE, timeout=_ASK
+            output = self._lab.exec(
+                node,
+                ["/usr/bin/python3", "-I", "-S", "-", json.dumps(request)],
+                stdin=_CONNECTIVITY_SCRIPT,
+                timeout=_COMMAND_TIMEOUT,
             ).out
         except Failed:
-            if self._fenced(node):
+            if self._was_fenced(node):
                 return {}
             raise
-        return dict(json.loads(said)) if not port or port.protocol == "tcp" else {}
+        return dict(json.loads(output)) if not port or port.protocol == "tcp" else {}
 
     def _count(self, node: str) -> dict[str, int]:
         try:
-            return dropped_packets(self._lab.exec(node, ["iptables-save", "-c", "-t", "filter"], timeout=_ASK).out)
+            return dropped_packets(
+                self._lab.exec(node, ["iptables-save", "-c", "-t", "filter"], timeout=_COMMAND_TIMEOUT).out
+            )
         except Failed:
-            if self._fenced(node):
+            if self._was_fenced(node):
                 return dict.fromkeys(self._addresses.values(), 1)
             raise
 
-    def _fenced(self, node: str) -> bool:
-        """A node that was fenced while it was asked was cut off for certain."""
+    def _was_fenced(self, node: str) -> bool:
+        """Return whether *node* went down or rebooted, which itself confirms that it was disconnected."""
         now = helpers.boot_state(self._lab, node)
         return now[0] != "running" or now[1] != self._boots[node][1]
 
 
 @contextmanager
 def dropping(lab: Lab, drops: Drops) -> Iterator[str]:
-    """*drops* while inside; gives what was seen."""
-    cut = Cut(lab, drops)
-    with healed_by(cut.remove):
-        yield cut.install()
+    """Apply *drops* for the duration of the block, and yield a summary of the dropped packets."""
+    packet_filter = PacketFilter(lab, drops)
+    with healed_by(packet_filter.remove):
+        yield packet_filter.install()

@@ -1,4 +1,4 @@
-"""What every fault needs: which nodes it takes, what a node's power is, and healing that goes on when a part fails."""
+"""Helpers shared by the faults: node selection, power state, and waiting."""
 
 from __future__ import annotations
 
@@ -15,54 +15,54 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 Which = int | tuple[int, ...]
-"""The nodes of a fault: how many, for rng to choose; or which, by their place in the lab, from 1."""
+"""A number of randomly chosen nodes, or a tuple of 1-based positions in node list."""
 ALL = 0
-"""How many nodes a fault takes, when it is every node that the lab has."""
+"""Selects every node."""
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
-_WORDS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
+_DESCRIPTIONS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
 _OFF = ("created", "exited", "dead")
 
 
 def suffix(which: Which) -> str:
-    """What the name of a fault on these nodes ends with."""
+    """Return the suffix of a fault's name for this selection, such as ``-on-two`` or ``-on-1-3``."""
     return _SUFFIX[which] if isinstance(which, int) else f"-on-{'-'.join(map(str, which))}"
 
 
 def words(which: Which) -> str:
-    """The nodes of a fault in words."""
+    """Describe the selection, for example "two nodes"."""
     if isinstance(which, int):
-        return _WORDS[which]
+        return _DESCRIPTIONS[which]
     *others, last = map(str, which)
-    return f"the lab's nodes {', '.join(others)} and {last}" if others else f"the lab's node {last}"
+    return f"nodes {', '.join(others)} and {last}" if others else f"node {last}"
 
 
 def too_few(lab: Lab, which: Which) -> str:
-    """Why *lab* cannot have a fault on these nodes; empty when it can."""
-    least = which if isinstance(which, int) else max(which)
-    return f"it takes {least} nodes and the lab has {len(lab.nodes)}" if least > len(lab.nodes) else ""
+    """Return a message if *lab* has too few nodes for the selection, or an empty string."""
+    required = which if isinstance(which, int) else max(which)
+    return f"requires {required} nodes, but the lab has {len(lab.nodes)}" if required > len(lab.nodes) else ""
 
 
 def choose(lab: Lab, rng: random.Random, which: Which) -> tuple[str, ...]:
-    """The nodes of a fault, in the lab's order."""
+    """Return the names of the selected nodes, in the lab's order."""
     if not isinstance(which, int):
-        return tuple(lab.nodes[place - 1] for place in sorted(which))
+        return tuple(lab.nodes[position - 1] for position in sorted(which))
     chosen = rng.sample(lab.nodes, which or len(lab.nodes))
     return tuple(node for node in lab.nodes if node in chosen)
 
 
 def boot_state(lab: Lab, node: str) -> tuple[str, str]:
-    """The node's state (``running``, ``paused``, ``exited``…) and when its life began: another one after a reboot."""
+    """Return the container's status (``running``, ``paused``, ``exited``…) and start time, which identifies a boot."""
     state = lab.container(node).attrs["State"]
     return str(state["Status"]), str(state["StartedAt"])
 
 
 def is_off(lab: Lab, node: str) -> bool:
-    """Whether the node's power is off. A frozen node is on."""
+    """Return whether *node* is powered off. A paused node counts as on."""
     return boot_state(lab, node)[0] in _OFF
 
 
 def power_on_if_off(lab: Lab, node: str) -> None:
-    """Power for a node that nobody has given it back to."""
+    """Power on *node*, unless fencing has already done so."""
 
     def step() -> None:
         if is_off(lab, node):
@@ -72,9 +72,9 @@ def power_on_if_off(lab: Lab, node: str) -> None:
 
 
 def freeze(lab: Lab, node: str) -> None:
-    """The node stands still, with everything in memory; one that was fenced meanwhile does not.
+    """Pause the container of *node* if it is running.
 
-    The engine gives up a node that makes new processes all the while, and may freeze it the next time.
+    Retries, because Docker can fail to freeze a container that keeps forking.
     """
 
     def step() -> None:
@@ -85,7 +85,7 @@ def freeze(lab: Lab, node: str) -> None:
 
 
 def unfreeze(lab: Lab, node: str) -> None:
-    """The node runs on if it is frozen; one that was fenced meanwhile is not any more."""
+    """Unpause the container of *node* if it is still paused. It may have been fenced in the meantime."""
 
     def step() -> None:
         if boot_state(lab, node)[0] == "paused":
@@ -94,20 +94,19 @@ def unfreeze(lab: Lab, node: str) -> None:
     retry(step)
 
 
-def wait_until(what: str, seen: Callable[[], bool], patience: float, pause: float = 0.1) -> None:
-    """Until *seen*, at most *patience* seconds; then :class:`NotInjected` says that *what* did not happen."""
-    until = time.monotonic() + patience
-    while not seen():
-        if time.monotonic() > until:
-            raise NotInjected(f"{what}: not seen within {patience:.0f} s")
-        time.sleep(pause)
+def wait_until(description: str, condition: Callable[[], bool], timeout: float, interval: float = 0.1) -> None:
+    """Poll *condition* every *interval* seconds. Raises :class:`NotInjected` after *timeout* seconds."""
+    deadline = time.monotonic() + timeout
+    while not condition():
+        if time.monotonic() > deadline:
+            raise NotInjected(f"timed out after {timeout:.0f} s waiting for: {description}")
+        time.sleep(interval)
 
 
-def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], patience: float = HEALING_TIMEOUT) -> None:
-    """Do *step* on *node* until it succeeds, as long as the node's power is on.
+def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], timeout: float = HEALING_TIMEOUT) -> None:
+    """Retry *step* until it succeeds or *node* is powered off. Re-raises after *timeout* seconds.
 
-    A node that is fenced while it is being healed loses what its memory held, and a booting one answers late.
-    Raises what *step* raised after *patience* seconds.
+    A power loss clears in-memory faults by itself, and a booting node responds late.
     """
 
     def unless_off() -> None:
@@ -117,4 +116,4 @@ def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], patienc
             if not is_off(lab, node):
                 raise
 
-    retry(unless_off, patience)
+    retry(unless_off, timeout)

@@ -1,4 +1,4 @@
-"""The network between the nodes: partitions of every shape, single ports, lost packets."""
+"""Network faults between nodes: partitions, blocked ports and packet loss."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Partition:
-    """*shape* between the nodes, for one *port* alone if given. *lead*: the DC plays the first part, not rng.
+    """Partition the nodes according to *shape*, optionally for a single *port*.
 
-    Clients and the power switch are not part of it: they reach every node.
+    The node order is random. With *dc_first*, the DC comes first. Clients and the fence device still reach every node.
     """
 
     shape: Shape
@@ -35,8 +35,8 @@ class Partition:
     @property
     def description(self) -> str:
         port = f", for {self.port} only" if self.port else ""
-        dc = ", the DC among the first" if self.lead else ""
-        return f"{self.shape.description}{dc}{port}; connections that exist are cut too"
+        dc = ", with the DC on the smaller side" if self.lead else ""
+        return f"{self.shape.description}{dc}{port}"
 
     def unavailable_reason(self, lab: Lab) -> str:
         if not self.shape.cut(lab.nodes):
@@ -51,21 +51,21 @@ class Partition:
             dc = lab.health().dc
             nodes.sort(key=lambda node: node != dc)
         pairs = self.shape.cut(nodes)
-        with dropping(lab, Drops(pairs, self.port)) as seen:
-            hurt = tuple(node for node in lab.nodes if node in _hurt(nodes, pairs))
-            words = ", ".join(f"{source} -> {destination}" for source, destination in sorted(pairs))
-            yield Injected(hurt, f"cut {words}; {seen}", {"pairs": sorted(pairs)})
+        with dropping(lab, Drops(pairs, self.port)) as summary:
+            affected = tuple(node for node in lab.nodes if node in _most_affected(nodes, pairs))
+            links = ", ".join(f"{source} -> {destination}" for source, destination in sorted(pairs))
+            yield Injected(affected, f"blocked {links}; {summary}", {"pairs": sorted(pairs)})
 
 
-def _hurt(nodes: Sequence[str], pairs: frozenset[tuple[str, str]]) -> set[str]:
-    """Those that suffer most: all that are in as many cut pairs as any other."""
+def _most_affected(nodes: Sequence[str], pairs: frozenset[tuple[str, str]]) -> set[str]:
+    """Return the nodes with the largest number of blocked links."""
     count = {node: sum(node in pair for pair in pairs) for node in nodes}
     return {node for node in nodes if count[node] == max(count.values())}
 
 
 @dataclass(frozen=True)
 class Loss:
-    """A *share* of all packets between any two nodes is lost, each way."""
+    """Randomly drop a *share* (0 to 1) of the packets between all nodes, in both directions."""
 
     share: float
 
@@ -75,13 +75,13 @@ class Loss:
 
     @property
     def description(self) -> str:
-        return f"{self.share:.0%} of the packets between the nodes are lost, each way"
+        return f"drop {self.share:.0%} of the packets between the nodes, in both directions"
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return "" if len(lab.nodes) > 1 else "one node has no network to lose packets in"
+        return "" if len(lab.nodes) > 1 else "packet loss requires at least two nodes"
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         pairs = everybody(lab.nodes)
-        with dropping(lab, Drops(pairs, share=self.share)) as seen:
-            yield Injected(lab.nodes, f"{self.share:.0%} lost; {seen}", {"pairs": sorted(pairs)})
+        with dropping(lab, Drops(pairs, share=self.share)) as summary:
+            yield Injected(lab.nodes, f"{self.share:.0%} packet loss; {summary}", {"pairs": sorted(pairs)})

@@ -1,4 +1,4 @@
-"""What operators do to a cluster that works: a rolling restart, a resource moved, banned, cleaned up, restarted."""
+"""Routine operator actions used as faults: rolling restart, move, ban, refresh, maintenance mode and restart."""
 
 from __future__ import annotations
 
@@ -20,39 +20,39 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-_DONE = 120.0
-"""Seconds that the cluster gets to do what it was told."""
-_WHOLE = 180.0
-"""Seconds that the cluster gets to be whole, before the next node is taken down."""
-_LOOK = 0.5
+_ACTION_TIMEOUT = 120.0
+"""Seconds to wait for the cluster to carry out a command."""
+_RECOVERY_TIMEOUT = 180.0
+"""Seconds to wait for full recovery before the next node goes into standby."""
+_POLL_INTERVAL = 0.5
 
 
 def run_on_any_node(lab: Lab, argv: list[str]) -> str:
-    """Give the command *argv* on the first node that is running; what it printed."""
+    """Run *argv* on the first running node and return its output. Raises Failed on error."""
     running = lab.running()
     if not running:
-        raise Failed(f"no node is running that could take `{' '.join(argv)}`")
+        raise Failed(f"cannot run `{' '.join(argv)}`: no node is running")
     return lab.exec(running[0], argv, timeout=60).out
 
 
 def active_nodes(lab: Lab, clone: str) -> set[str]:
-    """The nodes where anything is left of *clone*, be it only stopping."""
+    """Return the nodes that have an instance of *clone*, including one that is stopping."""
     return {each.node for each in lab.health().instances if each.clone == clone and each.node}
 
 
-def await_state(what: str, seen: Callable[[], bool], patience: float = _DONE) -> None:
-    """Until the cluster is as *seen* says; :class:`NotInjected` with *what* otherwise."""
+def await_state(description: str, condition: Callable[[], bool], timeout: float = _ACTION_TIMEOUT) -> None:
+    """Poll *condition*, treating Failed as false. Raises :class:`NotInjected` after *timeout* seconds."""
 
-    def look() -> bool:
+    def check() -> bool:
         try:
-            return seen()
+            return condition()
         except Failed:
             return False
 
-    helpers.wait_until(what, look, patience, _LOOK)
+    helpers.wait_until(description, check, timeout, _POLL_INTERVAL)
 
 
-def _in_topology(lab: Lab, name: str) -> str:
+def _missing_service_reason(lab: Lab, name: str) -> str:
     return "" if service(name).clone in lab.clones() else f"{name} is not in the lab's topology"
 
 
@@ -73,64 +73,66 @@ class RollingRestart:
     strict: bool = False
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return "" if len(lab.nodes) > 1 else "one node alone cannot be restarted without an outage"
+        return "" if len(lab.nodes) > 1 else "a rolling restart requires at least two nodes"
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         clones = tuple(lab.clones())
-        took: dict[str, float] = {}
-        with healed_by(*(partial(retry, partial(self._online, lab, node)) for node in lab.nodes)):
+        durations: dict[str, float] = {}
+        with healed_by(*(partial(retry, partial(self._leave_standby, lab, node)) for node in lab.nodes)):
             for node in lab.nodes:
-                begun = time.monotonic()
+                started = time.monotonic()
                 run_on_any_node(lab, ["crm_standby", "--node", node, "--update", "on"])
-                await_state(f"node {node} in standby without services", partial(self._empty, lab, node, clones))
-                self._online(lab, node)
+                await_state(f"node {node} in standby without services", partial(self._is_drained, lab, node, clones))
+                self._leave_standby(lab, node)
                 try:
-                    lab.wait_healthy(_WHOLE)
-                    _await_answers(lab, clones)
+                    lab.wait_healthy(_RECOVERY_TIMEOUT)
+                    _wait_for_services(lab, clones)
                 except Failed as failure:
-                    message = f"{_listed(took)}; no recovery after {node}: {str(failure).splitlines()[0]}"
+                    message = (
+                        f"{_describe_restarts(durations)}; no recovery after {node}: {str(failure).splitlines()[0]}"
+                    )
                     if self.strict:
                         raise RecoveryFailed(f"rolling restart failed: {message}") from failure
-                    yield Injected(lab.nodes, message, took)
+                    yield Injected(lab.nodes, message, durations)
                     return
-                took[node] = round(time.monotonic() - begun, 1)
-            yield Injected(lab.nodes, _listed(took), took)
+                durations[node] = round(time.monotonic() - started, 1)
+            yield Injected(lab.nodes, _describe_restarts(durations), durations)
 
-    def _online(self, lab: Lab, node: str) -> None:
+    def _leave_standby(self, lab: Lab, node: str) -> None:
         run_on_any_node(lab, ["crm_standby", "--node", node, "--delete"])
 
-    def _empty(self, lab: Lab, node: str, clones: tuple[str, ...]) -> bool:
+    def _is_drained(self, lab: Lab, node: str, clones: tuple[str, ...]) -> bool:
         health = lab.health()
         standby = any(state.name == node and state.standby for state in health.nodes)
         return standby and not any(each.node == node and each.clone in clones for each in health.instances)
 
 
-def _listed(took: dict[str, float]) -> str:
-    return "restarted in turn: " + (", ".join(f"{node} {seconds} s" for node, seconds in took.items()) or "none")
+def _describe_restarts(durations: dict[str, float]) -> str:
+    return "restarted in turn: " + (", ".join(f"{node} {seconds} s" for node, seconds in durations.items()) or "none")
 
 
-def _await_answers(lab: Lab, clones: tuple[str, ...]) -> None:
-    """Until a client gets an answer at every door: started is not yet serving."""
-    until = time.monotonic() + _WHOLE
+def _wait_for_services(lab: Lab, clones: tuple[str, ...]) -> None:
+    """Wait until every service answers clients on every node, which can be later than its start."""
+    deadline = time.monotonic() + _RECOVERY_TIMEOUT
     while True:
-        silent = [
-            f"{each.name} on {node} {silence}"
+        problems = [
+            f"{each.name} on {node} {problem}"
             for each in SERVICES
             if each.clone in clones
             for node in lab.nodes
-            if (silence := each.connection_problem(lab.address(node)))
+            if (problem := each.connection_problem(lab.address(node)))
         ]
-        if not silent:
+        if not problems:
             return
-        if time.monotonic() > until:
-            raise Failed("; ".join(silent))
-        time.sleep(_LOOK)
+        if time.monotonic() > deadline:
+            raise Failed("; ".join(problems))
+        time.sleep(_POLL_INTERVAL)
 
 
 @dataclass(frozen=True)
 class Move:
-    """A *service*'s clone is asked to move to a node. It is there already, so that nothing may stop."""
+    """Run `crm_resource --move` on the clone of *service*. It already runs on the target, so nothing should stop."""
 
     service: str
 
@@ -140,12 +142,10 @@ class Move:
 
     @property
     def description(self) -> str:
-        return (
-            f"{self.service} is moved to one node and the constraint cleared again; the constraint is seen in the CIB"
-        )
+        return f"move {self.service} to one node with crm_resource --move, then clear the constraint"
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return _in_topology(lab, self.service)
+        return _missing_service_reason(lab, self.service)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
@@ -155,12 +155,12 @@ class Move:
             run_on_any_node(lab, ["crm_resource", "--move", "--resource", clone, "--node", node])
             if not (constraint := _constraint(lab, "cli-prefer", clone)):
                 raise NotInjected(f"no constraint prefers {node} for {clone}")
-            yield Injected((node,), f"{clone} is told to be on {node}: {constraint}")
+            yield Injected((node,), f"moved {clone} to {node}: {constraint}")
 
 
 @dataclass(frozen=True)
 class Ban:
-    """A *service* is banned from *which* nodes, so that it stops there in good order; healing lets it come back."""
+    """Ban *service* from the selected nodes, which stops it cleanly there. Healing clears the ban."""
 
     service: str
     which: helpers.Which = 1
@@ -171,10 +171,10 @@ class Ban:
 
     @property
     def description(self) -> str:
-        return f"{self.service} is banned from {helpers.words(self.which)}, seen to have stopped there, and let back"
+        return f"ban {self.service} from {helpers.words(self.which)}, then clear the ban"
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return _in_topology(lab, self.service) or helpers.too_few(lab, self.which)
+        return _missing_service_reason(lab, self.service) or helpers.too_few(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
@@ -183,18 +183,18 @@ class Ban:
         with healed_by(partial(retry, partial(_clear, lab, clone))):
             for node in nodes:
                 run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
-            await_state(f"{clone} gone from {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(lab, clone))
-            yield Injected(nodes, f"{clone} has left {', '.join(nodes)}: {_constraint(lab, 'cli-ban', clone)}")
+            await_state(f"{clone} stopped on {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(lab, clone))
+            yield Injected(nodes, f"{clone} stopped on {', '.join(nodes)}: {_constraint(lab, 'cli-ban', clone)}")
 
 
 def _clear(lab: Lab, clone: str) -> None:
     run_on_any_node(lab, ["crm_resource", "--clear", "--resource", clone])
     if left := _constraint(lab, "cli-", clone):
-        raise Failed(f"the constraint {left} is still there")
+        raise Failed(f"crm_resource --clear did not remove the constraint {left}")
 
 
 def _constraint(lab: Lab, prefix: str, clone: str) -> str:
-    """The id of the first constraint on *clone* whose id begins with *prefix*; empty when there is none."""
+    """Return the id of the first location constraint on *clone* that starts with *prefix*, or an empty string."""
     found = parse_xml(lab.cib()).iterfind(".//constraints/rsc_location")
     ids = (each.get("id") or "" for each in found if each.get("rsc") == clone)
     return next((each for each in ids if each.startswith(prefix)), "")
@@ -202,7 +202,7 @@ def _constraint(lab: Lab, prefix: str, clone: str) -> str:
 
 @dataclass(frozen=True)
 class Refresh:
-    """All that the cluster knows of a *service* is forgotten, and every node probed again (`crm resource cleanup`)."""
+    """Erase the operation history of *service* with `crm_resource --refresh`, so that every node probes it again."""
 
     service: str
 
@@ -212,10 +212,10 @@ class Refresh:
 
     @property
     def description(self) -> str:
-        return f"the history of {self.service} is cleaned up on all nodes, each seen to be probed anew"
+        return f"erase the operation history of {self.service} and probe it again on all nodes"
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return _in_topology(lab, self.service)
+        return _missing_service_reason(lab, self.service)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
@@ -227,11 +227,11 @@ class Refresh:
             now = self._probes(lab)
             return all(now.get(node, before.get(node)) != before.get(node) for node in lab.nodes)
 
-        await_state(f"{clone} probed anew on every node", probed)
-        yield Injected(lab.nodes, f"{clone}: history forgotten, probed anew on every node")
+        await_state(f"{clone} reprobed on every node", probed)
+        yield Injected(lab.nodes, f"{clone}: history erased, reprobed on every node")
 
     def _probes(self, lab: Lab) -> dict[str, str]:
-        """Which probe each node's history holds."""
+        """Map each node to the transition key of its recorded probe."""
         found = {}
         for state in parse_xml(lab.cib()).iterfind("status/node_state"):
             for probe in state.iterfind(f".//lrm_resource[@id='{self.service}']/lrm_rsc_op[@operation='monitor']"):
@@ -242,10 +242,10 @@ class Refresh:
 
 @dataclass(frozen=True)
 class Maintenance:
-    """The whole cluster in maintenance mode, then back."""
+    """Put the cluster in maintenance mode. Healing ends it."""
 
     name: str = "maintenance"
-    description: str = "the cluster is put in maintenance mode, every resource seen unmanaged, and back"
+    description: str = "put the cluster in maintenance mode and back"
 
     def unavailable_reason(self, lab: Lab) -> str:
         return ""
@@ -254,7 +254,7 @@ class Maintenance:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         with healed_by(partial(retry, partial(_leave_maintenance, lab))):
             run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"])
-            await_state("every resource unmanaged", lambda: _managed(lab) == 0)
+            await_state("every resource unmanaged", lambda: _count_managed(lab) == 0)
             yield Injected(lab.nodes, "maintenance mode: no resource is managed")
 
 
@@ -265,15 +265,15 @@ def _leave_maintenance(lab: Lab) -> None:
     run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"])
 
 
-def _managed(lab: Lab) -> int:
-    """How many resources the cluster looks after."""
+def _count_managed(lab: Lab) -> int:
+    """Return the number of managed resource instances."""
     root = parse_xml(run_on_any_node(lab, ["crm_mon", "-1", "--output-as=xml"]))
     return sum(each.get("managed") == "true" for each in root.iterfind("resources//resource"))
 
 
 @dataclass(frozen=True)
 class Restart:
-    """A *service* is stopped everywhere and started again: an outage of its own that nobody's data may feel."""
+    """Stop *service* on all nodes and start it again. This planned outage must not lose data."""
 
     service: str
 
@@ -283,10 +283,10 @@ class Restart:
 
     @property
     def description(self) -> str:
-        return f"{self.service} is stopped on all nodes (target-role), seen inactive everywhere, and started again"
+        return f"stop {self.service} on all nodes with target-role=Stopped, then start it again"
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return _in_topology(lab, self.service)
+        return _missing_service_reason(lab, self.service)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:

@@ -1,4 +1,4 @@
-"""The power of nodes: cut, frozen, reset, or a proper reboot; of one, of two, of all, at once or one after another."""
+"""Node-level faults: power off, pause, hard reset and clean reboot."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 KINDS = {
-    "power-off": "the plug of {nodes} is pulled{apart}; fencing may give the power back, healing does",
-    "pause": "{nodes} frozen with everything in memory{apart}",
-    "reset": "the reset button of {nodes} is pressed{apart}",
-    "reboot": "{nodes} shut down in good order and started again{apart}",
+    "power-off": "power off {nodes}{apart}, until fencing or healing restores power",
+    "pause": "freeze all processes on {nodes}{apart}",
+    "reset": "hard-reset {nodes}{apart}",
+    "reboot": "cleanly reboot {nodes}{apart}",
 }
-_SEEN = 10.0
-"""Seconds in which a node has to be seen without power, or frozen."""
-_SHUT_DOWN = 180
-"""Seconds that a node gets to stop its services and end in good order."""
+_STATE_CHANGE_TIMEOUT = 10.0
+"""Seconds to wait for a container to stop, pause or start."""
+_SHUTDOWN_TIMEOUT = 180
+"""Seconds allowed for a clean shutdown, including stopping all resources."""
 
 
 @dataclass(frozen=True)
 class Power:
-    """*kind* (of :data:`KINDS`) to *which* nodes: at once, or one *apart* seconds after the other."""
+    """Apply *kind* (a key of :data:`KINDS`) to the selected nodes, simultaneously or *apart* seconds apart."""
 
     kind: str
     which: helpers.Which = 1
@@ -58,50 +58,58 @@ class Power:
         healing = [partial(step, lab, node) for node in nodes for step in (helpers.unfreeze, helpers.power_on_if_off)]
         with healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
-                seen = list(pool.map(lambda turn: self._hit(lab, turn[1], turn[0] * self.apart), enumerate(nodes)))
-            said = dict(zip(nodes, seen, strict=True))
-            yield Injected(tuple(nodes), "; ".join(f"{node}: {what}" for node, what in said.items()), {"seen": said})
+                results = list(
+                    pool.map(lambda item: self._inject_after(lab, item[1], item[0] * self.apart), enumerate(nodes))
+                )
+            states = dict(zip(nodes, results, strict=True))
+            yield Injected(
+                tuple(nodes), "; ".join(f"{node}: {state}" for node, state in states.items()), {"states": states}
+            )
 
-    def _hit(self, lab: Lab, node: str, delay: float) -> str:
-        """Do it to *node* in *delay* seconds; what was seen."""
+    def _inject_after(self, lab: Lab, node: str, delay: float) -> str:
+        """Apply the fault to *node* after *delay* seconds, and return a description of the result."""
         time.sleep(delay)
         before = helpers.boot_state(lab, node)
         if before[0] != "running" and not self.apart:
-            raise NotInjected(f"node {node}: it is {before[0]} already, it cannot be hurt")
+            raise NotInjected(f"cannot inject {self.kind}: node {node} is already {before[0]}")
         try:
-            return self._do(lab, node, before)
+            return self._apply(lab, node, before)
         except ENGINE_ERRORS as error:
-            raise NotInjected(f"node {node}: {self.kind}: the engine did not do it: {error}") from error
+            raise NotInjected(f"node {node}: {self.kind} failed in Docker: {error}") from error
 
-    def _do(self, lab: Lab, node: str, before: tuple[str, str]) -> str:
+    def _apply(self, lab: Lab, node: str, before: tuple[str, str]) -> str:
         container = lab.container(node)
 
-        def off() -> bool:
+        def went_down() -> bool:
             now = helpers.boot_state(lab, node)
             return now[0] not in ("running", "paused") or now[1] != before[1]
 
         if self.kind == "pause":
             helpers.freeze(lab, node)
             helpers.wait_until(
-                f"node {node} frozen", lambda: helpers.boot_state(lab, node)[0] == "paused" or off(), _SEEN
+                f"node {node} frozen",
+                lambda: helpers.boot_state(lab, node)[0] == "paused" or went_down(),
+                _STATE_CHANGE_TIMEOUT,
             )
             return "frozen"
         if self.kind == "reboot":
-            begun = time.monotonic()
-            container.stop(timeout=_SHUT_DOWN)
-            took = time.monotonic() - begun
+            started = time.monotonic()
+            container.stop(timeout=_SHUTDOWN_TIMEOUT)
+            elapsed = time.monotonic() - started
             container.reload()
-            if took > _SHUT_DOWN or container.attrs["State"]["ExitCode"] == 137:
-                raise NotInjected(f"node {node}: it did not shut down in good order within {_SHUT_DOWN} s")
+            if elapsed > _SHUTDOWN_TIMEOUT or container.attrs["State"]["ExitCode"] == 137:
+                raise NotInjected(f"node {node} did not shut down cleanly within {_SHUTDOWN_TIMEOUT} s")
             lab.power_on(node)
-            return f"shut down in {took:.1f} s, and on again"
+            return f"shut down in {elapsed:.1f} s and restarted"
         lab.power_off(node)
-        helpers.wait_until(f"node {node} without power", off, _SEEN)
+        helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
         if self.kind == "reset":
             try:
                 lab.power_on(node)
             except Failed as failure:
                 raise NotInjected(str(failure)) from failure
-            helpers.wait_until(f"node {node} on again", lambda: helpers.boot_state(lab, node)[0] == "running", _SEEN)
+            helpers.wait_until(
+                f"node {node} on again", lambda: helpers.boot_state(lab, node)[0] == "running", _STATE_CHANGE_TIMEOUT
+            )
             return "reset"
-        return "without power"
+        return "powered off"

@@ -1,4 +1,4 @@
-"""A signal to every process of one service, on one node, on two, or on all."""
+"""Faults that send a signal to all processes of a service."""
 
 from __future__ import annotations
 
@@ -20,17 +20,18 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 SIGNALS = {"KILL": 9, "TERM": 15, "STOP": 19}
-_ENDED = 30.0
-"""Seconds that a process gets to end after SIGTERM, or its kernel to take it apart after SIGKILL."""
-_STOPPED = 5.0
+_EXIT_TIMEOUT = 30.0
+"""Seconds to wait for a process to exit after SIGTERM or SIGKILL."""
+_SIGSTOP_TIMEOUT = 5.0
 
-# Runs on the node: `find` knows the processes by user and command, whichever agent started them.
+# Runs on the node. Processes are matched by user and command name, so this works with any provider's agents. A process
+# is the tuple (pid, start time, state, command name, uid).
 _SCRIPT = """
 import json, os, pwd, sys, time
-want = json.loads(sys.argv[1])
-uid = pwd.getpwnam(want["user"]).pw_uid if want["user"] else None
+request = json.loads(sys.argv[1])
+uid = pwd.getpwnam(request["user"]).pw_uid if request["user"] else None
 
-def look(pid):
+def read_process(pid):
     try:
         with open(f"/proc/{pid}/stat") as file:
             head, _, tail = file.read().rpartition(")")
@@ -38,16 +39,16 @@ def look(pid):
     except OSError:
         return None
     fields = tail.split()
-    # A zombie with threads is only ending: it still holds its sockets.
+    # A zombie that still has threads is exiting and still holds its sockets.
     gone = fields[0] in "Xx" or (fields[0] == "Z" and int(fields[17]) <= 1)
     return None if gone else (int(pid), int(fields[19]), fields[0], head.partition(" (")[2], owner)
 
 def find():
-    seen = [look(pid) for pid in os.listdir("/proc") if pid.isdigit()]
-    return [p for p in seen if p and p[3] in want["commands"] and (uid is None or p[4] == uid)]
+    processes = [read_process(pid) for pid in os.listdir("/proc") if pid.isdigit()]
+    return [p for p in processes if p and p[3] in request["commands"] and (uid is None or p[4] == uid)]
 
-def same(process):
-    now = look(process[0])
+def reread(process):
+    now = read_process(process[0])
     return now if now and now[1] == process[1] else None
 
 def send(process, signal):
@@ -59,23 +60,23 @@ def send(process, signal):
 _SEND = (
     _SCRIPT
     + """
-begun, hit, signal, sent = time.monotonic(), {}, want["signal"], 0.0
-# A main process that lives a moment longer than its worker starts another one, which has to go as well. What is
-# there later was started by somebody who noticed.
-again = begun + want["again"]
+started, hit, signal, sent = time.monotonic(), {}, request["signal"], 0.0
+# A master process that briefly outlives its worker respawns it, so signal new processes for a short time. Any that
+# appear later belong to the recovery.
+respawn_deadline = started + request["respawn_window"]
 while True:
-    fresh = [p for p in find() if (p[0], p[1]) not in hit] if not hit or time.monotonic() < again else []
+    fresh = [p for p in find() if (p[0], p[1]) not in hit] if not hit or time.monotonic() < respawn_deadline else []
     for process in fresh:
         hit[(process[0], process[1])] = process
         send(process, signal)
     sent = sent or time.time()
-    left = [now for now in map(same, hit.values()) if now]
-    over = time.time()
+    left = [now for now in map(reread, hit.values()) if now]
+    confirmed = time.time()
     done = not fresh and (all(now[2] in "Tt" for now in left) if signal == 19 else not left)
-    if done or time.monotonic() > begun + want["patience"]:
+    if done or time.monotonic() > started + request["wait"]:
         break
     time.sleep(0.002 if signal == 9 else 0.02)
-print(json.dumps({"hit": list(hit), "left": len(left), "done": done, "sent": sent, "over": over}))
+print(json.dumps({"hit": list(hit), "left": len(left), "done": done, "sent": sent, "confirmed": confirmed}))
 """
 )
 _CONTINUE = (
@@ -93,11 +94,10 @@ sys.exit(f"still stopped: {left}" if left else 0)
 
 @dataclass(frozen=True)
 class SignalResult:
-    """A signal that was taken: pid and start (ticks) of each process that it *hit*, and two moments.
+    """The signalled *processes*, as (pid, start time in clock ticks), and two Unix times from the node's clock.
 
-    Both are seconds of the node's wall clock, which Pacemaker's log there has too: *sent* when the last of those that
-    were there at first had been sent it, *over* when the last of all was seen to have taken it (gone, or stopped).
-    How long anybody took to react counts from *sent*: by *over* some may have reacted already.
+    *sent* is when all initial processes had been signalled, and *confirmed* is when all had exited or stopped. Measure
+    reaction times from *sent*, because recovery may begin before *confirmed*.
     """
 
     hit: tuple[tuple[int, int], ...]
@@ -107,52 +107,52 @@ class SignalResult:
 
 @dataclass(frozen=True)
 class Processes:
-    """Those of *user* (any, when empty) whose command name is one of *commands*. The kernel keeps 15 letters of it."""
+    """Selects the processes of *user* (any user if empty) by command name, which is at most 15 characters."""
 
     user: str
     commands: tuple[str, ...]
 
-    def send_signal(self, lab: Lab, node: str, signal: str, *, again: float = 0.3) -> SignalResult:
-        """Send *signal* to all of them on *node*, and see that they took it; which, and when.
+    def send_signal(self, lab: Lab, node: str, signal: str, *, respawn_window: float = 0.3) -> SignalResult:
+        """Send *signal* to the matching processes on *node* and wait until they have exited or stopped.
 
-        Those that appear within *again* seconds get it too, but not with SIGTERM, which lets a process end in
-        its own way. Raises :class:`NotInjected` when there is none, or when one is not gone (stopped) in time.
+        Processes that appear within *respawn_window* seconds are signalled too, except with SIGTERM, which allows a
+        graceful shutdown. Raises :class:`NotInjected` if no process matches or the signal has no effect in time.
         """
-        patience = _STOPPED if signal == "STOP" else _ENDED
-        said = json.loads(
+        timeout = _SIGSTOP_TIMEOUT if signal == "STOP" else _EXIT_TIMEOUT
+        result = json.loads(
             self._run(
                 lab,
                 node,
                 _SEND,
-                patience + 10,
+                timeout + 10,
                 signal=SIGNALS[signal],
-                patience=patience,
-                again=0 if signal == "TERM" else again,
+                wait=timeout,
+                respawn_window=0 if signal == "TERM" else respawn_window,
             )
         )
-        if not said["hit"]:
+        if not result["hit"]:
             raise NotInjected(f"node {node}: SIG{signal}: there is no process {' or '.join(self.commands)}")
-        if not said["done"]:
-            raise NotInjected(f"node {node}: SIG{signal}: {said['left']} processes are not seen to have taken it")
-        return SignalResult(tuple((pid, start) for pid, start in said["hit"]), said["sent"], said["over"])
+        if not result["done"]:
+            raise NotInjected(f"node {node}: {result['left']} processes still running after SIG{signal}")
+        return SignalResult(tuple((pid, start) for pid, start in result["hit"]), result["sent"], result["confirmed"])
 
     def find(self, lab: Lab, node: str) -> list[list[int]]:
-        """Pid and start (ticks) of each that lives on *node*."""
-        said = self._run(lab, node, _SCRIPT + "print(json.dumps([p[:2] for p in find()]))", 10)
-        return list(json.loads(said))
+        """Return [pid, start time in clock ticks] for each matching process on *node*."""
+        output = self._run(lab, node, _SCRIPT + "print(json.dumps([p[:2] for p in find()]))", 10)
+        return list(json.loads(output))
 
     def resume(self, lab: Lab, node: str) -> None:
-        """SIGCONT to each that is stopped on *node*, and see that none is any more."""
+        """Send SIGCONT to the stopped processes on *node*. Raises Failed if any stays stopped."""
         self._run(lab, node, _CONTINUE, 10)
 
-    def _run(self, lab: Lab, node: str, script: str, timeout: float, **more: Any) -> str:
-        want = json.dumps({"user": self.user, "commands": self.commands, **more})
-        return lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-", want], stdin=script, timeout=timeout).out
+    def _run(self, lab: Lab, node: str, script: str, timeout: float, **options: Any) -> str:
+        request = json.dumps({"user": self.user, "commands": self.commands, **options})
+        return lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=script, timeout=timeout).out
 
 
 @dataclass(frozen=True)
 class Signal:
-    """*signal* to all processes of *service* on *which* nodes at once. SIGSTOP is taken back by SIGCONT."""
+    """Send *signal* to all processes of *service* on the selected nodes. SIGSTOP is healed with SIGCONT."""
 
     signal: str
     service: str
@@ -165,8 +165,7 @@ class Signal:
 
     @property
     def description(self) -> str:
-        taken = "stopped" if self.signal == "STOP" else "gone"
-        return f"SIG{self.signal} to every process of {self.service} on {helpers.words(self.which)}, each seen {taken}"
+        return f"SIG{self.signal} to every process of {self.service} on {helpers.words(self.which)}"
 
     def unavailable_reason(self, lab: Lab) -> str:
         if service(self.service).clone not in lab.clones():
@@ -175,8 +174,8 @@ class Signal:
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        what = service(self.service)
-        processes = Processes(what.user, what.commands)
+        target = service(self.service)
+        processes = Processes(target.user, target.commands)
         nodes = helpers.choose(lab, rng, self.which)
         healing = [
             partial(helpers.retry_while_powered, lab, node, partial(processes.resume, lab, node))
@@ -185,19 +184,19 @@ class Signal:
         ]
         with healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
-                taken = list(pool.map(lambda node: processes.send_signal(lab, node, self.signal), nodes))
-            strikes = dict(zip(nodes, taken, strict=True))
-            said = "; ".join(f"{node}: {len(strike.hit)} processes" for node, strike in strikes.items())
-            end = "stopped" if self.signal == "STOP" else "gone"
-            facts = {"pids": {node: [pid for pid, _ in strike.hit] for node, strike in strikes.items()}}
+                outcomes = list(pool.map(lambda node: processes.send_signal(lab, node, self.signal), nodes))
+            results = dict(zip(nodes, outcomes, strict=True))
+            counts = "; ".join(f"{node}: {len(result.hit)} processes" for node, result in results.items())
+            state = "stopped" if self.signal == "STOP" else "exited"
+            facts = {"pids": {node: [pid for pid, _ in result.hit] for node, result in results.items()}}
             yield Injected(
-                nodes, f"SIG{self.signal} to {self.service}, all seen {end}: {said}", {**facts, **moments(strikes)}
+                nodes, f"SIG{self.signal} to {self.service}, all {state}: {counts}", {**facts, **moments(results)}
             )
 
 
-def moments(strikes: Mapping[str, SignalResult]) -> dict[str, dict[str, float]]:
-    """The moments of *strikes*, given by node, as a fault tells them among its facts: *sent* and *over*, by node."""
+def moments(results: Mapping[str, SignalResult]) -> dict[str, dict[str, float]]:
+    """Convert results by node into the ``sent`` and ``confirmed`` entries of :attr:`Injected.facts`."""
     return {
-        "sent": {node: strike.sent for node, strike in strikes.items()},
-        "over": {node: strike.over for node, strike in strikes.items()},
+        "sent": {node: result.sent for node, result in results.items()},
+        "confirmed": {node: result.over for node, result in results.items()},
     }

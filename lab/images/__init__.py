@@ -1,0 +1,1 @@
+"""Build the lab's Docker images from the files in lab/image."""

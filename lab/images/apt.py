@@ -1,7 +1,6 @@
-"""Where the images get their packages: from where this machine gets its own.
+"""Derive the images' APT sources from the host's APT configuration.
 
-A machine behind a mirror or a proxy can then build the images without being told about it twice, and no
-file of the project names a mirror.
+Hosts behind a mirror or proxy then need no extra settings, and the repository does not name any mirror.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _OPTION_LINE = re.compile(r'(?P<name>[\w:/.\-]+) "(?P<value>.*)";')
 
 @dataclass(frozen=True)
 class Sources:
-    """Everything that apt in an image needs to know."""
+    """The APT repositories and options for an image."""
 
     suite: str
     archive: str
@@ -54,12 +53,12 @@ class Sources:
 
     @property
     def needs_ca_bundle(self) -> bool:
-        """Whether a source or a proxy speaks https, so that the image needs the machine's certificates."""
+        """Whether a repository or proxy uses HTTPS, so that the image needs the host's CA certificates."""
         return any(text.startswith("https:") for text in (self.archive, self.security, *dict(self.options).values()))
 
 
 def suite_of(release: int) -> str:
-    """The suite of Debian *release*; an unknown one is a :class:`Problem`."""
+    """Return the codename of Debian *release*. Raises Problem if it is not supported."""
     try:
         return RELEASES[release]
     except KeyError:
@@ -68,9 +67,9 @@ def suite_of(release: int) -> str:
 
 
 def parse_index_targets(text: str) -> tuple[str, str]:
-    """The archive's and the security archive's address in the output of ``apt-get indextargets``.
+    """Return the main and security archive URLs from the output of ``apt-get indextargets``.
 
-    Only Debian's own repositories count. What is not configured falls back to the public address.
+    Third-party repositories are ignored. The defaults are the public Debian archives.
     """
     archive = security = ""
     for line in text.splitlines():
@@ -85,7 +84,7 @@ def parse_index_targets(text: str) -> tuple[str, str]:
 
 
 def parse_options(text: str) -> tuple[tuple[str, str], ...]:
-    """The ``Acquire`` options in the output of ``apt-config dump`` that decide whether a download succeeds."""
+    """Extract the proxy, TLS and validity options from the output of ``apt-config dump``."""
     found = (_OPTION_LINE.fullmatch(line.strip()) for line in text.splitlines())
     return tuple(
         (match["name"], match["value"])
@@ -95,16 +94,16 @@ def parse_options(text: str) -> tuple[tuple[str, str], ...]:
 
 
 def machine_sources(release: int = DEFAULT_RELEASE) -> Sources:
-    """The sources for Debian *release*, derived from this machine's own configuration of apt."""
+    """Return the sources for Debian *release*, based on the host's APT configuration."""
     suite = suite_of(release)
-    if shutil.which("apt-get") is None:  # another distribution: the public archive is all we know
+    if shutil.which("apt-get") is None:  # the host does not use APT
         return Sources(suite, PUBLIC_ARCHIVE, PUBLIC_SECURITY)
-    archive, security = parse_index_targets(_ask("apt-get", "indextargets", "--format", _INDEX_FORMAT))
-    return Sources(suite, archive, security, parse_options(_ask("apt-config", "dump")))
+    archive, security = parse_index_targets(_run("apt-get", "indextargets", "--format", _INDEX_FORMAT))
+    return Sources(suite, archive, security, parse_options(_run("apt-config", "dump")))
 
 
-def _ask(*argv: str) -> str:
-    done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60)
-    if done.returncode:
-        raise Unavailable(f"`{argv[0]} {argv[1]}` failed on this machine: {done.stderr.strip() or done.returncode}")
-    return done.stdout
+def _run(*argv: str) -> str:
+    result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60)
+    if result.returncode:
+        raise Unavailable(f"`{argv[0]} {argv[1]}` failed on this machine: {result.stderr.strip() or result.returncode}")
+    return result.stdout

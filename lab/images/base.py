@@ -1,4 +1,4 @@
-"""The bare Debian below our images: pulled where a registry answers, else made with debootstrap."""
+"""Create the minimal Debian root image, from a registry if one is reachable and otherwise with debootstrap."""
 
 from __future__ import annotations
 
@@ -19,50 +19,50 @@ from quorate.lab.images.buildlog import BuildLog
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Unavailable
 
-REGISTRY_PATIENCE = 10
-"""Seconds of silence after which a registry counts as absent."""
+REGISTRY_TIMEOUT = 10
+"""Seconds without a response after which the registry counts as unreachable."""
 
 
 def make_base(
     client: docker.DockerClient, sources: apt.Sources, tag: str, labels: dict[str, str], progress: Progress
 ) -> None:
-    """Give the engine an image *tag* with a minimal Debian of ``sources.suite``, labelled with *labels*."""
+    """Create the image *tag* with a minimal Debian ``sources.suite`` and the given *labels*."""
     with progress.step(f"image: Debian {sources.suite}"):
-        progress.detail("asking a registry")
-        if not _pulled(client, sources.suite, tag, labels):
-            _bootstrapped(client, sources, tag, labels, progress)
+        progress.detail("pulling from the registry")
+        if not _try_pull(client, sources.suite, tag, labels):
+            _debootstrap(client, sources, tag, labels, progress)
 
 
-def _pulled(client: docker.DockerClient, suite: str, tag: str, labels: dict[str, str]) -> bool:
-    """Whether a registry gave us Debian's slim image within its patience."""
+def _try_pull(client: docker.DockerClient, suite: str, tag: str, labels: dict[str, str]) -> bool:
+    """Pull Debian's slim image, save it as *tag*, and return whether that succeeded."""
     name = f"debian:{suite}-slim"
-    impatient = docker.DockerClient.from_env(timeout=REGISTRY_PATIENCE, version="auto")
+    pull_client = docker.DockerClient.from_env(timeout=REGISTRY_TIMEOUT, version="auto")
     try:
-        for event in impatient.api.pull("debian", tag=f"{suite}-slim", stream=True, decode=True):
+        for event in pull_client.api.pull("debian", tag=f"{suite}-slim", stream=True, decode=True):
             if "error" in event:
                 return False
-        # A tag alone cannot carry our label, and without it the image could never be pruned.
-        made = impatient.containers.create(name)
+        # Tagging cannot add labels, which pruning relies on, so commit a container instead.
+        container = pull_client.containers.create(name)
         try:
             repository, version = tag.rsplit(":", 1)
             changes = "\n".join(f"LABEL {key}={value}" for key, value in labels.items())
-            made.commit(repository=repository, tag=version, changes=changes)
+            container.commit(repository=repository, tag=version, changes=changes)
         finally:
-            made.remove(force=True)
+            container.remove(force=True)
     except (docker.errors.DockerException, requests.exceptions.RequestException):
         return False
     finally:
-        impatient.close()
+        pull_client.close()
     return True
 
 
-def _bootstrapped(
+def _debootstrap(
     client: docker.DockerClient, sources: apt.Sources, tag: str, labels: dict[str, str], progress: Progress
 ) -> None:
     if shutil.which("debootstrap") is None:
-        raise Unavailable("no registry answers and debootstrap is not installed: run `make engine`, which installs it")
+        raise Unavailable("cannot pull the base image and debootstrap is missing: run `make engine` to install it")
     if os.geteuid() != 0:
-        raise Unavailable("no registry answers, and making the base image with debootstrap needs root")
+        raise Unavailable("cannot pull the base image, and building it with debootstrap requires root")
     work = paths.state() / "build"
     work.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="base-", dir=work) as folder:
@@ -81,7 +81,7 @@ def _bootstrapped(
 
 
 def _environment(sources: apt.Sources) -> dict[str, str]:
-    """This process's environment with apt's proxies, which debootstrap does not read by itself."""
+    """Return the environment with APT's proxy settings added, because debootstrap does not read them."""
     options = dict(sources.options)
     proxies = {f"{scheme}_proxy": options.get(f"Acquire::{scheme}::Proxy", "") for scheme in ("http", "https")}
     return {**os.environ, **{name: value for name, value in proxies.items() if value}}
@@ -96,7 +96,7 @@ def _run_logged(argv: list[str], environment: dict[str, str], log: BuildLog, pro
             log.write(line)
             progress.detail(log.interesting())
     if process.returncode:
-        raise Failed(f"{argv[0]} ended with {process.returncode} while making the base image:\n{log.tail()}")
+        raise Failed(f"building the base image failed: {argv[0]} exited with code {process.returncode}:\n{log.tail()}")
 
 
 def _import(client: docker.DockerClient, root: Path, tag: str, labels: dict[str, str]) -> None:
@@ -104,8 +104,10 @@ def _import(client: docker.DockerClient, root: Path, tag: str, labels: dict[str,
     changes = [f"LABEL {key}={value}" for key, value in labels.items()] + ['CMD ["/bin/bash"]']
     argv = ["tar", "-C", str(root), "--numeric-owner", "--exclude=./var/cache/apt/archives/*.deb", "-c", "."]
     with subprocess.Popen(argv, stdout=subprocess.PIPE) as packing:
-        said = client.api.import_image_from_stream(packing.stdout, repository=repository, tag=version, changes=changes)
-    if packing.returncode or '"error"' in str(said):
-        with contextlib.suppress(docker.errors.APIError):  # half of Debian must not pass for the base image next time
+        output = client.api.import_image_from_stream(
+            packing.stdout, repository=repository, tag=version, changes=changes
+        )
+    if packing.returncode or '"error"' in str(output):
+        with contextlib.suppress(docker.errors.APIError):  # do not let the next run use a partial image
             client.images.remove(tag, force=True)
-        raise Failed(f"the engine did not take the base image: {str(said).strip() or 'tar failed'}")
+        raise Failed(f"Docker could not import the base image: {str(output).strip() or 'tar failed'}")

@@ -1,4 +1,4 @@
-"""The log of a long step: everything goes to a file, the last lines are kept for the error sentence."""
+"""A build log file that keeps its last lines in memory for progress and error messages."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from collections import deque
 from pathlib import Path
 from types import TracebackType
 
-_INTERESTING = re.compile(r"^(Step \d+/\d+|Get:\d+|Unpacking|Setting up|Processing triggers|I: \w+)")
+_PROGRESS_LINE = re.compile(r"^(Step \d+/\d+|Get:\d+|Unpacking|Setting up|Processing triggers|I: \w+)")
 
 
 class BuildLog:
-    """A file that remembers its last *lines* lines. Use it as a context manager."""
+    """A context manager that writes to *path* and keeps the last *lines* lines."""
 
     def __init__(self, path: Path, lines: int = 15) -> None:
         self.path = path
         self._last: deque[str] = deque(maxlen=lines)
         self._partial = ""
-        self._said = ""
+        self._progress = ""
         self._file = path.open("w", encoding="utf-8")
 
     def __enter__(self) -> BuildLog:
@@ -31,23 +31,23 @@ class BuildLog:
     def write(self, text: str) -> None:
         """Append *text*, which may end in the middle of a line."""
         self._file.write(text)
-        *whole, self._partial = (self._partial + text).split("\n")
-        for line in whole:
+        *complete, self._partial = (self._partial + text).split("\n")
+        for line in complete:
             if line.strip():
                 self._last.append(line.rstrip())
-            if _INTERESTING.match(line):
-                self._said = line.strip()[:70]
+            if _PROGRESS_LINE.match(line):
+                self._progress = line.strip()[:70]
 
     @property
     def last(self) -> str:
-        """The last whole line."""
+        """The last complete line."""
         return self._last[-1] if self._last else ""
 
     def interesting(self) -> str:
-        """The last line worth showing while it runs."""
-        return self._said
+        """Return the most recent line that indicates build progress."""
+        return self._progress
 
     def tail(self) -> str:
-        """The last lines, indented, and where the whole log is."""
+        """Return the last lines, indented, followed by the path of the log."""
         self._file.flush()
-        return "\n".join(f"    {line}" for line in self._last) + f"\n  (whole log: {self.path})"
+        return "\n".join(f"    {line}" for line in self._last) + f"\n  (full log: {self.path})"

@@ -1,6 +1,6 @@
-"""The images of a lab: a chain of layers, each tagged with a hash of everything that it is made of.
+"""Build the node image as a chain of layers, each tagged with a hash of its inputs and its parent.
 
-A layer whose tag exists is not built again. What changes often (our own code) is the last one.
+A layer whose tag exists is not rebuilt. The agents change most often, so they are in the last layer.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from quorate.lib.errors import Failed
 
 RELEASE_LABEL = "quorate.release"
 LAYERS = ("base", "stack", "data", "control", "dashboard", "config", "node")
-"""From the first to the last; each is built from ``lab/image/<layer>/Dockerfile`` on top of the one before."""
+"""Layer names in build order. Each is built from ``lab/image/<layer>/Dockerfile`` on top of the previous one."""
 
 NDB_LAYERS = (*LAYERS[:-1], "ndb", LAYERS[-1])
-"""The chain of a lab whose database is MySQL Cluster."""
+"""The layers for a lab with NDB Cluster."""
 
 TITLES = {
     "base": "package sources",
@@ -51,7 +51,7 @@ Files = dict[str, tuple[bytes, int]]
 
 @dataclass(frozen=True)
 class Layer:
-    """One image of the chain: what it is built from, and the tag which that gives it."""
+    """An image in the chain: its tag, its parent's tag, and a function that returns its build context."""
 
     name: str
     tag: str
@@ -60,7 +60,7 @@ class Layer:
 
 
 def plan(release: int, sources: apt.Sources, *, ndb: bool = False) -> tuple[Layer, ...]:
-    """The chain for Debian *release*, with MySQL Cluster if *ndb*: pure but for reading the project's own files."""
+    """Compute the layers for Debian *release*, including NDB Cluster if *ndb*. Reads files but builds nothing."""
     parent = root_tag(release, sources)
     layers = []
     for name in NDB_LAYERS if ndb else LAYERS:
@@ -81,7 +81,7 @@ def plan(release: int, sources: apt.Sources, *, ndb: bool = False) -> tuple[Laye
 
 
 def root_tag(release: int, sources: apt.Sources) -> str:
-    """The tag of the bare Debian below the chain."""
+    """Return the tag of the minimal Debian image that the chain starts from."""
     digest = hashlib.sha256(f"{sources.suite}\0{sources.archive}".encode()).hexdigest()[:12]
     return f"quorate/root-{release}:{digest}"
 
@@ -93,9 +93,9 @@ def ensure(
     *,
     ndb: bool = False,
 ) -> str:
-    """Build what is missing of the chain for Debian *release* (*ndb*: with MySQL Cluster); the tag of the node's image.
+    """Build the missing layers, prune outdated ones, and return the tag of the node image.
 
-    Raises :class:`Failed` with the last lines of the build when a layer cannot be built.
+    Raises Failed with the end of the build log if a layer cannot be built.
     """
     progress = progress or Progress()
     sources = apt.machine_sources(release)
@@ -118,12 +118,12 @@ def ensure(
 
 
 def layer_below_code(release: int, *, ndb: bool = False) -> str:
-    """The tag of the layer that our own code is put on: what a container cannot change while it lives."""
+    """Return the tag of the layer below the agents. If it changes, the containers must be recreated."""
     return plan(release, apt.machine_sources(release), ndb=ndb)[-2].tag
 
 
 def prune(client: docker.DockerClient, release: int | None = None, keep: Iterable[str] = ()) -> int:
-    """Remove our images (of *release*, or of all) but those tagged in *keep* and those in use; how many."""
+    """Remove unused Quorate images of *release* (default: all), except the tags in *keep*. Return their number."""
     kept = set(keep)
     labels = [IMAGE_LABEL] + ([f"{RELEASE_LABEL}={release}"] if release is not None else [])
     removed = 0
@@ -169,27 +169,27 @@ def _build(client: docker.DockerClient, layer: Layer, release: int, progress: Pr
                 if error := event.get("error"):
                     raise Failed(f"building the image layer {layer.name!r} failed: {str(error).strip()}\n{log.tail()}")
                 log.write(str(event.get("stream") or event.get("status") or ""))
-                if said := log.interesting():
-                    progress.detail(said)
+                if output := log.interesting():
+                    progress.detail(output)
         except docker.errors.DockerException as error:
             raise Failed(f"building the image layer {layer.name!r} failed: {error}\n{log.tail()}") from error
 
 
 def _inputs(name: str, sources: apt.Sources) -> Files:
-    """Everything that decides what the layer *name* will hold."""
-    files = _folder(paths.IMAGE / name)
+    """Return the files that determine the contents, and therefore the tag, of layer *name*."""
+    files = _read_tree(paths.IMAGE / name)
     if name == "base":
         files |= _base_files(sources)
     if name == "node":
         for package in ("lib", "agents"):
             files |= {
                 f"source/{package}/{path}": entry
-                for path, entry in _folder(paths.PROJECT / package).items()
+                for path, entry in _read_tree(paths.PROJECT / package).items()
                 if "__pycache__" not in path
             }
         makefile = paths.PROJECT / "Makefile"
         if _can_install():
-            # Only the target that lays out a node: a change elsewhere in the Makefile rebuilds nothing.
+            # Hash only the install rules, so that other Makefile changes do not trigger a rebuild.
             files["source/Makefile"] = (_install_recipe(makefile.read_text()).encode(), 0o644)
     return files
 
@@ -229,7 +229,7 @@ def _can_install() -> bool:
 
 
 def _install_recipe(makefile: str) -> str:
-    """The variables of a Makefile and the rules whose names begin with ``install``."""
+    """Extract the variables and the ``install*`` rules from a Makefile."""
     kept, inside = [], False
     for line in makefile.splitlines():
         if not line.startswith("\t"):
@@ -240,19 +240,19 @@ def _install_recipe(makefile: str) -> str:
 
 
 def installed() -> Files:
-    """What ``make install`` puts on a node, under ``rootfs/``."""
+    """Run ``make install`` into a temporary directory and return the files, prefixed with ``rootfs/``."""
     with tempfile.TemporaryDirectory(prefix="quorate-install-") as folder:
         if _can_install():
             argv = ["make", "-C", str(paths.PROJECT), "--no-print-directory", "install", f"DESTDIR={folder}"]
-            done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=300)
-            if done.returncode:
-                said = (done.stderr or done.stdout).strip()
-                raise Failed(f"`make install` failed, so there are no agents for the image: {said[-600:]}")
-        files = {f"rootfs/{path}": entry for path, entry in _folder(Path(folder)).items()}
+            result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=300)
+            if result.returncode:
+                output = (result.stderr or result.stdout).strip()
+                raise Failed(f"`make install` failed, so there are no agents for the image: {output[-600:]}")
+        files = {f"rootfs/{path}": entry for path, entry in _read_tree(Path(folder)).items()}
     return files or {"rootfs/.keep": (b"", 0o644)}
 
 
-def _folder(folder: Path) -> Files:
+def _read_tree(folder: Path) -> Files:
     found: Files = {}
     for path in sorted(folder.rglob("*")):
         name = path.relative_to(folder).as_posix()

@@ -1,6 +1,6 @@
-"""MySQL Cluster for a lab's nodes: built once, by a container, into an image that holds nothing else.
+"""Compile MySQL NDB Cluster in a container and store the result as a separate image.
 
-It takes some 12 minutes of processor time, so that only a lab with NDB pays for it, and a lab without leaves it alone.
+The build takes about 12 minutes of CPU time, so it runs only for NDB labs, and other labs do not prune the image.
 """
 
 from __future__ import annotations
@@ -21,24 +21,24 @@ from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 
 PREFIX_LABEL = "quorate.prefix"
-"""Label of the images that are made here; it is not that of the chain, whose outdated images every lab removes."""
+"""Label of these images. It differs from the layers' label, so that pruning outdated layers keeps them."""
 PROGRAM = paths.IMAGE / "mysql-cluster" / "build"
 PREFIX = "/opt/mysql-cluster"
-PATIENCE = 3600
-"""Seconds in which a compiler may say nothing, on a machine that has better to do."""
+_BUILD_OUTPUT_TIMEOUT = 3600
+"""Seconds that the build may run without output on a busy host."""
 _TARGET = re.compile(r"\[(\d+)/(\d+)\] ")
 
 
 def tag_of(release: int, root: str) -> str:
-    """The tag of the image for Debian *release*, built with the packages of the image *root*."""
+    """Return the image tag for Debian *release*: a hash of the *root* image's tag and the build script."""
     digest = hashlib.sha256(root.encode() + b"\0" + PROGRAM.read_bytes()).hexdigest()[:12]
     return f"quorate/mysql-cluster-{release}:{digest}"
 
 
 def ensure(client: docker.DockerClient, tag: str, base: str, progress: Progress) -> None:
-    """Build the image *tag* in a container of the image *base*, unless it is there.
+    """Build the image *tag* in a container of the image *base*, unless it exists.
 
-    Raises :class:`Failed` with the last lines of the build when it cannot be built.
+    Raises Failed with the end of the build log on error.
     """
     try:
         client.images.get(tag)
@@ -46,11 +46,11 @@ def ensure(client: docker.DockerClient, tag: str, base: str, progress: Progress)
     except docker.errors.ImageNotFound:
         pass
     with progress.step("image: MySQL Cluster, built from source (10 to 25 minutes, once)"):
-        patient = engine.connect(PATIENCE)
+        build_client = engine.connect(_BUILD_OUTPUT_TIMEOUT)
         try:
-            _build(patient, tag, base, progress)
+            _build(build_client, tag, base, progress)
         finally:
-            patient.close()
+            build_client.close()
 
 
 def _build(client: docker.DockerClient, tag: str, base: str, progress: Progress) -> None:
@@ -60,35 +60,35 @@ def _build(client: docker.DockerClient, tag: str, base: str, progress: Progress)
     )
     with log:
         try:
-            container.put_archive("/", _program())
+            container.put_archive("/", _build_script_archive())
             container.start()
             for chunk in container.logs(stream=True, follow=True):
                 log.write(chunk.decode("utf-8", "replace"))
-                progress.detail(said(log))
+                progress.detail(_progress_text(log))
             code = container.wait()["StatusCode"]
             if code:
                 raise Failed(f"building MySQL Cluster failed (exit status {code}):\n{log.tail()}")
             stream, _ = container.get_archive(PREFIX)
             repository, version = tag.rsplit(":", 1)
-            answer = client.api.import_image_from_stream(
+            response = client.api.import_image_from_stream(
                 stream, repository=repository, tag=version, changes=[f"LABEL {PREFIX_LABEL}=mysql-cluster"]
             )
-            if '"error"' in str(answer):
-                raise Failed(f"the engine did not take the image of MySQL Cluster: {str(answer).strip()}")
+            if '"error"' in str(response):
+                raise Failed(f"Docker could not import the MySQL Cluster image: {str(response).strip()}")
         except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
             raise Failed(f"building MySQL Cluster failed: {error}\n{log.tail()}") from error
         finally:
             container.remove(force=True)
 
 
-def said(log: BuildLog) -> str:
-    """What *log* shows while it grows: how far the compiler is, else the last line worth it."""
-    found = _TARGET.match(log.last)
-    return f"compiling {found[1]} of {found[2]}" if found else log.interesting()
+def _progress_text(log: BuildLog) -> str:
+    """Return the compiler's progress, or else the last progress line of *log*."""
+    match = _TARGET.match(log.last)
+    return f"compiling {match[1]} of {match[2]}" if match else log.interesting()
 
 
 def prune(client: docker.DockerClient) -> None:
-    """Remove every image that was made here and that no other needs."""
+    """Remove all unused NDB Cluster build images."""
     for image in client.images.list(filters={"label": PREFIX_LABEL}):
         try:
             client.images.remove(image.id or "")
@@ -96,7 +96,7 @@ def prune(client: docker.DockerClient) -> None:
             continue  # in use by a container
 
 
-def _program() -> bytes:
+def _build_script_archive() -> bytes:
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as archive:
         entry = tarfile.TarInfo("build")

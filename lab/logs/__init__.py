@@ -1,0 +1,1 @@
+"""Read, parse and collect the logs of lab nodes."""

@@ -1,4 +1,4 @@
-"""What Pacemaker did about a resource, read from its own log on the node: to the millisecond, without disturbing it."""
+"""Derive recovery timings from Pacemaker's log, with millisecond precision and without querying the cluster."""
 
 from __future__ import annotations
 
@@ -13,18 +13,20 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 RECOVERING = ("stop", "demote", "start", "promote")
-"""What a recovery begins with. A notification announces an action and is none."""
+"""Actions that can begin a recovery. Notifications do not count."""
 _UP = ("started", "promoted")
-_TOLD = "asyncmon of "
-"""How Pacemaker logs that it was told of a failure (``crm_resource --fail``): as the result of this operation."""
+_ASYNC_FAILURE = "asyncmon"
+"""The operation under which Pacemaker logs a failure reported with ``crm_resource --fail``."""
 _PRECISION = 0.001
-"""Seconds: the log keeps milliseconds and cuts the rest off."""
+"""The resolution of the log's timestamps in seconds. They are truncated, not rounded."""
 
 
 @dataclass(frozen=True)
 class RecoveryTimes:
-    """Seconds of the wall clock, None for what has not happened: *told* of the failure from outside, the first action
-    *begun*, and *up* again, which is when the last start or promotion ended; *starting* is when the last start began.
+    """The Unix times of a recovery's stages, or None for those not reached.
+
+    *reported* is when the failure was reported to Pacemaker, and *begun* when the first recovery action began.
+    *starting* is when the last start began, and *up* when the last start or promote completed.
     """
 
     reported: float | None = None
@@ -33,58 +35,53 @@ class RecoveryTimes:
     starting: float | None = None
 
 
-def recovery_times(seen: Sequence[Event], resource: str, node: str, since: float) -> RecoveryTimes:
-    """What the events *seen* say about *resource* on *node* from *since* on."""
-    told = begun = up = starting = None
-    for event in seen:
-        if event.node != node or event.wall < since - _PRECISION:
+def recovery_times(log: Sequence[Event], resource: str, node: str, since: float) -> RecoveryTimes:
+    """Return the recovery times of *resource* on *node*, from the events at or after Unix time *since*."""
+    reported = first_action = up = starting = None
+    for event in log:
+        if event.node != node or _resource(event) != resource or event.wall < since - _PRECISION:
             continue
-        if told is None and event.kind == FAILED and _told_of(event) == resource:
-            told = event.wall
-        elif event.kind in RECOVERING and _resource(event.text.removeprefix(f"{event.kind} of ")) == resource:
-            begun = event.wall if begun is None else begun
-            # Whatever was up before is not what comes of this action.
+        if reported is None and _is_reported_failure(event):
+            reported = event.wall
+        elif event.kind in RECOVERING:
+            first_action = event.wall if first_action is None else first_action
+            # A further action means that the recovery was not complete yet.
             up = None
             starting = event.wall if event.kind == "start" else starting
-        elif event.kind in _UP and _resource(event.text) == resource and begun is not None:
+        elif event.kind in _UP and first_action is not None:
             up = event.wall
-    return RecoveryTimes(told, begun, up, starting)
+    return RecoveryTimes(reported, first_action, up, starting)
 
 
-def reported_failures(seen: Sequence[Event]) -> list[Event]:
-    """Every failure that Pacemaker was told of from outside."""
-    return [event for event in seen if _told_of(event)]
+def reported_failures(log: Sequence[Event]) -> list[Event]:
+    """Return the failures that were reported to Pacemaker asynchronously, for example by the sentinel."""
+    return [event for event in log if _is_reported_failure(event)]
 
 
-def other_failures(seen: Sequence[Event], but: Sequence[str] = ()) -> list[Event]:
-    """Every other failure: of operations, except those of the resources *but*, and nodes that were fenced."""
+def other_failures(log: Sequence[Event], ignored: Sequence[str] = ()) -> list[Event]:
+    """Return the fencing events and all other failed operations, except those of the *ignored* resources."""
     return [
         event
-        for event in seen
-        if event.kind == FENCED or (event.kind == FAILED and not _told_of(event) and _subject(event) not in but)
+        for event in log
+        if event.kind == FENCED
+        or (event.kind == FAILED and not _is_reported_failure(event) and _resource(event) not in ignored)
     ]
 
 
-def _told_of(event: Event) -> str:
-    """The resource whose failure *event* tells to Pacemaker; empty for any other event."""
-    return _subject(event) if event.kind == FAILED and event.text.startswith(_TOLD) else ""
+def _is_reported_failure(event: Event) -> bool:
+    return event.kind == FAILED and event.operation == _ASYNC_FAILURE
 
 
-def _subject(event: Event) -> str:
-    """The resource in ``OPERATION of RESOURCE: what was said``."""
-    return _resource(event.text.partition(" of ")[2].partition(": ")[0])
-
-
-def _resource(name: str) -> str:
-    """The resource's id without the number of a clone's instance."""
-    return name.partition(":")[0]
+def _resource(event: Event) -> str:
+    """Return the event's resource id without the clone instance number."""
+    return event.subject.partition(":")[0]
 
 
 def log_position(lab: Lab, node: str) -> Mapping[str, int]:
-    """Where the log of *node* ends now."""
+    """Return the current size of Pacemaker's log on *node*, for :func:`events_since`."""
     return files.sizes(lab, node, (PACEMAKER,))
 
 
-def events_since(lab: Lab, node: str, noted: Mapping[str, int], wall: float) -> list[Event]:
-    """What the log of *node* tells beyond what was *noted*, from *wall* on. Raises :class:`Failed`."""
-    return events.read_events([files.read(lab, node, (PACEMAKER,), noted)], lab.nodes, wall)
+def events_since(lab: Lab, node: str, offsets: Mapping[str, int], since: float) -> list[Event]:
+    """Return the events logged on *node* after *offsets* and Unix time *since*. Raises Failed on a read error."""
+    return events.read_events([files.read(lab, node, (PACEMAKER,), offsets)], lab.nodes, since)

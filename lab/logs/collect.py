@@ -1,4 +1,4 @@
-"""Everything that helps to understand a run, in one folder or tar, and no secret in it."""
+"""Collect logs and cluster state into a directory or tar archive, with secrets redacted."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ COMMANDS = {
     "grastate.txt": "cat /var/lib/mysql/grastate.dat",
     "packages.txt": "dpkg-query -W",
 }
-"""What is asked on each node, and the file that the answer goes to. No configuration of a service: it has passwords."""
+"""Commands to run on each node, by output file. Service configuration is omitted because it contains passwords."""
 
 LOGS = (
     "/var/log/pacemaker",
@@ -45,12 +45,12 @@ LOGS = (
 )
 
 RUN_COMMANDS = ("crm_mon.txt", "corosync-quorumtool.txt", "stonith-history.txt", "processes.txt", "iptables.txt")
-"""Those of :data:`COMMANDS` that are asked at the end of a run."""
+"""The subset of :data:`COMMANDS` that is collected after each chaos run."""
 
 REMOVED = REDACTED.encode()
-_PATIENCE = 20.0
+_COMMAND_TIMEOUT = 20.0
 
-# What Pacemaker and the agents say about each action: what was asked, how it ended, and why.
+# Matches the lines in which Pacemaker and the agents log the start and result of a resource action.
 _ACTION = re.compile(
     r"\S+ +\d+ [\d:.]+ (?:\S+ pacemaker-(?:execd|controld) .*(?:local execution|Result of|executing - |log_finished)"
     r"|[\w-]+\([\w:-]+\)\[\d+\])"
@@ -58,13 +58,14 @@ _ACTION = re.compile(
 
 
 def collect(lab: Lab, target: Path, progress: Progress | None = None) -> Path:
-    """Gather into *target*: a tar if it ends in ``.tar``, ``.tar.gz`` or ``.tgz``, else a new folder.
+    """Collect into *target*: an archive if it ends in ``.tar``, ``.tar.gz`` or ``.tgz``, otherwise a new directory.
 
-    A node that cannot be asked is described instead of asked. Every secret of the lab is cut out.
+    For an unreachable node, the error is saved instead of the output. Raises Problem if *target* exists or cannot be
+    written.
     """
     progress = progress or Progress()
     if target.exists() and (target.is_file() or any(target.iterdir())):
-        raise Problem(f"{target} exists already: choose another place for the collection")
+        raise Problem(f"{target} exists already: choose another output path")
     packed = target.name.endswith((".tar", ".tar.gz", ".tgz"))
     secrets = [secret.encode() for secret in lab.secrets.values()]
     try:
@@ -72,8 +73,8 @@ def collect(lab: Lab, target: Path, progress: Progress | None = None) -> Path:
             root = Path(folder) / f"quorate-{lab.name}"
             for node in lab.nodes:
                 with progress.step(f"collecting from {node}"):
-                    _node(lab, node, root / node)
-            _gateway(lab, root)
+                    _collect_node(lab, node, root / node)
+            _collect_gateway(lab, root)
             clean(root, secrets)
             target.parent.mkdir(parents=True, exist_ok=True)
             if packed:
@@ -82,12 +83,12 @@ def collect(lab: Lab, target: Path, progress: Progress | None = None) -> Path:
             else:
                 shutil.copytree(root, target, dirs_exist_ok=True)
     except OSError as error:
-        raise Problem(f"{target}: the collection cannot be written: {error.strerror or error}") from error
+        raise Problem(f"cannot write {target}: {error.strerror or error}") from error
     return target
 
 
 def mask(content: bytes, secrets: Iterable[bytes] = ()) -> bytes:
-    """*content* without any of *secrets* (of 8 bytes and more), and without what looks like one."""
+    """Redact the given *secrets* (if at least 8 bytes long) and anything that looks like a secret."""
     for secret in secrets:
         if len(secret) >= 8:
             content = content.replace(secret, REMOVED)
@@ -95,8 +96,8 @@ def mask(content: bytes, secrets: Iterable[bytes] = ()) -> bytes:
 
 
 def clean(root: Path, secrets: Iterable[bytes]) -> int:
-    """Cut every secret out of the files below *root*, as :func:`mask` does; in how many files there was one."""
-    found = 0
+    """Apply :func:`mask` to every file below *root* in place, and return the number of files changed."""
+    changed = 0
     known = list(secrets)
     for path in root.rglob("*"):
         if path.is_file() and not path.is_symlink():
@@ -104,19 +105,19 @@ def clean(root: Path, secrets: Iterable[bytes]) -> int:
             content = mask(before, known)
             if content != before:
                 path.write_bytes(content)
-                found += 1
-    return found
+                changed += 1
+    return changed
 
 
-def _node(lab: Lab, node: str, folder: Path) -> None:
+def _collect_node(lab: Lab, node: str, folder: Path) -> None:
     folder.mkdir(parents=True)
     (folder / "boot.log").write_bytes(lab.container(node).logs(timestamps=True))
     for name, command in COMMANDS.items():
-        (folder / name).write_text(_said(lab, node, command), encoding="utf-8")
+        (folder / name).write_text(_command_output(lab, node, command), encoding="utf-8")
     for path in LOGS:
         try:
             stream, _ = lab.container(node).get_archive(path)
-        except Exception as error:  # the engine's many errors: the file is not there, the container is gone
+        except Exception as error:  # Docker raises many types, e.g. for a missing file or container
             (folder / f"{Path(path).name}.missing").write_text(f"{error}\n", encoding="utf-8")
             continue
         for name, content in regular_files(stream):
@@ -133,21 +134,21 @@ def _write_below(folder: Path, name: str, content: bytes) -> None:
         path.write_bytes(content)
 
 
-def _said(lab: Lab, node: str, command: str) -> str:
+def _command_output(lab: Lab, node: str, command: str) -> str:
     try:
-        return lab.exec(node, ["sh", "-c", f"{command} 2>&1"], timeout=_PATIENCE, check=False).out
+        return lab.exec(node, ["sh", "-c", f"{command} 2>&1"], timeout=_COMMAND_TIMEOUT, check=False).out
     except Failed as failure:
         return f"(not available: {failure})\n"
 
 
-def _state(lab: Lab, node: str) -> dict[str, str]:
-    """What all of :data:`RUN_COMMANDS` say, in one go: to begin a command costs more than most of them do."""
+def _node_state(lab: Lab, node: str) -> dict[str, str]:
+    """Return the output of :data:`RUN_COMMANDS` by file name. Uses one exec, which costs more than most commands."""
     mark = "=== quorate: "
     script = "; ".join(f"echo '{mark}{name}'; {COMMANDS[name]} 2>&1" for name in RUN_COMMANDS)
-    said = _said(lab, node, f"{{ {script}; }}")
-    if mark not in said:
-        return {"state.txt": said}
-    parts = (part.partition("\n") for part in said.split(mark) if part)
+    output = _command_output(lab, node, f"{{ {script}; }}")
+    if mark not in output:
+        return {"state.txt": output}
+    parts = (part.partition("\n") for part in output.split(mark) if part)
     return {name: text for name, _, text in parts}
 
 
@@ -155,49 +156,50 @@ def _state(lab: Lab, node: str) -> dict[str, str]:
 
 
 def log_offsets(lab: Lab) -> dict[str, dict[str, int]]:
-    """How long every log of every node is now: by node and path."""
+    """Return the current size in bytes of every log, by node and path."""
     with ThreadPoolExecutor(len(lab.nodes)) as pool:
         return dict(zip(lab.nodes, pool.map(lambda node: files.sizes(lab, node, LOGS), lab.nodes), strict=True))
 
 
-def collect_run(lab: Lab, folder: Path, noted: Mapping[str, Mapping[str, int]], since: float) -> list[str]:
-    """Write into ``logs/NODE`` of *folder* what was logged after *noted* (by :func:`log_offsets`, at *since*).
+def collect_run(lab: Lab, folder: Path, offsets: Mapping[str, Mapping[str, int]], since: float) -> list[str]:
+    """Write the redacted logs of one run to ``logs/NODE`` in *folder*, and return an error for each failed node.
 
-    With it go the state of each node now, and ``actions.log``: Pacemaker's and the agents' lines about each action.
-    Nothing that is empty is written, and no secret. A node that cannot be asked is described; the trouble is returned.
-    Takes a second or two for three nodes.
+    *offsets* is the result of :func:`log_offsets` at Unix time *since*. Each node also gets its current state and
+    ``actions.log``, an extract of the resource actions. Empty files are skipped. Takes 1-2 s for three nodes.
     """
 
-    def one(node: str) -> list[str]:
+    def collect_node(node: str) -> list[str]:
         try:
-            _run_of(lab, node, folder / "logs" / node, noted.get(node, {}), since)
-        except Exception as error:  # the engine's many: whatever it is, the other nodes' logs are worth having
+            _collect_since(lab, node, folder / "logs" / node, offsets.get(node, {}), since)
+        except Exception as error:  # whatever the error, still collect from the other nodes
             return [f"the logs of {node} could not be collected: {str(error)[:300] or type(error).__name__}"]
         return []
 
     with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        return [trouble for troubles in pool.map(one, lab.nodes) for trouble in troubles]
+        return [message for errors in pool.map(collect_node, lab.nodes) for message in errors]
 
 
-def _run_of(lab: Lab, node: str, folder: Path, noted: Mapping[str, int], since: float) -> None:
+def _collect_since(lab: Lab, node: str, folder: Path, offsets: Mapping[str, int], since: float) -> None:
     secrets = [secret.encode() for secret in lab.secrets.values()]
-    texts = {path.removeprefix("/var/log/"): text for path, text in files.read(lab, node, LOGS, noted).items() if text}
+    texts = {
+        path.removeprefix("/var/log/"): text for path, text in files.read(lab, node, LOGS, offsets).items() if text
+    }
     pacemaker = texts.get(PACEMAKER.removeprefix("/var/log/"), "")
     texts["actions.log"] = "".join(f"{line}\n" for line in pacemaker.splitlines() if _ACTION.match(line))
-    texts |= _state(lab, node)
+    texts |= _node_state(lab, node)
     texts["boot.log"] = lab.container(node).logs(timestamps=True, since=int(since)).decode("utf-8", "replace")
     for name, text in texts.items():
         if text:
             _write_below(folder, name, mask(text.encode(), secrets))
 
 
-def _gateway(lab: Lab, root: Path) -> None:
+def _collect_gateway(lab: Lab, root: Path) -> None:
     gateway = lab.client.containers.get(lab.layout.gateway_container)
     (root / "gateway.log").write_bytes(gateway.logs(timestamps=True))
 
 
 def tail(lab: Lab, node: str, service: str, lines: int) -> list[str]:
-    """The last *lines* lines of each log of *service* on *node*; ``boot`` is what its container wrote."""
+    """Return the last *lines* lines of each log of *service* on *node*. ``boot`` selects the console output."""
     if service == "boot":
         return lab.container(node).logs(tail=lines).decode("utf-8", "replace").splitlines()
     known = [path for path in LOGS if Path(path).stem == service]

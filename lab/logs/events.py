@@ -1,7 +1,6 @@
-"""What the cluster did, read from its logs: fencing, membership, elections, starts and stops.
+"""Extract cluster events (fencing, membership, DC elections, resource actions) from Pacemaker and Corosync logs.
 
-Every node logs the same fencing and the same membership: what was one happening becomes one event. The text of a log
-is understood here, without I/O; :func:`cluster_events` only fetches it.
+Events that several nodes log are merged into one. Only :func:`cluster_events` does I/O.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -28,25 +27,31 @@ DC, QUORUM, MAINTENANCE, DAEMON = "dc", "quorum", "maintenance", "daemon"
 PACEMAKER = "/var/log/pacemaker/pacemaker.log"
 COROSYNC = "/var/log/corosync/corosync.log"
 
-ONE_HAPPENING = 5.0
-"""Seconds within which several nodes' accounts of the same are accounts of one happening."""
-_FIRST_BYTES = 1 << 20
+DUPLICATE_WINDOW = 5.0
+"""Seconds within which matching entries from different nodes count as the same event."""
+_INITIAL_TAIL_BYTES = 1 << 20
 _HALF_A_YEAR = 183 * 86400.0
 
 
 @dataclass(frozen=True)
 class Event:
-    """One thing that happened on *node* (or to it; empty: to the cluster), at *wall* seconds of the wall clock."""
+    """An event at Unix time *wall* concerning *node*, or the cluster if *node* is empty.
+
+    *text* is for display. *subject* is the resource, constraint or setting concerned, if any. *operation* is set for
+    failed and degraded results.
+    """
 
     wall: float
     kind: str
     node: str
     text: str
+    subject: str = ""
+    operation: str = ""
 
 
 @dataclass(frozen=True)
 class Line:
-    """One line of a log, at *wall* seconds: who wrote it, and the message."""
+    """A log line: its Unix time, the node and the daemon or subsystem that wrote it, and the message."""
 
     wall: float
     node: str
@@ -62,27 +67,24 @@ _COROSYNC_LINE = re.compile(rf"{_STAMP} \[\d+\] (\S+) corosync \w+\s+\[(\w+)\s*\
 
 
 def read_stamp(stamp: str, near: float) -> float:
-    """Seconds of the wall clock for a time as syslog writes it: without a year, which is that of the time *near*.
-
-    The nodes' clocks are this machine's, and show UTC.
-    """
-    whole, _, fraction = stamp.partition(".")
+    """Convert a syslog timestamp in UTC to Unix time. It has no year, so use the one closest to the time *near*."""
+    seconds, _, fraction = stamp.partition(".")
     year = datetime.fromtimestamp(near, UTC).year
     best = 0.0
     for candidate in (year, year - 1, year + 1):
         try:
-            moment = datetime.strptime(f"{candidate} {whole}", "%Y %b %d %H:%M:%S").replace(tzinfo=UTC).timestamp()
+            timestamp = datetime.strptime(f"{candidate} {seconds}", "%Y %b %d %H:%M:%S").replace(tzinfo=UTC).timestamp()
         except ValueError:
-            continue  # the 29th of February of another year
-        if abs(moment - near) < _HALF_A_YEAR:
-            best = moment
+            continue  # February 29 in a non-leap year
+        if abs(timestamp - near) < _HALF_A_YEAR:
+            best = timestamp
             break
-        best = best or moment
+        best = best or timestamp
     return best + float(f"0.{fraction or 0}")
 
 
 def lines(text: str, pattern: re.Pattern[str], since: float) -> Iterator[Line]:
-    """The lines of a log that match *pattern* and were written at or after *since*; others are no messages."""
+    """Yield the log lines that match *pattern* and were written at or after Unix time *since*."""
     last, wall = "", 0.0
     for raw in text.splitlines():
         match = pattern.match(raw)
@@ -91,40 +93,40 @@ def lines(text: str, pattern: re.Pattern[str], since: float) -> Iterator[Line]:
         stamp, node, source, message = match.groups()
         if stamp != last:
             last, wall = stamp, read_stamp(stamp, since)
-        # The file keeps milliseconds, and the caller's clock has more of them.
+        # Log timestamps are truncated to milliseconds.
         if wall >= since - 0.001:
             yield Line(wall, node, source, message)
 
 
 # -- pacemaker -------------------------------------------------------------------------------------------------------
 
-_BEGUN = re.compile(r"Requesting local execution of (start|stop|promote|demote) operation for (\S+) on (\S+)")
+_REQUESTED = re.compile(r"Requesting local execution of (start|stop|promote|demote) operation for (\S+) on (\S+)")
 _RESULT = re.compile(r"Result of (\S+) operation for (\S+) on (\S+): (.*?)(?: \| .*?(?:\brc=(-?\d+))?)?$")
 _DONE = {"start": "started", "stop": "stopped", "promote": "promoted"}
 _WILL_FENCE = re.compile(r"(?:Cluster|Guest|Remote) node (\S+) will be fenced: (.*)")
 _FENCING = re.compile(r"Requesting peer fencing \((\w+)\) targeting (\S+)|Requesting fencing \((\w+)\) of node (\S+)")
 _FENCED = re.compile(r"Operation '(\w+)' targeting (\S+) (?:by|using) (.+?) for \S+?: (\w.*?) \| id=(\w+)")
-# Every node notes whom it takes for the DC, and notes it again when it comes back; only the new one says this.
+# Only a newly elected DC logs this. Every node logs "Set DC to", and repeats it when it rejoins.
 _ELECTED = "Taking over DC status"
 _DIED = re.compile(r"(pacemaker-\w+)\[\d+\] (terminated.*?|exited with status .*?)(?: \||$)")
 _SETTING = r"maintenance-mode|maintenance|standby|is-managed|target-role"
 _SET = re.compile(rf'\+\+ .*<nvpair id="([^"]+)" name="({_SETTING})" value="([^"]*)"')
 _CHANGED = re.compile(rf"\+  /cib/.*nvpair\[@id='([^']*?-({_SETTING}))'\]:  @value=([^,]*)")
 _UNSET = re.compile(rf"-- /cib/.*nvpair\[@id='([^']*?-({_SETTING}))'\]()$")
-_CONSTRAINED = re.compile(r"aborted by rsc_location\.(\S+) 'create'")
-_FREED = re.compile(r"aborted by deletion of rsc_location\[@id='([^']+)'\]")
+_CONSTRAINT_ADDED = re.compile(r"aborted by rsc_location\.(\S+) 'create'")
+_CONSTRAINT_REMOVED = re.compile(r"aborted by deletion of rsc_location\[@id='([^']+)'\]")
 _PACEMAKERD = (
     ("Starting Pacemaker", "Pacemaker starts"),
-    ("Shutting down Pacemaker", "Pacemaker is shut down"),
-    ("Lost connection to cluster layer", "Pacemaker lost its Corosync"),
+    ("Shutting down Pacemaker", "Pacemaker shuts down"),
+    ("Lost connection to cluster layer", "Pacemaker lost its connection to Corosync"),
 )
 _GOOD_RC = (0, 8)
 
 
-def pacemaker_events(written: Iterable[Line], ids: Mapping[str, str]) -> Iterator[Event]:
-    """What the Pacemaker of one node tells. *ids* are the names of the nodes by their numbers."""
+def pacemaker_events(log: Iterable[Line], ids: Mapping[str, str]) -> Iterator[Event]:
+    """Yield the events in one node's Pacemaker log. *ids* maps Corosync node ids to names."""
     reasons: dict[str, str] = {}
-    for line in written:
+    for line in log:
         if match := _WILL_FENCE.match(line.message):
             reasons[match[1]] = match[2]
         elif line.source == "pacemaker-controld":
@@ -141,38 +143,37 @@ def pacemaker_events(written: Iterable[Line], ids: Mapping[str, str]) -> Iterato
 
 def _controld(line: Line, reasons: Mapping[str, str]) -> Iterator[Event]:
     message = line.message
-    if match := _BEGUN.match(message):
+    if match := _REQUESTED.match(message):
         operation, resource, node = match.groups()
-        yield Event(line.wall, operation, node, f"{operation} of {resource}")
+        yield Event(line.wall, operation, node, f"{operation} of {resource}", resource)
     elif match := _RESULT.match(message):
         yield from _result(line.wall, *match.groups())
     elif match := _FENCING.match(message):
         yield _fencing(line, match, reasons)
     elif message.startswith(_ELECTED):
         yield Event(line.wall, DC, line.node, f"{line.node} is the DC")
-    elif match := _CONSTRAINED.search(message):
-        yield Event(line.wall, MAINTENANCE, "", f"the constraint {match[1]} is set")
-    elif match := _FREED.search(message):
-        yield Event(line.wall, MAINTENANCE, "", f"the constraint {match[1]} is taken back")
+    elif match := _CONSTRAINT_ADDED.search(message):
+        yield Event(line.wall, MAINTENANCE, "", f"the constraint {match[1]} is set", match[1])
+    elif match := _CONSTRAINT_REMOVED.search(message):
+        yield Event(line.wall, MAINTENANCE, "", f"the constraint {match[1]} is removed", match[1])
 
 
-def _result(wall: float, operation: str, resource: str, node: str, said: str, code: str | None) -> Iterator[Event]:
+def _result(wall: float, operation: str, resource: str, node: str, result: str, code: str | None) -> Iterator[Event]:
     rc = int(code) if code else -1
-    if said.startswith("Cancelled") or (operation == "probe" and rc == 7):
+    if result.startswith("Cancelled") or (operation == "probe" and rc == 7):
         return
-    if rc in _GOOD_RC or said == "ok":
+    if rc in _GOOD_RC or result == "ok":
         if operation in _DONE:
-            yield Event(wall, _DONE[operation], node, resource)
-    elif rc in WARNINGS:
-        yield Event(wall, DEGRADED, node, f"{operation} of {resource}: {said}")
+            yield Event(wall, _DONE[operation], node, resource, resource)
     else:
-        yield Event(wall, FAILED, node, f"{operation} of {resource}: {said}")
+        kind = DEGRADED if rc in WARNINGS else FAILED
+        yield Event(wall, kind, node, f"{operation} of {resource}: {result}", resource, operation)
 
 
 def _fencing(line: Line, match: re.Match[str], reasons: Mapping[str, str]) -> Event:
     action, node = match[1] or match[3], match[2] or match[4]
-    why = f": {reasons[node]}" if node in reasons else ""
-    return Event(line.wall, FENCING, node, f"fencing ({action}) of {node} requested{why}")
+    reason = f": {reasons[node]}" if node in reasons else ""
+    return Event(line.wall, FENCING, node, f"fencing ({action}) of {node} requested{reason}")
 
 
 def _fenced(line: Line, reasons: Mapping[str, str]) -> Iterator[Event]:
@@ -183,7 +184,8 @@ def _fenced(line: Line, reasons: Mapping[str, str]) -> Iterator[Event]:
         if result.split(" (")[0] == "OK":
             yield Event(line.wall, FENCED, node, f"{node} was fenced ({action}) by {by}")
         else:
-            yield Event(line.wall, FAILED, node, f"fencing ({action}) of {node} by {by}: {result} [{number}]")
+            text = f"fencing ({action}) of {node} by {by}: {result} [{number}]"
+            yield Event(line.wall, FAILED, node, text, operation=FENCING)
 
 
 def _pacemakerd(line: Line) -> Iterator[Event]:
@@ -192,18 +194,19 @@ def _pacemakerd(line: Line) -> Iterator[Event]:
     elif line.message.startswith("Respawning "):
         yield Event(line.wall, DAEMON, line.node, line.message.split(" after ")[0])
     else:
-        words = (words for beginning, words in _PACEMAKERD if line.message.startswith(beginning))
-        yield from (Event(line.wall, DAEMON, line.node, said) for said in words)
+        for prefix, text in _PACEMAKERD:
+            if line.message.startswith(prefix):
+                yield Event(line.wall, DAEMON, line.node, text)
 
 
-def _setting(wall: float, number: str, setting: str, value: str, ids: Mapping[str, str]) -> Event:
-    """A *setting* with the id *number*, which tells whose it is: the cluster's, a node's, or a resource's."""
-    owner = number.removesuffix(f"-{setting}")
+def _setting(wall: float, nvpair_id: str, setting: str, value: str, ids: Mapping[str, str]) -> Event:
+    """Return the event for a changed *setting*. Its id shows whether it is on the cluster, a node or a resource."""
+    owner = nvpair_id.removesuffix(f"-{setting}")
     match = re.fullmatch(r"(?:nodes|status)-(\d+)", owner)
     node = ids.get(match[1], match[1]) if match else ""
-    whose = node or owner.removesuffix("-meta_attributes")
-    name = setting if whose == "cib-bootstrap-options" else f"{setting} of {whose}"
-    return Event(wall, MAINTENANCE, node, f"{name} is {value or 'taken back'}")
+    target = node or owner.removesuffix("-meta_attributes")
+    name = setting if target == "cib-bootstrap-options" else f"{setting} of {target}"
+    return Event(wall, MAINTENANCE, node, f"{name} is {value or 'removed'}", name)
 
 
 # -- corosync --------------------------------------------------------------------------------------------------------
@@ -214,7 +217,7 @@ _FORMED = re.compile(r"A new membership \((\S+?)\) was formed")
 
 @dataclass(frozen=True)
 class View:
-    """One node's account of a new membership, which is known by its *ring*."""
+    """A new Corosync membership, identified by its *ring* id, as logged by the node *observer*."""
 
     wall: float
     observer: str
@@ -224,40 +227,39 @@ class View:
     left: frozenset[str]
 
 
-def views(written: Iterable[Line], ids: Mapping[str, str]) -> Iterator[View]:
-    """The memberships in the lines of one node's Corosync."""
+def views(log: Iterable[Line], ids: Mapping[str, str]) -> Iterator[View]:
+    """Yield the membership changes in one node's Corosync log."""
     parts: dict[str, frozenset[str]] = {}
-    for line in written:
+    for line in log:
         if match := _SYNC.match(line.message):
             parts[match[1]] = frozenset(ids.get(number, number) for number in match[2].split())
         elif match := _FORMED.match(line.message):
-            nobody: frozenset[str] = frozenset()
-            found = (parts.get(part, nobody) for part in ("members", "joined", "left"))
-            yield View(line.wall, line.node, match[1], *found)
+            empty: frozenset[str] = frozenset()
+            node_sets = (parts.get(part, empty) for part in ("members", "joined", "left"))
+            yield View(line.wall, line.node, match[1], *node_sets)
             parts = {}
 
 
-def quorum_events(written: Iterable[Line]) -> Iterator[Event]:
-    """Quorum lost and found, and Corosync's own beginning and end, in the lines of one node's Corosync."""
-    for line in written:
+def quorum_events(log: Iterable[Line]) -> Iterator[Event]:
+    """Yield the quorum changes and the Corosync starts and stops in one node's Corosync log."""
+    for line in log:
         if "within the non-primary component" in line.message:
             yield Event(line.wall, QUORUM, line.node, f"{line.node} lost quorum")
         elif "within the primary component" in line.message:
             yield Event(line.wall, QUORUM, line.node, f"{line.node} has quorum")
         elif "exiting normally" in line.message:
-            yield Event(line.wall, DAEMON, line.node, "Corosync ends")
+            yield Event(line.wall, DAEMON, line.node, "Corosync stops")
         elif "Corosync Cluster Engine" in line.message and line.message.endswith("starting up"):
             yield Event(line.wall, DAEMON, line.node, "Corosync starts")
 
 
-def membership_events(seen: Sequence[View]) -> Iterator[Event]:
-    """Who left and who joined, from all nodes' accounts.
+def membership_events(memberships: Sequence[View]) -> Iterator[Event]:
+    """Derive join and leave events from the membership changes logged by all nodes.
 
-    Of two parts that find each other the larger one stays and the other joins it. A part that is smaller than what it
-    lost was cut off itself.
+    When partitions merge, the smaller one is reported as joining. When they split, the smaller one is reported as lost.
     """
     rings: dict[str, list[View]] = defaultdict(list)
-    for view in sorted(seen, key=lambda view: view.wall):
+    for view in sorted(memberships, key=lambda view: view.wall):
         rings[view.ring].append(view)
     for group in rings.values():
         stayed = max(len(view.members - view.joined) for view in group)
@@ -276,82 +278,81 @@ def _and(names: frozenset[str]) -> str:
     return " and ".join(sorted(names))
 
 
-# -- all of it -------------------------------------------------------------------------------------------------------
+# -- merging the logs of all nodes ------------------------------------------------------------------------------------
 
 
-def merge(found: Iterable[Event]) -> list[Event]:
-    """The events in their order, each happening once: the first account of it, in the words that say the most."""
-    kept: list[Event] = []
+def merge(events: Iterable[Event]) -> list[Event]:
+    """Sort events by time and drop duplicates, keeping the earliest. For fencing, keep the most detailed text."""
+    merged: list[Event] = []
     last: dict[tuple[str, str, str], int] = {}
     settings: dict[str, str] = {}
-    for event in sorted(found, key=lambda event: event.wall):
+    for event in sorted(events, key=lambda event: event.wall):
         if event.kind == MAINTENANCE:
-            # Every node tells of it, and one that was away tells of it when it comes back.
-            name, _, value = event.text.partition(" is ")
-            if settings.get(name) == value:
+            # Every node logs a configuration change, and an offline node logs it when it rejoins.
+            if settings.get(event.subject) == event.text:
                 continue
-            settings[name] = value
+            settings[event.subject] = event.text
         shared = event.kind in (LOST, JOINED, FENCING, FENCED)
         key = (event.kind, event.node, "" if shared else event.text)
-        at = last.get(key)
-        if at is not None and event.wall - kept[at].wall <= ONE_HAPPENING:
-            first = kept[at]
+        index = last.get(key)
+        if index is not None and event.wall - merged[index].wall <= DUPLICATE_WINDOW:
+            first = merged[index]
             longer = event.text if event.kind == FENCING and len(event.text) > len(first.text) else first.text
-            kept[at] = Event(first.wall, first.kind, first.node, longer)
+            merged[index] = replace(first, text=longer)
             continue
-        # One node's own operations may repeat as fast as they like.
-        if shared or event.kind == DC or "fencing" in event.text:
-            last[key] = len(kept)
-        kept.append(event)
-    return kept
+        # Resource operations are logged by one node only, so a quick repeat is not a duplicate.
+        if shared or event.kind == DC or event.operation == FENCING:
+            last[key] = len(merged)
+        merged.append(event)
+    return merged
 
 
 def read_events(texts: Iterable[Mapping[str, str]], nodes: Sequence[str], since: float) -> list[Event]:
-    """The events since *since* in the logs of several nodes: each a mapping of the logs' paths to their text.
+    """Return the merged events since Unix time *since*.
 
-    *nodes* are the cluster's nodes in the order of their numbers, which begin at 1.
+    *texts* has one mapping of log path to content per node. *nodes* is in Corosync node id order, starting at 1.
     """
     ids = {str(number): name for number, name in enumerate(nodes, 1)}
-    found: list[Event] = []
-    seen: list[View] = []
+    events: list[Event] = []
+    memberships: list[View] = []
     for text in texts:
-        found += pacemaker_events(lines(text.get(PACEMAKER, ""), _PACEMAKER_LINE, since), ids)
-        told = list(lines(text.get(COROSYNC, ""), _COROSYNC_LINE, since))
-        seen += views(told, ids)
-        found += quorum_events(told)
-    return merge([*found, *membership_events(seen)])
+        events += pacemaker_events(lines(text.get(PACEMAKER, ""), _PACEMAKER_LINE, since), ids)
+        corosync_lines = list(lines(text.get(COROSYNC, ""), _COROSYNC_LINE, since))
+        memberships += views(corosync_lines, ids)
+        events += quorum_events(corosync_lines)
+    return merge([*events, *membership_events(memberships)])
 
 
 def cluster_events(lab: Lab, since: float) -> Iterator[Event]:
-    """The events of every node since *since* (wall clock), in their order; also of nodes whose power is off.
+    """Yield the events of all nodes, including powered-off ones, since Unix time *since*, in order.
 
-    A node whose logs cannot be had is left out; raises :class:`Failed` when that is so for all.
+    Nodes whose logs cannot be read are skipped. Raises Failed if none can be read.
     """
     with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        asked = [pool.submit(_recent, lab, node, since) for node in lab.nodes]
-    texts, trouble = [], ""
-    for future in asked:
+        futures = [pool.submit(_recent, lab, node, since) for node in lab.nodes]
+    texts, last_error = [], ""
+    for future in futures:
         try:
             texts.append(future.result())
-        except Exception as error:  # also the engine's many: the other nodes' logs are worth having
-            trouble = str(error)
+        except Exception as error:  # whatever the error, still use the other nodes' logs
+            last_error = str(error)
     if not texts:
-        raise Failed(f"no node's logs can be read: {trouble}")
+        raise Failed(f"no node's logs can be read: {last_error}")
     yield from read_events(texts, lab.nodes, since)
 
 
 def _recent(lab: Lab, node: str, since: float) -> dict[str, str]:
-    """The ends of the logs of *node*, so long that they reach back to *since*."""
-    size = _FIRST_BYTES
+    """Read enough of the end of each log on *node* to reach back to *since*."""
+    size = _INITIAL_TAIL_BYTES
     while True:
         texts = files.read(lab, node, (PACEMAKER, COROSYNC), {PACEMAKER: -size, COROSYNC: -size})
-        if all(len(text.encode()) < size or _reaches(text, since) for text in texts.values()):
+        if all(len(text.encode()) < size or _starts_before(text, since) for text in texts.values()):
             return texts
         size *= 4
 
 
-def _reaches(text: str, since: float) -> bool:
-    """Whether the first line of a log is from before *since*."""
+def _starts_before(text: str, since: float) -> bool:
+    """Return whether the first timestamp in *text* is earlier than *since*."""
     for raw in text.splitlines():
         match = _PACEMAKER_LINE.match(raw) or _COROSYNC_LINE.match(raw)
         if match:

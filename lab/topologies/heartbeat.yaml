@@ -1,15 +1,15 @@
-# The default lab's services, run by the agents of the resource-agents package (provider heartbeat) instead of ours:
+# The default lab's services under the ocf:heartbeat agents of the resource-agents package, for comparison:
 #
-#   quorate chaos run all --seed 1 --report out/ours
+#   quorate chaos run all --seed 1 --report out/quorate
 #   quorate lab down
-#   quorate chaos run all --seed 1 --report out/theirs \
-#       --name rival --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
-#   quorate chaos compare out/ours out/theirs
+#   quorate chaos run all --seed 1 --report out/heartbeat \
+#       --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
+#   quorate chaos compare out/quorate out/heartbeat
 #
-# Nodes, fencing, options, front end and the services' own configuration are those of lab/topology.yaml, so that what
-# differs in a run is the agents. What the agents are asked follows their own documentation and what TripleO deploys:
-# ordered clones for galera and rabbitmq, notifications for rabbitmq, timeouts no shorter than their metadata advises.
-# Better than those where we know better: monitors every 10 s, a failed promotion is recovered instead of blocked.
+# Nodes, fencing, cluster options, HAProxy and the service configuration match polling.yaml, so only the agents differ.
+# Their settings follow their documentation and TripleO: ordered clones for Galera and RabbitMQ, notifications for
+# RabbitMQ, and at least the timeouts that their metadata advises. Two settings are changed in their favor: monitors run
+# every 10 s, and a failed promote is recovered instead of blocked.
 cluster:
   name: quorate
   options:
@@ -32,8 +32,8 @@ services: {}
 
 extra:
   resources: |
-    <!-- The database. The agent wants the nodes' names here, as Pacemaker knows them. Its default program, mysqld_safe,
-         recovers the position of crashed data before each start; with Galera it does not restart the server itself. -->
+    <!-- The galera agent needs Pacemaker node names in the cluster address. Its default binary, mysqld_safe, recovers
+         the position after a crash before each start. With Galera, it does not restart the server by itself. -->
     <clone id="galera-clone">
       <meta_attributes id="galera-clone-meta_attributes">
         <nvpair id="galera-clone-meta_attributes-promotable" name="promotable" value="true"/>
@@ -49,7 +49,7 @@ extra:
           <nvpair id="galera-instance_attributes-pid" name="pid" value="/run/mysqld/mysqld.pid"/>
           <nvpair id="galera-instance_attributes-socket" name="socket" value="/run/mysqld/mysqld.sock"/>
           <nvpair id="galera-instance_attributes-log" name="log" value="/var/log/mysql/error.log"/>
-          <!-- Files: within what a login of user mysql may have. -->
+          <!-- Stay within the open files limit of a login session of the mysql user. -->
           <nvpair id="galera-instance_attributes-additional_parameters" name="additional_parameters" value="--open-files-limit=16384 --table-open-cache-instances=4"/>
         </instance_attributes>
         <operations>
@@ -62,7 +62,7 @@ extra:
         </operations>
       </primitive>
     </clone>
-    <!-- The brokers. The policy is one word list for rabbitmqctl: no blanks and no quotes beyond JSON's own. -->
+    <!-- set_policy is split into rabbitmqctl arguments, so the JSON must not contain spaces or extra quotes. -->
     <clone id="rabbitmq-clone">
       <meta_attributes id="rabbitmq-clone-meta_attributes">
         <nvpair id="rabbitmq-clone-meta_attributes-ordered" name="ordered" value="true"/>
@@ -81,9 +81,9 @@ extra:
         </operations>
       </primitive>
     </clone>
-    <!-- The APIs under uWSGI, without systemd: the agent for any program that stays in the foreground. Its monitor only
-         knows a pid, so it is given the question that tells a serving API from a hung one. While it starts the agent
-         asks once, at once: the question is then repeated until the API is up. -->
+    <!-- The APIs run under uWSGI without systemd, using the "anything" agent. Its monitor checks only the pid, so
+         monitor_hook adds an HTTP request that detects a hung API. The start action calls the hook once, immediately,
+         so curl retries in that case until the API is up. -->
     <clone id="keystone-clone">
       <meta_attributes id="keystone-clone-meta_attributes">
         <nvpair id="keystone-clone-meta_attributes-interleave" name="interleave" value="true"/>
@@ -126,7 +126,7 @@ extra:
         </operations>
       </primitive>
     </clone>
-    <!-- The dashboard: Apache, asked for horizon's login page and not only for its own status page. -->
+    <!-- The monitor requests Horizon's login page instead of Apache's status page. -->
     <clone id="dashboard-clone">
       <meta_attributes id="dashboard-clone-meta_attributes">
         <nvpair id="dashboard-clone-meta_attributes-interleave" name="interleave" value="true"/>
@@ -144,7 +144,7 @@ extra:
         </operations>
       </primitive>
     </clone>
-    <!-- As in lab/topology.yaml. -->
+    <!-- As in polling.yaml. -->
     <clone id="haproxy-clone">
       <meta_attributes id="haproxy-clone-meta_attributes">
         <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
@@ -164,9 +164,9 @@ extra:
         </operations>
       </primitive>
     </clone>
-  # The services wait for a promoted database on their own node, because they cannot boot without one, but are not
-  # stopped with it (symmetrical="false"): they reach another node's through haproxy. An optional order would not hold
-  # them: this agent's promotion comes a transition later than its start.
+  # The APIs cannot start without a database, so they wait for the local promote. They do not stop with it
+  # (symmetrical="false"), because HAProxy fails over to another node. An optional order would have no effect: this
+  # agent promotes one transition after its start.
   constraints: |
     <rsc_order id="galera-then-keystone" first="galera-clone" first-action="promote" then="keystone-clone" then-action="start" kind="Mandatory" symmetrical="false"/>
     <rsc_order id="galera-then-nova-api" first="galera-clone" first-action="promote" then="nova-api-clone" then-action="start" kind="Mandatory" symmetrical="false"/>

@@ -3,10 +3,10 @@
 cluster:
   name: quorate
   options:
-    # How long a starting cluster waits for others before it elects: in a lab all nodes start at once.
+    # How long to wait for peers before electing a DC. In a lab, all nodes start together.
     dc-deadtime: 2s
-    # The nodes share one machine: the load that each of them sees is everybody's, and by default Pacemaker
-    # would start one thing at a time because of it.
+    # All nodes see the load average of the shared host, so with the default threshold Pacemaker
+    # would throttle itself to one action at a time.
     load-threshold: 900%
 
 nodes:
@@ -24,10 +24,10 @@ fencing:
 services:
   ndb-mgmd:
     parameters:
-      # All of the services' tables take 19 MB on each data node. The nodes share one machine's memory and disk.
+      # The OpenStack tables need 19 MB per data node. All nodes share the host's memory and disk.
       data_memory: 128M
       redo_files: "4"
-      # The services and the workloads commit durably (docs/ndb.md), and wait for three of these each time.
+      # The services and workloads use durable commits, each of which waits for three global checkpoints.
       gcp_interval: 50ms
   ndb-data: {}
   ndb-sql:
@@ -36,17 +36,16 @@ services:
         --plugin-dir=/opt/mysql-cluster/plugin --innodb-buffer-pool-size=32M --performance-schema=OFF
         --max-connections=400 --skip-name-resolve
   rabbitmq:
-    # With it the deep check sends a message, as a client does, and need not start RabbitMQ's tools every minute.
+    # Lets the depth-10 monitor send a test message instead of running the RabbitMQ CLI tools every minute.
     parameters: {credentials_file: /etc/quorate/rabbitmq.login}
   keystone: {}
   nova-api: {}
   dashboard: {}
-  # After an outage of all data nodes every second until they are started again counts.
   sentinel:
     parameters: {watch: haproxy=/run/haproxy.pid}
 
-# The services reach the database, keystone and nova-api through a haproxy on the loopback of their own node.
-# It is not one of our agents: raw resources go in as they are.
+# The services reach the database, Keystone and nova-api through HAProxy on their own node's loopback address.
+# It uses an ocf:heartbeat agent and is added to the CIB as raw XML.
 extra:
   resources: |
     <clone id="haproxy-clone">

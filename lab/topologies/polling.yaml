@@ -4,10 +4,10 @@
 cluster:
   name: quorate
   options:
-    # How long a starting cluster waits for others before it elects: in a lab all nodes start at once.
+    # How long to wait for peers before electing a DC. In a lab, all nodes start together.
     dc-deadtime: 2s
-    # The nodes share one machine: the load that each of them sees is everybody's, and by default Pacemaker
-    # would start one thing at a time because of it.
+    # All nodes see the load average of the shared host, so with the default threshold Pacemaker
+    # would throttle itself to one action at a time.
     load-threshold: 900%
 
 nodes:
@@ -25,14 +25,14 @@ fencing:
 services:
   galera: {}
   rabbitmq:
-    # With it the deep check sends a message, as a client does, and need not start RabbitMQ's tools every minute.
+    # Lets the depth-10 monitor send a test message instead of running the RabbitMQ CLI tools every minute.
     parameters: {credentials_file: /etc/quorate/rabbitmq.login}
   keystone: {}
   nova-api: {}
   dashboard: {}
 
-# The services reach the database, keystone and nova-api through a haproxy on the loopback of their own node.
-# It is not one of our agents: raw resources go in as they are.
+# The services reach the database, Keystone and nova-api through HAProxy on their own node's loopback address.
+# It uses an ocf:heartbeat agent and is added to the CIB as raw XML.
 extra:
   resources: |
     <clone id="haproxy-clone">

@@ -1,11 +1,13 @@
-# What is the same on every node of every lab. Nothing secret: that comes when a lab is made.
+# Configuration shared by all nodes of all labs. Secrets are added when a lab is created.
 ARG BASE
 FROM ${BASE}
 COPY files/ /
-# keystone's ini confines itself with AppArmor, which ends uwsgi in a container. Few workers, forked from one that has
-# loaded the service (Debian's load it each for itself): after a total outage all nodes' boot at once on two cores, and
-# the services are whole after 82 s in place of 95 s. One thread in each: with more, nova's eventlet dead-locks, and
-# keystone answers 403 to requests that come while another thread reads its policy first.
+# uWSGI settings:
+# - No AppArmor profile for Keystone: it makes uWSGI exit in a container.
+# - Two workers, forked after the application is loaded (Debian uses lazy-apps). After a total outage all nodes boot
+#   together on two cores, and this cuts the recovery time from 95 s to 82 s.
+# - One thread per worker. With more, Nova's eventlet deadlocks, and Keystone returns 403 while another thread is
+#   loading the policy.
 RUN sed -i -e '/^apparmor-profile/d' -e 's/^plugins = python3,apparmor/plugins = python3/' \
       -e 's/^processes = .*/processes = 2/' -e 's/^threads = .*/threads = 1/' /etc/keystone/keystone-uwsgi.ini \
  && sed -i -e 's/^processes = .*/processes = 2/' /etc/nova/nova-api-uwsgi.ini \

@@ -1,9 +1,9 @@
-# MySQL Cluster, from the image that it was built into (lab/images/mysql_cluster.py), and an empty SQL node: only a lab with NDB has it.
+# NDB labs only: the binaries built by lab/images/mysql_cluster.py, and an initialized SQL node data directory.
 ARG BASE
 FROM ${BASE}
 COPY --from=@PREFIX@ /mysql-cluster /opt/mysql-cluster
-# What would be the same identity on every node (auto.cnf) or key (*.pem) goes; the server makes its own when it starts.
-# Nobody but the machine's own root is root there.
+# Delete the server UUID (auto.cnf) and keys (*.pem), so that each node generates its own at startup. With auth_socket,
+# only the system's root user can log in as root.
 RUN install -d -o mysql -g mysql -m 0750 /var/lib/mysql-files /var/lib/mysql-cluster/mgmd /var/lib/mysql-cluster/data \
       /var/lib/mysql-cluster/sql \
  && printf '%s\n' "INSTALL PLUGIN auth_socket SONAME 'auth_socket.so';" "ALTER USER root@localhost IDENTIFIED WITH auth_socket;" \

@@ -10,6 +10,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from quorate.lab import paths
 from quorate.lab.logs import collect, files
 
 
@@ -55,7 +56,7 @@ def test_run_logs_stay_in_their_directory(lab: MagicMock, tmp_path: Path, monkey
 
 
 def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
-    script = Path(collect.__file__).with_name("setup.sh").read_text()
+    script = (paths.LAB / "setup.sh").read_text()
     script = script.replace("/usr/sbin/policy-rc.d", "policy").replace("/run/quorate-setup.lock", "lock")
     stubs = """
         id() { echo 0; }

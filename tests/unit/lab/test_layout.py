@@ -14,20 +14,20 @@ NODES = (Node("n1", "10.1.2.11"), Node("n2", "10.1.2.12"))
 
 
 def test_everything_is_named_after_the_lab() -> None:
-    made = layout.make_layout("alpha", NODES)
-    assert (made.subnet, made.bridge, made.gateway) == ("10.1.2.0/24", "10.1.2.1", "10.1.2.2")
-    assert made.container("n1") == "alpha-n1"
-    assert made.gateway_container == "alpha-gateway"
-    assert made.hosts == {"n1": "10.1.2.11", "n2": "10.1.2.12", "gateway": "10.1.2.2"}
+    result = layout.make_layout("alpha", NODES)
+    assert (result.subnet, result.bridge, result.gateway) == ("10.1.2.0/24", "10.1.2.1", "10.1.2.2")
+    assert result.container("n1") == "alpha-n1"
+    assert result.gateway_container == "alpha-gateway"
+    assert result.hosts == {"n1": "10.1.2.11", "n2": "10.1.2.12", "gateway": "10.1.2.2"}
 
 
-def test_the_gateway_takes_an_address_that_no_node_has() -> None:
-    made = layout.make_layout("alpha", (Node("n1", "10.1.2.2"), Node("n2", "10.1.2.3")))
-    assert made.gateway == "10.1.2.4"
+def test_gateway_gets_the_first_free_address() -> None:
+    result = layout.make_layout("alpha", (Node("n1", "10.1.2.2"), Node("n2", "10.1.2.3")))
+    assert result.gateway == "10.1.2.4"
 
 
 @pytest.mark.parametrize(
-    ("name", "nodes", "complaint"),
+    ("name", "nodes", "message"),
     [
         ("Alpha", NODES, "lower-case"),
         ("a" * 40, NODES, "lower-case"),
@@ -38,17 +38,17 @@ def test_the_gateway_takes_an_address_that_no_node_has() -> None:
         ("alpha", (Node("gateway", "10.1.2.9"),), "fencing gateway"),
     ],
 )
-def test_what_cannot_be_laid_out_is_one_sentence(name: str, nodes: tuple[Node, ...], complaint: str) -> None:
-    with pytest.raises(Problem, match=complaint):
+def test_invalid_layout_is_rejected(name: str, nodes: tuple[Node, ...], message: str) -> None:
+    with pytest.raises(Problem, match=message):
         layout.make_layout(name, nodes)
 
 
-def test_an_unknown_node_is_named_with_the_known_ones() -> None:
+def test_unknown_node_error_lists_the_valid_nodes() -> None:
     with pytest.raises(Problem, match=r"no node 'n9'.*n1, n2"):
         layout.make_layout("alpha", NODES).address("n9")
 
 
-def test_readdressing_moves_whole_addresses_only() -> None:
+def test_readdressing_ignores_partial_matches() -> None:
     text = "n1: 10.1.2.11\nn2: 10.1.2.12\nother: 10.1.2.112 110.1.2.11 10.1.2.11.5\n"
     assert layout.readdress(text, NODES, "192.168.9.0/24") == (
         "n1: 192.168.9.11\nn2: 192.168.9.12\nother: 10.1.2.112 110.1.2.11 10.1.2.11.5\n"
@@ -56,12 +56,12 @@ def test_readdressing_moves_whole_addresses_only() -> None:
 
 
 @pytest.mark.parametrize("subnet", ["192.168.9.0/25", "192.168.9.7/24", "nonsense", "300.1.1.0/24"])
-def test_a_bad_subnet_is_one_sentence(subnet: str) -> None:
+def test_invalid_subnet_is_rejected(subnet: str) -> None:
     with pytest.raises(Problem, match="--subnet"):
         layout.readdress("", NODES, subnet)
 
 
-def test_the_default_topology_moves_with_its_parameters(tmp_path: Path) -> None:
+def test_readdressing_also_changes_parameters(tmp_path: Path) -> None:
     moved = layout.read_topology(paths.DEFAULT_TOPOLOGY, "192.168.9.0/24")
     assert [node.address for node in moved.nodes] == ["192.168.9.11", "192.168.9.12", "192.168.9.13"]
     peers = [value for service in moved.services for name, value in service.parameters if name == "peers"]

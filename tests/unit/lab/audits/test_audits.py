@@ -1,4 +1,4 @@
-"""What the audits make of what a node prints. The texts are the lab's own, shortened."""
+"""The audits, evaluated on shortened output recorded from a real lab."""
 
 from __future__ import annotations
 
@@ -24,85 +24,85 @@ SERVICES = frozenset({"galera", "rabbitmq", "keystone", "nova-api", "dashboard"}
 MACHINES = {name: Machine(name, "running", address) for name, address in ADDRESSES.items()}
 
 
-def evidence(question: Question, *answers: Answer, **more: Any) -> Evidence:
-    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {question.name: answers}, **more)
+def evidence(query: Question, *responses: Answer, **more: Any) -> Evidence:
+    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {query.name: responses}, **more)
 
 
-def everywhere(question: Question, text: str) -> Evidence:
-    return evidence(question, *(Answer(node, out=text) for node in NODES))
+def everywhere(query: Question, text: str) -> Evidence:
+    return evidence(query, *(Answer(node, out=text) for node in NODES))
 
 
-# -- answers and opinions --------------------------------------------------------------------------------------------
+# -- responses and assessments ----------------------------------------------------------------------------------------
 
 
-def test_what_is_wrong_counts_before_what_was_not_seen() -> None:
+def test_problems_take_precedence_over_unknowns() -> None:
     assert Opinion("fine").value == "valid"
     assert Opinion("fine", unseen=("n1: off",)).value == "unknown"
     both = Opinion("fine", ("broken", "broken"), ("n1: off",))
     assert (both.value, both.seen) == ("invalid", "broken; n1: off")
 
 
-def test_a_command_that_failed_is_quoted_by_its_error_and_not_by_its_usage() -> None:
-    said = "Error: this command requires the 'rabbit' app to be running\n\nUsage\nrabbitmqctl [--node <node>]\n"
-    assert Answer("n1", 64, err=said).complaint.startswith("Error: this command requires")
+def test_error_summary_prefers_the_error_line_to_the_usage_text() -> None:
+    output = "Error: this command requires the 'rabbit' app to be running\n\nUsage\nrabbitmqctl [--node <node>]\n"
+    assert Answer("n1", 64, err=output).complaint.startswith("Error: this command requires")
     assert Answer("n1", NO_ANSWER, err="not done within 18 s").complaint == "not done within 18 s"
-    assert Answer("n1", 1).complaint == "(silent) (exit code 1)"
+    assert Answer("n1", 1).complaint == "(no output) (exit code 1)"
 
 
-def test_an_audit_that_crashes_has_seen_nothing() -> None:
+def test_crashing_audit_is_unknown() -> None:
     def crash(_: Evidence) -> Opinion:
         raise ZeroDivisionError("by zero")
 
-    found = runner._judge(Audit("broken", crash), Evidence(NODES))
+    found = runner._evaluate(Audit("broken", crash), Evidence(NODES))
     assert (found.value, found.detail) == ("unknown", "the audit crashed: ZeroDivisionError: by zero")
 
 
-@pytest.mark.parametrize(("patience", "looks"), [(10.0, 2), (0.0, 1)])
-def test_what_may_be_passing_is_looked_at_twice_however_long_a_look_takes(
-    monkeypatch: pytest.MonkeyPatch, patience: float, looks: int
+@pytest.mark.parametrize(("timeout", "rounds"), [(10.0, 2), (0.0, 1)])
+def test_audit_is_retried_once_even_if_a_round_exceeds_the_timeout(
+    monkeypatch: pytest.MonkeyPatch, timeout: float, rounds: int
 ) -> None:
-    now, seen = [0.0], []
+    now, calls = [0.0], []
 
     def gather(*_: object) -> Evidence:
         now[0] += 20
         return Evidence(NODES)
 
     def changing(_: Evidence) -> Opinion:
-        seen.append(now[0])
-        return Opinion("at rest", unseen=("it is being changed",) if len(seen) == 1 else ())
+        calls.append(now[0])
+        return Opinion("at rest", unseen=("it is being changed",) if len(calls) == 1 else ())
 
     monkeypatch.setattr(runner, "gather", gather)
     monkeypatch.setattr(runner.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(runner.time, "sleep", lambda _: None)
-    (finding,) = runner._findings(object.__new__(Lab), [Audit("changes", changing)], frozenset(), patience)
-    assert len(seen) == looks
-    assert finding.value == ("valid" if looks == 2 else "unknown")
+    (finding,) = runner._findings(object.__new__(Lab), [Audit("changes", changing)], frozenset(), timeout)
+    assert len(calls) == rounds
+    assert finding.value == ("valid" if rounds == 2 else "unknown")
 
 
-@pytest.mark.parametrize("one", runner.AUDITS, ids=lambda one: one.name)
-def test_no_audit_is_valid_without_an_answer(one: Audit) -> None:
-    silent = {
-        question.name: tuple(Answer(node, trouble="cannot be asked, it is exited") for node in NODES)
-        for question in one.questions
+@pytest.mark.parametrize("one", runner.AUDITS, ids=lambda audit: audit.name)
+def test_no_audit_is_valid_without_responses(audit: Audit) -> None:
+    unreachable = {
+        query.name: tuple(Answer(node, trouble="unreachable, the container is exited") for node in NODES)
+        for query in audit.questions
     }
     off = {name: Machine(name, "exited", "") for name in ADDRESSES}
-    assert one.judge(Evidence(NODES, SERVICES, ADDRESSES, off, silent)).value != "valid"
+    assert audit.judge(Evidence(NODES, SERVICES, ADDRESSES, off, unreachable)).value != "valid"
 
 
-def test_an_engine_that_is_gone_leaves_everything_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_all_audits_are_unknown_without_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/nobody.sock")
     client = docker.DockerClient(f"unix://{tmp_path}/nobody.sock", version="1.41")
     lab = Lab("gone", read_topology(paths.DEFAULT_TOPOLOGY), client)
     found = list(runner.audit(lab, cib()))
-    assert [one.name for one in found] == [*(one.name for one in runner.AUDITS), "configuration"]
-    assert {one.value for one in found} == {"unknown"}
+    assert [audit.name for audit in found] == [*(audit.name for audit in runner.AUDITS), "configuration"]
+    assert {audit.value for audit in found} == {"unknown"}
 
 
-def test_the_names_are_unique() -> None:
-    assert len({one.name for one in runner.AUDITS}) == len(runner.AUDITS)
+def test_audit_names_are_unique() -> None:
+    assert len({audit.name for audit in runner.AUDITS}) == len(runner.AUDITS)
 
 
-# -- what Pacemaker shows --------------------------------------------------------------------------------------------
+# -- Pacemaker --------------------------------------------------------------------------------------------------------
 
 NODE = (
     '<node name="{}" id="{}" online="true" standby="{}" standby_onfail="false" maintenance="false" pending="false"'
@@ -181,22 +181,22 @@ def cib(meta: str = "", constraints: str = "") -> str:
     return CIB.format(meta=meta, constraints=constraints)
 
 
-def look(mon: str = "", config: str = "") -> Evidence:
+def cluster_evidence(mon: str = "", config: str = "") -> Evidence:
     found = everywhere(cluster.CRM_MON, mon or crm_mon())
-    answers = tuple(Answer(node, out=config or cib()) for node in NODES)
-    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {**found.answers, cluster.CIB.name: answers})
+    responses = tuple(Answer(node, out=config or cib()) for node in NODES)
+    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {**found.answers, cluster.CIB.name: responses})
 
 
 def test_a_healthy_cluster_is_valid() -> None:
-    for judge in (cluster.membership, cluster.resources, cluster.maintenance, cluster.constraints, cluster.copies):
-        assert judge(look()).value == "valid", judge.__name__
-    past = cluster.failures(look())
+    for evaluate in (cluster.membership, cluster.resources, cluster.maintenance, cluster.constraints, cluster.copies):
+        assert evaluate(cluster_evidence()).value == "valid", evaluate.__name__
+    past = cluster.failures(cluster_evidence())
     assert past.value == "valid"
     assert "galera_monitor_10000 on n2: not running" in past.seen
 
 
 @pytest.mark.parametrize(
-    ("mon", "config", "phrase"),
+    ("mon", "config", "message"),
     [
         (crm_mon(roles=("Started", "Started", "")), cib(), "galera-clone is not Started on n3"),
         (crm_mon(roles=("Started", "Started", "Stopping")), cib(), "galera-clone is not Started on n3"),
@@ -218,90 +218,93 @@ def test_a_healthy_cluster_is_valid() -> None:
         ),
     ],
 )
-def test_what_is_not_where_it_should_be_is_found(mon: str, config: str, phrase: str) -> None:
-    opinion = cluster.resources(look(mon, config))
-    assert opinion.value == "invalid"
-    assert phrase in opinion.seen
+def test_misplaced_resources_are_invalid(mon: str, config: str, message: str) -> None:
+    assessment = cluster.resources(cluster_evidence(mon, config))
+    assert assessment.value == "invalid"
+    assert message in assessment.seen
 
 
-def test_a_promotable_clone_of_another_provider_is_valid_when_all_are_promoted() -> None:
+def test_heartbeat_galera_is_valid_when_all_instances_are_promoted() -> None:
     mon = crm_mon("ocf:heartbeat:galera", ("Promoted", "Promoted", "Promoted"))
-    assert cluster.resources(look(mon, cib(PROMOTABLE.format(3)))).value == "valid"
+    assert cluster.resources(cluster_evidence(mon, cib(PROMOTABLE.format(3)))).value == "valid"
 
 
-def test_what_is_shown_active_without_power_is_found() -> None:
+def test_instance_on_a_powered_off_node_is_reported() -> None:
     found = cluster.misplaced(parse_crm_mon(crm_mon()), {"galera-clone": 0}, NODES, ("n1", "n2"))
-    assert found == ["galera is shown active on n3, whose power is off"]
+    assert found == ["galera is shown active on n3, which is powered off"]
 
 
-def test_two_designated_controllers_are_two_clusters() -> None:
-    answers = (Answer("n1", out=crm_mon(dc="n1")), Answer("n2", out=crm_mon()), Answer("n3", out=crm_mon()))
-    opinion = cluster.membership(evidence(cluster.CRM_MON, *answers))
-    assert (opinion.value, opinion.seen) == ("invalid", "more than one DC: n1, n2")
+def test_two_dcs_are_invalid() -> None:
+    responses = (Answer("n1", out=crm_mon(dc="n1")), Answer("n2", out=crm_mon()), Answer("n3", out=crm_mon()))
+    assessment = cluster.membership(evidence(cluster.CRM_MON, *responses))
+    assert (assessment.value, assessment.seen) == ("invalid", "more than one DC: n1, n2")
 
 
-def test_a_node_without_power_leaves_the_rest_visible() -> None:
-    answers = (Answer("n1", trouble="cannot be asked, it is exited"), Answer("n2", out=crm_mon()))
-    opinion = cluster.membership(evidence(cluster.CRM_MON, *answers))
-    assert (opinion.value, opinion.seen) == ("unknown", "n1: cannot be asked, it is exited")
-    assert cluster.maintenance(evidence(cluster.CRM_MON, *answers)).value == "valid"
+def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
+    responses = (Answer("n1", trouble="unreachable, the container is exited"), Answer("n2", out=crm_mon()))
+    assessment = cluster.membership(evidence(cluster.CRM_MON, *responses))
+    assert (assessment.value, assessment.seen) == ("unknown", "n1: unreachable, the container is exited")
+    assert cluster.maintenance(evidence(cluster.CRM_MON, *responses)).value == "valid"
 
 
 @pytest.mark.parametrize(
-    ("history", "phrase"),
+    ("history", "message"),
     [
         (HISTORY.format(5, 4), ""),
-        (HISTORY.format(5, 5), "dashboard has failed 5 times on n3: it may not run there any more"),
-        (HISTORY.format(5, "INFINITY"), "dashboard has failed INFINITY times on n3: it may not run there any more"),
-        (HISTORY.format(5, 1000000), "dashboard has failed INFINITY times on n3: it may not run there any more"),
+        (HISTORY.format(5, 5), "dashboard has failed 5 times on n3: migration-threshold reached"),
+        (HISTORY.format(5, "INFINITY"), "dashboard has failed INFINITY times on n3: migration-threshold reached"),
+        (HISTORY.format(5, 1000000), "dashboard has failed INFINITY times on n3: migration-threshold reached"),
     ],
 )
-def test_only_a_failure_that_still_counts_is_lingering(history: str, phrase: str) -> None:
-    opinion = cluster.failures(look(crm_mon(history=history)))
-    assert opinion.value == ("invalid" if phrase else "valid")
-    assert phrase in opinion.seen
+def test_failures_are_invalid_only_at_migration_threshold(history: str, message: str) -> None:
+    assessment = cluster.failures(cluster_evidence(crm_mon(history=history)))
+    assert assessment.value == ("invalid" if message else "valid")
+    assert message in assessment.seen
 
 
-def test_fencing_that_is_not_done_is_lingering() -> None:
+def test_pending_fencing_is_invalid() -> None:
     event = '<fence_event action="reboot" target="n3" client="pacemaker-controld.46" origin="n2" status="{}"/>'
-    assert cluster.failures(look(crm_mon(fencing=event.format("success")))).value == "valid"
-    assert cluster.failures(look(crm_mon(fencing=event.format("pending")))).seen == "fencing (reboot) of n3 is not done"
+    assert cluster.failures(cluster_evidence(crm_mon(fencing=event.format("success")))).value == "valid"
+    assert (
+        cluster.failures(cluster_evidence(crm_mon(fencing=event.format("pending")))).seen
+        == "fencing (reboot) of n3 is pending"
+    )
 
 
 @pytest.mark.parametrize(
-    ("mon", "phrase"),
+    ("mon", "message"),
     [
         (crm_mon(maintenance="true"), "the cluster has maintenance-mode set"),
         (crm_mon(standby="true"), "n1 is in standby"),
         (crm_mon(managed="false"), "galera is not managed"),
-        (crm_mon(target=' target_role="Stopped"'), "galera is told to be Stopped"),
+        (crm_mon(target=' target_role="Stopped"'), "galera has target-role=Stopped"),
     ],
 )
-def test_what_nobody_takes_care_of_is_found(mon: str, phrase: str) -> None:
-    opinion = cluster.maintenance(look(mon))
-    assert opinion.value == "invalid"
-    assert phrase in opinion.seen
+def test_unmanaged_or_disabled_resources_are_invalid(mon: str, message: str) -> None:
+    assessment = cluster.maintenance(cluster_evidence(mon))
+    assert assessment.value == "invalid"
+    assert message in assessment.seen
 
 
 BAN = '<rsc_location id="cli-ban-power-on-n3" rsc="power" role="Started" node="n3" score="-INFINITY"/>'
 
 
-def test_the_constraint_of_a_ban_is_found_and_an_order_is_not() -> None:
+def test_only_move_and_ban_constraints_count_as_leftovers() -> None:
     order = '<rsc_order id="haproxy-then-keystone" first="haproxy-clone" then="keystone-clone" kind="Optional"/>'
     assert cluster.moved(cib(constraints=order)) == []
     assert cluster.moved(cib(constraints=order + BAN)) == ["cli-ban-power-on-n3"]
 
 
-def test_changes_of_the_configuration_are_named() -> None:
+def test_configuration_changes_are_listed() -> None:
     assert cluster.changes(cib(), cib()) == []
-    assert cluster.changes(cib(), cib(constraints=BAN)) == ["rsc_location cli-ban-power-on-n3 is new"]
-    assert cluster.changes(cib(constraints=BAN), cib()) == ["rsc_location cli-ban-power-on-n3 is gone"]
+    assert cluster.changes(cib(), cib(constraints=BAN)) == ["rsc_location cli-ban-power-on-n3 was added"]
+    assert cluster.changes(cib(constraints=BAN), cib()) == ["rsc_location cli-ban-power-on-n3 was removed"]
     fencing_off = cib().replace('"stonith-enabled" value="true"', '"stonith-enabled" value="false"')
     (change,) = cluster.changes(cib(), fencing_off)
     assert change.startswith("nvpair cib-bootstrap-options-stonith-enabled was")
 
 
-def test_what_a_cleanup_leaves_is_no_change() -> None:
+def test_side_effects_of_a_cleanup_are_not_configuration_changes() -> None:
     left = '<nodes><node id="1" uname="n1"><instance_attributes id="nodes-1"/></node><node id="2"'
     stamp = '<nvpair id="cib-bootstrap-options-last-lrm-refresh" name="last-lrm-refresh" value="1795363407"/>'
     after = cib().replace('<nodes><node id="1" uname="n1"/><node id="2"', left)
@@ -310,67 +313,70 @@ def test_what_a_cleanup_leaves_is_no_change() -> None:
 
 
 def copies(*texts: str, earlier: Evidence | None = None) -> Evidence:
-    answers = (Answer(node, out=text) for node, text in zip(NODES, texts, strict=True))
-    return evidence(cluster.CIB, *answers, earlier=earlier)
+    responses = (Answer(node, out=text) for node, text in zip(NODES, texts, strict=True))
+    return evidence(cluster.CIB, *responses, earlier=earlier)
 
 
 def version(epoch: int, updates: int) -> str:
     return cib().replace('epoch="7" num_updates="75"', f'epoch="{epoch}" num_updates="{updates}"')
 
 
-def test_a_copy_that_stays_behind_is_found() -> None:
+def test_persistently_outdated_cib_is_invalid() -> None:
     first = copies(version(7, 75), version(7, 75), version(6, 90))
     assert cluster.copies(first).value == "unknown"
     again = cluster.copies(copies(version(7, 80), version(7, 80), version(6, 90), earlier=first))
     assert again.value == "invalid"
-    assert again.seen == "the copies differ for long: n1 has 0.7.80, n2 has 0.7.80, n3 has 0.6.90"
+    assert again.seen == "CIB versions did not converge: n1 has 0.7.80, n2 has 0.7.80, n3 has 0.6.90"
 
 
-def test_a_dc_whose_updates_are_fewer_is_only_mentioned() -> None:
-    """Seen after three partitions met: n1 was elected, and n2 and n3 refuse its copy until the next change."""
+def test_lower_num_updates_on_the_dc_is_valid() -> None:
+    """Observed after three partitions merged: n1 became DC, and n2 and n3 rejected its CIB until the next change."""
     first = copies(version(7, 20), version(7, 75), version(7, 75))
     assert cluster.copies(first).value == "unknown"
     again = cluster.copies(copies(version(7, 22), version(7, 75), version(7, 75), earlier=first))
     assert again.value == "valid"
     assert again.seen == (
-        "the same configuration on 3 nodes, whose num_updates stay apart (n1 has 0.7.22, n2 has 0.7.75, n3 has 0.7.75)"
+        "the same configuration on 3 nodes, but num_updates differs (n1 has 0.7.22, n2 has 0.7.75, n3 has 0.7.75)"
     )
 
 
-def test_another_configuration_is_found_however_the_updates_are() -> None:
+def test_different_configuration_is_invalid_regardless_of_num_updates() -> None:
     first = copies(version(7, 20), version(7, 75), version(7, 75))
     other = version(7, 80).replace('value="true"', 'value="false"')
     for earlier in (None, first):
-        opinion = cluster.copies(copies(version(7, 80), version(7, 85), other.replace("80", "90"), earlier=earlier))
-        assert opinion.value == "invalid"
-        assert opinion.seen == "the copies differ, though n1 has 0.7.80, n2 has 0.7.85, n3 has 0.7.90"
+        assessment = cluster.copies(copies(version(7, 80), version(7, 85), other.replace("80", "90"), earlier=earlier))
+        assert assessment.value == "invalid"
+        assert (
+            assessment.seen
+            == "CIB configurations differ at the same epoch: n1 has 0.7.80, n2 has 0.7.85, n3 has 0.7.90"
+        )
 
 
-def test_a_copy_from_before_an_administrator_raised_the_epoch_is_found() -> None:
+def test_outdated_admin_epoch_is_invalid() -> None:
     new, old = version(7, 75).replace('admin_epoch="0"', 'admin_epoch="1"'), version(9, 75)
     first = copies(new, new, old)
     assert cluster.copies(copies(new, new, old, earlier=first)).value == "invalid"
 
 
-def test_a_cib_that_is_being_changed_is_valid_once_all_have_moved_on() -> None:
+def test_changing_cib_is_valid_if_every_node_catches_up() -> None:
     first = copies(version(7, 75), version(7, 75), version(7, 70))
     assert cluster.copies(copies(version(8, 1), version(8, 2), version(7, 76), earlier=first)).value == "valid"
 
 
-def test_copies_of_one_version_that_differ_are_found() -> None:
-    opinion = cluster.copies(copies(cib(), cib(), cib(constraints=BAN)))
-    assert opinion.value == "invalid"
-    assert opinion.seen.startswith("the copies differ, though n1 has 0.7.75")
+def test_different_cibs_with_the_same_version_are_invalid() -> None:
+    assessment = cluster.copies(copies(cib(), cib(), cib(constraints=BAN)))
+    assert assessment.value == "invalid"
+    assert assessment.seen.startswith("CIB configurations differ at the same epoch: n1 has 0.7.75")
 
 
-def test_the_complaint_of_crm_verify_is_its_first_error() -> None:
-    said = (
+def test_first_crm_verify_error_is_reported() -> None:
+    output = (
         "(is_op_dup) \terror: Operation power-monitor-b is duplicate of power-monitor-60s\n"
         "crm_verify: Errors found during check: config not valid\n"
     )
-    opinion = cluster.valid(evidence(cluster.VERIFY, Answer("n1", 78, err=said)))
-    assert opinion.value == "invalid"
-    assert "power-monitor-b is duplicate of power-monitor-60s" in opinion.seen
+    assessment = cluster.valid(evidence(cluster.VERIFY, Answer("n1", 78, err=output)))
+    assert assessment.value == "invalid"
+    assert "power-monitor-b is duplicate of power-monitor-60s" in assessment.seen
 
 
 # -- RabbitMQ --------------------------------------------------------------------------------------------------------
@@ -392,10 +398,10 @@ ALARM = {"node": "rabbit@n3", "resource": "memory", "type": "resource_limit"}
 
 
 @pytest.mark.parametrize(
-    ("change", "phrase"),
+    ("change", "message"),
     [
         ({}, ""),
-        ({"running_nodes": ["rabbit@n1", "rabbit@n2"]}, "running are only n1, n2"),
+        ({"running_nodes": ["rabbit@n1", "rabbit@n2"]}, "the running nodes are n1, n2"),
         ({"disk_nodes": ["rabbit@n1"]}, "the members are n1"),
         ({"disk_nodes": ["rabbit@n1", "rabbit@n2", "rabbit@n3", "rabbit@old"]}, "the members are n1, n2, n3, old"),
         ({"partitions": {"rabbit@n1": ["rabbit@n2"]}}, 'partitions: {"rabbit@n1": ["rabbit@n2"]}'),
@@ -403,47 +409,45 @@ ALARM = {"node": "rabbit@n3", "resource": "memory", "type": "resource_limit"}
         ({"maintenance_status": {"rabbit@n2": "marked for maintenance"}}, "rabbit@n2 is marked for maintenance"),
     ],
 )
-def test_a_divided_rabbitmq_is_found(change: dict[str, Any], phrase: str) -> None:
-    opinion = rabbitmq.cluster(everywhere(rabbitmq.STATUS, json.dumps({**STATUS, **change})))
-    assert opinion.value == ("invalid" if phrase else "valid")
-    assert phrase in opinion.seen
+def test_rabbitmq_cluster_problems_are_reported(change: dict[str, Any], message: str) -> None:
+    assessment = rabbitmq.cluster(everywhere(rabbitmq.STATUS, json.dumps({**STATUS, **change})))
+    assert assessment.value == ("invalid" if message else "valid")
+    assert message in assessment.seen
 
 
-def test_one_node_that_sees_itself_alone_is_enough() -> None:
+def test_one_unclustered_broker_is_reported() -> None:
     alone = {**STATUS, "disk_nodes": ["rabbit@n2"], "running_nodes": ["rabbit@n2"]}
-    answers = (Answer("n1", out=json.dumps(STATUS)), Answer("n2", out=json.dumps(alone)))
-    assert rabbitmq.cluster(evidence(rabbitmq.STATUS, *answers)).seen.startswith("n2 sees: the members are n2")
+    responses = (Answer("n1", out=json.dumps(STATUS)), Answer("n2", out=json.dumps(alone)))
+    assert rabbitmq.cluster(evidence(rabbitmq.STATUS, *responses)).seen.startswith("n2 sees: the members are n2")
 
 
-def test_a_broker_that_does_not_run_is_found() -> None:
-    said = "Error: this command requires the 'rabbit' app to be running on the target node.\n"
-    opinion = rabbitmq.cluster(evidence(rabbitmq.STATUS, Answer("n3", 64, err=said)))
-    assert (opinion.value, "the 'rabbit' app" in opinion.seen) == ("invalid", True)
+def test_stopped_broker_is_invalid() -> None:
+    output = "Error: this command requires the 'rabbit' app to be running on the target node.\n"
+    assessment = rabbitmq.cluster(evidence(rabbitmq.STATUS, Answer("n3", 64, err=output)))
+    assert (assessment.value, "the 'rabbit' app" in assessment.seen) == ("invalid", True)
 
 
 @pytest.mark.parametrize(("mirrors", "broken", "rc"), [(True, 0, 0), (False, 0, 0), (True, 69, 69)])
-def test_queues_are_asked_for_mirrors_only_where_there_can_be_any(
-    tmp_path: Path, mirrors: bool, broken: int, rc: int
-) -> None:
+def test_queue_query_omits_mirror_columns_if_unsupported(tmp_path: Path, mirrors: bool, broken: int, rc: int) -> None:
     tool = tmp_path / "rabbitmqctl"
     refusal = "" if mirrors else "case $* in *slave_pids*) exit 64;; esac; "
     tool.write_text(f"#!/bin/sh\n{refusal}echo $*; exit {broken}\n")
     tool.chmod(0o755)
     path = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
-    done = subprocess.run(rabbitmq.QUEUES.argv, env=path, capture_output=True, text=True, check=False)
-    assert done.returncode == rc
-    assert done.stdout.count("list_queues") == 1
-    assert ("synchronised_slave_pids" in done.stdout) is mirrors
+    result = subprocess.run(rabbitmq.QUEUES.argv, env=path, capture_output=True, text=True, check=False)
+    assert result.returncode == rc
+    assert result.stdout.count("list_queues") == 1
+    assert ("synchronised_slave_pids" in result.stdout) is mirrors
 
 
-def test_whole_queues_lack_nothing() -> None:
-    assert [phrase for queue in QUEUES for phrase in rabbitmq.incomplete(queue, NODES)] == []
+def test_fully_replicated_queues_are_valid() -> None:
+    assert [message for queue in QUEUES for message in rabbitmq.incomplete(queue, NODES)] == []
     assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Answer("n1", out=json.dumps(QUEUES)))).value == "valid"
     assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Answer("n1", out="[\n\n]"))).value == "valid"
 
 
 @pytest.mark.parametrize(
-    ("queue", "change", "phrase"),
+    ("queue", "change", "message"),
     [
         (0, {"synchronised_slave_pids": ["#PID<12766.517.0>"]}, "has 1 synchronised mirrors of 2, not 2"),
         (0, {"slave_pids": [], "synchronised_slave_pids": []}, "has 0 synchronised mirrors of 0, not 2"),
@@ -452,8 +456,8 @@ def test_whole_queues_lack_nothing() -> None:
         (2, {"state": "down"}, "is down"),
     ],
 )
-def test_a_queue_that_lacks_a_copy_is_found(queue: int, change: dict[str, Any], phrase: str) -> None:
-    assert phrase in "; ".join(rabbitmq.incomplete({**QUEUES[queue], **change}, NODES))
+def test_missing_queue_replica_is_reported(queue: int, change: dict[str, Any], message: str) -> None:
+    assert message in "; ".join(rabbitmq.incomplete({**QUEUES[queue], **change}, NODES))
 
 
 # -- Galera ----------------------------------------------------------------------------------------------------------
@@ -470,83 +474,83 @@ def state(
     )
 
 
-def galeras(*texts: str, earlier: Evidence | None = None) -> Evidence:
-    answers = (Answer(node, out=text) for node, text in zip(NODES, texts, strict=True))
-    return evidence(galera.STATE, *answers, earlier=earlier)
+def galera_evidence(*texts: str, earlier: Evidence | None = None) -> Evidence:
+    responses = (Answer(node, out=text) for node, text in zip(NODES, texts, strict=True))
+    return evidence(galera.STATE, *responses, earlier=earlier)
 
 
 def test_equal_nodes_of_one_component_are_valid() -> None:
-    same = galeras(state(), state(), state())
+    same = galera_evidence(state(), state(), state())
     assert galera.component(same).value == "valid"
-    assert galera.data(same).seen == "2 tables alike on 3 nodes, which have committed 1845"
+    assert galera.data(same).seen == "2 identical tables on 3 nodes at seqno 1845"
 
 
 @pytest.mark.parametrize(
-    ("text", "phrase"),
+    ("text", "message"),
     [
         (state(comment="Donor/Desynced"), "n3: wsrep_local_state_comment is Donor/Desynced"),
         (state(size=2), "n3: wsrep_cluster_size is 2"),
         (state().replace("Primary", "non-Primary"), "n3: wsrep_cluster_status is non-Primary"),
-        (state().replace("7e26d004", "11111111"), "the nodes are of different clusters"),
+        (state().replace("7e26d004", "11111111"), "the nodes have different cluster state UUIDs"),
     ],
 )
-def test_a_node_apart_is_found(text: str, phrase: str) -> None:
-    opinion = galera.component(galeras(state(), state(), text))
-    assert (opinion.value, opinion.seen) == ("invalid", phrase)
+def test_galera_node_outside_the_synced_primary_component_is_invalid(text: str, message: str) -> None:
+    assessment = galera.component(galera_evidence(state(), state(), text))
+    assert (assessment.value, assessment.seen) == ("invalid", message)
 
 
-def test_a_database_that_does_not_answer_is_found() -> None:
+def test_unreachable_database_is_invalid() -> None:
     refusal = "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)\n"
-    opinion = galera.component(evidence(galera.STATE, Answer("n1", 1, err=refusal)))
-    assert opinion.value == "invalid"
-    assert "Can't connect" in opinion.seen
+    assessment = galera.component(evidence(galera.STATE, Answer("n1", 1, err=refusal)))
+    assert assessment.value == "invalid"
+    assert "Can't connect" in assessment.seen
 
 
-def test_a_row_that_only_one_node_has_is_found() -> None:
-    opinion = galera.data(galeras(state(), state(), state(table="3036305396")))
-    assert opinion.value == "invalid"
-    assert opinion.seen == "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 3036305396"
+def test_checksum_mismatch_is_invalid() -> None:
+    assessment = galera.data(galera_evidence(state(), state(), state(table="3036305396")))
+    assert assessment.value == "invalid"
+    assert assessment.seen == "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 3036305396"
 
 
-def test_a_table_that_one_node_lacks_is_found() -> None:
+def test_missing_table_is_reported() -> None:
     without = state().replace("chaos_set.numbers\t2048426882\n", "")
-    assert "n3 missing" in galera.data(galeras(state(), state(), without)).seen
+    assert "n3 missing" in galera.data(galera_evidence(state(), state(), without)).seen
 
 
-def test_sums_under_writes_say_nothing() -> None:
-    busy = galeras(state(10), state(12), state(14, table="1"))
+def test_checksum_mismatch_during_writes_is_unknown() -> None:
+    busy = galera_evidence(state(10), state(12), state(14, table="1"))
     assert (galera.data(busy).value, galera.data(busy).seen) == ("unknown", "the databases are being written to")
 
 
-def test_a_node_that_has_caught_up_since_is_not_behind() -> None:
-    earlier = galeras(state(10), state(12), state(14))
-    assert galera.data(galeras(state(15), state(17), state(16), earlier=earlier)).value == "valid"
+def test_node_that_catches_up_is_valid() -> None:
+    earlier = galera_evidence(state(10), state(12), state(14))
+    assert galera.data(galera_evidence(state(15), state(17), state(16), earlier=earlier)).value == "valid"
 
 
-def test_a_table_that_stays_different_under_writes_is_found() -> None:
-    earlier = galeras(state(10), state(12), state(14, table="1"))
-    still = galera.data(galeras(state(15), state(17), state(19, table="1"), earlier=earlier))
+def test_persistent_checksum_mismatch_during_writes_is_invalid() -> None:
+    earlier = galera_evidence(state(10), state(12), state(14, table="1"))
+    still = galera.data(galera_evidence(state(15), state(17), state(19, table="1"), earlier=earlier))
     assert (still.value, still.seen) == (
         "invalid",
         "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 1",
     )
-    moving = galera.data(galeras(state(15), state(17), state(19, table="2"), earlier=earlier))
+    moving = galera.data(galera_evidence(state(15), state(17), state(19, table="2"), earlier=earlier))
     assert moving.value == "unknown"
 
 
-def test_a_node_that_stays_behind_is_found() -> None:
-    earlier = galeras(state(10), state(20), state(20))
-    opinion = galera.data(galeras(state(10), state(25), state(25), earlier=earlier))
-    assert opinion.value == "invalid"
-    assert "n1 has committed 10, another node had 20 a while before" in opinion.seen
+def test_persistently_lagging_node_is_invalid() -> None:
+    earlier = galera_evidence(state(10), state(20), state(20))
+    assessment = galera.data(galera_evidence(state(10), state(25), state(25), earlier=earlier))
+    assert assessment.value == "invalid"
+    assert "n1 is at seqno 10, another node had 20 in the previous check" in assessment.seen
 
 
-def test_tables_that_could_not_be_summed_up_are_unknown() -> None:
+def test_failed_checksum_query_is_unknown() -> None:
     broken = Answer("n3", 1, out="WSREP_CLUSTER_STATUS\tPrimary\nbefore\t7\n", err="ERROR 1205 (HY000) at line 9: Lock")
-    answers = (Answer("n1", out=state()), Answer("n2", out=state()), broken)
-    opinion = galera.data(evidence(galera.STATE, *answers))
-    assert opinion.value == "unknown"
-    assert "n3 could not be summed up: ERROR 1205" in opinion.seen
+    responses = (Answer("n1", out=state()), Answer("n2", out=state()), broken)
+    assessment = galera.data(evidence(galera.STATE, *responses))
+    assert assessment.value == "unknown"
+    assert "n3 could not be checksummed: ERROR 1205" in assessment.seen
 
 
 # -- machines --------------------------------------------------------------------------------------------------------
@@ -578,9 +582,9 @@ def test_a_fresh_packet_filter_has_no_rules() -> None:
 def test_rules_chains_and_policies_are_found() -> None:
     chain = ":QUORATE-CHAOS - [0:0]\n-A INPUT -j QUORATE-CHAOS\n-A QUORATE-CHAOS -s 10.9.9.9/32 -j DROP\nCOMMIT\n*nat"
     assert machine.rules(SAVED.replace("COMMIT\n*nat", chain)) == [
-        "the chain QUORATE-CHAOS is left in the table filter",
-        "the rule -A INPUT -j QUORATE-CHAOS is left",
-        "the rule -A QUORATE-CHAOS -s 10.9.9.9/32 -j DROP is left",
+        "leftover chain QUORATE-CHAOS in table filter",
+        "leftover rule -A INPUT -j QUORATE-CHAOS",
+        "leftover rule -A QUORATE-CHAOS -s 10.9.9.9/32 -j DROP",
     ]
     assert machine.rules(SAVED.replace(":FORWARD ACCEPT", ":FORWARD DROP")) == ["the policy of FORWARD is DROP"]
 
@@ -599,85 +603,85 @@ RECORDS = {"keystone": [1661, 1309430], "nova-api": [1925, 1311343], "rabbitmq":
 STRAY = [2497, 1, 2496, 1400000, "S", 1, "uwsgi_python3", "keystone"]
 
 
-def told(
+def host_evidence(
     more: list[list[Any]] | None = None, records: dict[str, list[int]] | None = None, free: int = 76 << 30
 ) -> Evidence:
-    said = {
+    output = {
         "processes": PROCESSES + (more or []),
         "records": RECORDS if records is None else records,
         "disks": {"/": [252 << 30, free], "/run": [64 << 20, 60 << 20]},
     }
-    return everywhere(machine.MACHINE, json.dumps(said))
+    return everywhere(machine.MACHINE, json.dumps(output))
 
 
-def test_the_processes_of_one_instance_each_are_valid() -> None:
-    assert machine.orphans(told()).value == "valid"
-    assert machine.orphans(told(records={})).value == "valid"
+def test_one_instance_per_service_is_valid() -> None:
+    assert machine.orphans(host_evidence()).value == "valid"
+    assert machine.orphans(host_evidence(records={})).value == "valid"
 
 
-def test_a_second_instance_is_found_with_and_without_a_record() -> None:
-    known = machine.orphans(told([STRAY]))
-    assert "n1: uwsgi_python3 (pid 2497) of keystone is not of the instance with pid 1661" in known.wrong
-    unknown = machine.orphans(told([STRAY], records={}))
+def test_second_instance_is_reported_with_or_without_a_pid_file() -> None:
+    known = machine.orphans(host_evidence([STRAY]))
+    assert "n1: uwsgi_python3 (pid 2497) of keystone is not part of the instance with pid 1661" in known.wrong
+    unknown = machine.orphans(host_evidence([STRAY], records={}))
     assert "n1: keystone runs 2 times: uwsgi_python3 (pid 1661), uwsgi_python3 (pid 2497)" in unknown.wrong
 
 
-def test_a_record_whose_pid_is_another_process_now_counts_as_none() -> None:
-    stale = machine.orphans(told(records={"keystone": [1661, 1]}))
+def test_pid_file_with_a_reused_pid_is_ignored() -> None:
+    stale = machine.orphans(host_evidence(records={"keystone": [1661, 1]}))
     assert stale.value == "valid"
 
 
 @pytest.mark.parametrize(
     "more",
     [
-        # The command line of RabbitMQ, asked by an agent.
+        # rabbitmqctl, run by an agent.
         [[900, 42, 900, 5, "S", 1, "rabbitmq-cluste", "root"], [901, 900, 900, 6, "S", 9, "beam.smp", "rabbitmq"]],
-        # The same, asked by an audit.
+        # rabbitmqctl, run by an audit.
         [[900, 0, 900, 5, "S", 1, "timeout", "root"], [901, 900, 900, 6, "S", 9, "beam.smp", "rabbitmq"]],
-        # Ended, and not yet waited for.
+        # A zombie.
         [[901, 1, 901, 6, "Z", 1, "beam.smp", "rabbitmq"]],
     ],
 )
-def test_a_command_under_way_is_no_second_instance(more: list[list[Any]]) -> None:
-    assert machine.orphans(told(more)).value == "valid"
-    assert machine.orphans(told(more, records={})).value == "valid"
+def test_transient_process_is_not_a_second_instance(more: list[list[Any]]) -> None:
+    assert machine.orphans(host_evidence(more)).value == "valid"
+    assert machine.orphans(host_evidence(more, records={})).value == "valid"
 
 
-def test_a_zombie_that_is_still_ending_is_a_process() -> None:
-    assert machine.orphans(told([[901, 1, 901, 6, "Z", 4, "beam.smp", "rabbitmq"]])).value == "invalid"
+def test_zombie_with_threads_counts_as_running() -> None:
+    assert machine.orphans(host_evidence([[901, 1, 901, 6, "Z", 4, "beam.smp", "rabbitmq"]])).value == "invalid"
 
 
-def test_only_services_of_the_cluster_are_asked_about() -> None:
-    other = Evidence(NODES, frozenset({"galera"}), ADDRESSES, MACHINES, told([STRAY]).answers)
+def test_unconfigured_services_are_not_audited() -> None:
+    other = Evidence(NODES, frozenset({"galera"}), ADDRESSES, MACHINES, host_evidence([STRAY]).answers)
     assert machine.orphans(other).value == "valid"
 
 
 def test_a_stopped_process_is_found() -> None:
-    assert machine.stopped(told()).value == "valid"
-    held = machine.stopped(told([[2469, 1, 2469, 9, "T", 1, "corosync", "root"]]))
-    assert "n2: corosync (pid 2469) is stopped by a signal" in held.wrong
+    assert machine.stopped(host_evidence()).value == "valid"
+    stopped = machine.stopped(host_evidence([[2469, 1, 2469, 9, "T", 1, "corosync", "root"]]))
+    assert "n2: corosync (pid 2469) is stopped by a signal" in stopped.wrong
 
 
 def test_a_full_disk_is_found() -> None:
-    assert machine.disks(told()).value == "valid"
-    assert "n1: the disk of / is full: 1024 of 258048 MiB are free" in machine.disks(told(free=1 << 30)).wrong
+    assert machine.disks(host_evidence()).value == "valid"
+    assert "n1: the disk of / is full: 1024 of 258048 MiB are free" in machine.disks(host_evidence(free=1 << 30)).wrong
 
 
 @pytest.mark.parametrize(
-    ("changed", "phrase"),
+    ("changed", "message"),
     [
         (Machine("n2", "paused", "172.30.77.12"), "n2 is paused"),
         (Machine("n2", "running", ""), "n2 has the address (none) in the lab, not 172.30.77.12"),
         (Machine("gateway", "exited", ""), "gateway is exited"),
     ],
 )
-def test_a_machine_that_does_not_run_in_its_place_is_found(changed: Machine, phrase: str) -> None:
-    seen = Evidence(NODES, SERVICES, ADDRESSES, {**MACHINES, changed.name: changed})
-    assert list(machine.unpowered(seen)) == [phrase]
+def test_stopped_or_misaddressed_container_is_reported(changed: Machine, message: str) -> None:
+    snapshot = Evidence(NODES, SERVICES, ADDRESSES, {**MACHINES, changed.name: changed})
+    assert list(machine.unpowered(snapshot)) == [message]
     assert list(machine.unpowered(Evidence(NODES, SERVICES, ADDRESSES, MACHINES))) == []
 
 
-def test_the_services_of_the_lab_have_names_that_the_audits_know() -> None:
-    for one in runner.AUDITS:
-        if one.service:
-            assert service(one.service).clone == f"{one.service}-clone"
+def test_audits_refer_to_known_services() -> None:
+    for audit in runner.AUDITS:
+        if audit.service:
+            assert service(audit.service).clone == f"{audit.service}-clone"

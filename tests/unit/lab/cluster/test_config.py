@@ -1,4 +1,4 @@
-"""What is written into a node: secrets where they belong and nowhere else."""
+"""The rendered node configuration, and which files may contain which secrets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ LAYOUT = make_layout("alpha", NODES)
 SECRETS = secrets.generate()
 FILES = {file.path: file for file in config.node_files(LAYOUT, SECRETS, NODES[0])}
 
-MAY_HOLD = {
+ALLOWED_FILES = {
     "corosync_key": {"/etc/corosync/authkey"},
     "erlang_cookie": {"/var/lib/rabbitmq/.erlang.cookie"},
     "amqp_password": {"/etc/nova/nova.conf", "/etc/quorate/rabbitmq.login"},
@@ -34,30 +34,30 @@ MAY_HOLD = {
 
 
 def values(name: str) -> tuple[bytes, ...]:
-    held = getattr(SECRETS, name)
+    value = getattr(SECRETS, name)
     if name == "corosync_key":
         return (FILES["/etc/corosync/authkey"].content,)
-    return tuple(text.encode() for text in ((held,) if isinstance(held, str) else held))
+    return tuple(text.encode() for text in ((value,) if isinstance(value, str) else value))
 
 
 def test_every_secret_has_a_rule() -> None:
-    assert {field.name for field in dataclasses.fields(secrets.Secrets)} == set(MAY_HOLD)
+    assert {field.name for field in dataclasses.fields(secrets.Secrets)} == set(ALLOWED_FILES)
 
 
-@pytest.mark.parametrize("name", MAY_HOLD)
-def test_a_secret_is_in_its_file_and_in_no_other(name: str) -> None:
+@pytest.mark.parametrize("name", ALLOWED_FILES)
+def test_secret_appears_only_in_its_allowed_files(name: str) -> None:
     found = {path for path, file in FILES.items() if any(value in file.content for value in values(name))}
-    assert found == MAY_HOLD[name]
+    assert found == ALLOWED_FILES[name]
 
 
-@pytest.mark.parametrize("path", sorted({path for paths in MAY_HOLD.values() for path in paths}))
-def test_a_file_with_a_secret_is_closed_to_others(path: str) -> None:
+@pytest.mark.parametrize("path", sorted({path for paths in ALLOWED_FILES.values() for path in paths}))
+def test_files_with_secrets_are_not_world_readable(path: str) -> None:
     file = FILES[path]
     assert file.mode & 0o027 == 0
     assert file.mode & 0o777 <= 0o640
 
 
-def test_secrets_do_not_show_themselves() -> None:
+def test_repr_hides_secrets() -> None:
     assert repr(SECRETS) == "Secrets(...)"
     assert SECRETS.amqp_password in SECRETS.values()
 
@@ -66,14 +66,14 @@ def test_two_labs_share_no_secret() -> None:
     assert not set(SECRETS.values()) & set(secrets.generate().values())
 
 
-def test_databases_are_only_asked_through_the_proxy() -> None:
+def test_services_connect_to_the_database_through_haproxy() -> None:
     for path in ("/etc/keystone/keystone.conf", "/etc/nova/nova.conf"):
         text = FILES[path].content.decode()
         assert text.count("mysql+pymysql://") == text.count("@127.0.0.1:3307/") > 0
     assert b"3306" not in FILES["/etc/nova/nova.conf"].content
 
 
-def test_nova_knows_every_broker() -> None:
+def test_nova_transport_url_lists_every_broker() -> None:
     text = FILES["/etc/nova/nova.conf"].content.decode()
     line = next(line for line in text.splitlines() if line.startswith("transport_url"))
     assert [f"@{node.address}:5672" in line for node in NODES] == [True] * 3
@@ -83,26 +83,26 @@ def test_one_database_is_active_and_the_order_is_the_same_everywhere() -> None:
     proxies = {config.haproxy_cfg(LAYOUT) for _ in NODES}
     assert len(proxies) == 1
     servers = [line.split() for line in proxies.pop().splitlines() if ":3306 " in line]
-    assert [("backup" in words) for words in servers] == [False, True, True]
+    assert [("backup" in fields) for fields in servers] == [False, True, True]
 
 
-def test_the_database_check_speaks_the_protocol() -> None:
-    login, question, row = config.galera_check()
+def test_galera_check_packets_follow_the_mysql_protocol() -> None:
+    login, query, row = config.galera_check()
     assert int.from_bytes(login[:3], "little") == len(login) - 4
     assert login[3] == 1
     assert login[4 + 32 :] == b"haproxy\0\0"
-    assert question[4:] == b"\x03SHOW STATUS LIKE 'wsrep_local_state'"
+    assert query[4:] == b"\x03SHOW STATUS LIKE 'wsrep_local_state'"
     assert row == b"\x11wsrep_local_state\x01".hex().upper() + "(34|32)"
 
 
-def test_the_check_of_an_sql_node_asks_for_its_data_nodes() -> None:
-    """The greeting, the login and the answer are those that a MySQL 9.7 was seen to give and take."""
-    login, question, row = config.ndb_check()
+def test_ndb_check_requires_a_ready_data_node() -> None:
+    """The expected packets were captured from MySQL 9.7."""
+    login, query, row = config.ndb_check()
     assert login[4 + 32 :] == b"haproxy\0\0caching_sha2_password\0"
-    assert question[4:] == b"\x03SHOW STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
-    seen = re.compile(row)
-    told = (b"\x1eNdb_number_of_ready_data_nodes\x01%d" % count for count in (0, 1, 3))
-    assert [bool(seen.search(text.hex().upper())) for text in told] == [False, True, True]
+    assert query[4:] == b"\x03SHOW STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
+    pattern = re.compile(row)
+    replies = (b"\x1eNdb_number_of_ready_data_nodes\x01%d" % count for count in (0, 1, 3))
+    assert [bool(pattern.search(text.hex().upper())) for text in replies] == [False, True, True]
     assert "tcp-check expect string caching_sha2_password\n" in config.haproxy_cfg(LAYOUT, ndb=True)
 
 
@@ -113,17 +113,17 @@ def test_corosync_numbers_the_nodes_as_the_cib_does() -> None:
     assert "crypto_cipher: aes256" in text
 
 
-def test_files_get_the_ids_of_the_image() -> None:
+def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
     import io
     import tarfile
 
     accounts = archive.parse_accounts("root:x:0:0::/:\nnova:x:64060:64060::/:\n", "root:x:0:\nnova:x:64061:a,b\n")
-    packed = archive.pack([config.File("/etc/nova/nova.conf", b"x", "root", "nova", 0o640)], accounts)
+    packed = archive.pack([archive.File("/etc/nova/nova.conf", b"x", "root", "nova", 0o640)], accounts)
     with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
         (entry,) = tar.getmembers()
     assert (entry.name, entry.uid, entry.gid, entry.mode) == ("etc/nova/nova.conf", 0, 64061, 0o640)
 
 
-def test_a_swarm_of_clients_has_room_to_wait_for_a_broker() -> None:
+def test_rabbitmq_backlog_allows_mass_reconnects() -> None:
     assert f"\ntcp_listen_options.backlog = {config.ACCEPT_QUEUE}\n" in config.rabbitmq_conf()
     assert config.ACCEPT_QUEUE >= 4096

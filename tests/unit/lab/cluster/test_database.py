@@ -1,4 +1,4 @@
-"""What a server says of itself, in words."""
+"""The one-line description of a database server."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from quorate.lab.cluster.database import place
 
 
 @pytest.mark.parametrize(
-    ("said", "words"),
+    ("output", "expected"),
     [
         (
             "version\t10.11.6-MariaDB\nwsrep_cluster_size\t3\nwsrep_cluster_status\tPrimary\n"
@@ -20,8 +20,8 @@ from quorate.lab.cluster.database import place
             "Ndb_number_of_ready_data_nodes\t2\n",
             "9.7.4-cluster, SQL node 21, 2 of 3 data nodes ready",
         ),
-        ("version\t8.0.1\n", "8.0.1, in no cluster"),
+        ("version\t8.0.1\n", "8.0.1, not clustered"),
     ],
 )
-def test_a_server_s_place(said: str, words: str) -> None:
-    assert place(said) == words
+def test_server_description_has_version_and_cluster_state(output: str, expected: str) -> None:
+    assert place(output) == expected

@@ -1,4 +1,4 @@
-"""The sentinel in a lab: what its daemons say, and a configuration that is taken back whatever happens."""
+"""Parsing the sentinel's status, and switching between the sentinel and polling."""
 
 from __future__ import annotations
 
@@ -47,8 +47,8 @@ def cib(*primitives: str) -> str:
     return f"<cib><configuration><resources>{clones}</resources></configuration><status/></cib>"
 
 
-FORMER = cib(primitive("keystone", "quorate"), primitive("haproxy", "heartbeat", "anything"))
-WANTED = cib(
+POLLING_CIB = cib(primitive("keystone", "quorate"), primitive("haproxy", "heartbeat", "anything"))
+SENTINEL_CIB = cib(
     primitive("keystone", "quorate"), primitive("haproxy", "heartbeat", "anything"), primitive("sentinel", "quorate")
 )
 
@@ -56,162 +56,162 @@ WANTED = cib(
 # -- the status ------------------------------------------------------------------------------------------------------
 
 
-def test_a_status_is_read() -> None:
-    seen = sentinels.parse_status(json.dumps(STATUS))
-    assert (seen.node, seen.pid, seen.since, seen.stalls, seen.reported) == ("n1", 99, 1790000000.5, 2, 1)
-    assert seen.of("keystone") == Watch("keystone", "keystone", 123, "alive", 0, "", 0.4, 1)
-    assert seen.of("haproxy") == Watch("haproxy", "", 123, "alive", 0, "", None, 0)
-    assert seen.of("galera") is None
-    assert seen.reports == (FailureReport(1790000100.25, "keystone", "the process ended", "reported"),)
+def test_status_is_parsed() -> None:
+    status = sentinels.parse_status(json.dumps(STATUS))
+    assert (status.node, status.pid, status.since, status.stalls, status.reported) == ("n1", 99, 1790000000.5, 2, 1)
+    assert status.of("keystone") == Watch("keystone", "keystone", 123, "alive", 0, "", 0.4, 1)
+    assert status.of("haproxy") == Watch("haproxy", "", 123, "alive", 0, "", None, 0)
+    assert status.of("galera") is None
+    assert status.reports == (FailureReport(1790000100.25, "keystone", "the process ended", "reported"),)
 
 
 @pytest.mark.parametrize(
     "text", ["", "[]", "null", "pong", "{}", json.dumps({**STATUS, "watched": [1]}), json.dumps({**STATUS, "pid": "x"})]
 )
-def test_what_is_no_status_is_refused_in_a_sentence(text: str) -> None:
-    with pytest.raises(Failed, match="not the status of a sentinel"):
+def test_malformed_status_raises(text: str) -> None:
+    with pytest.raises(Failed, match="invalid sentinel status"):
         sentinels.parse_status(text)
 
 
-def test_what_is_not_watched_as_alive_is_named() -> None:
+def test_unwatched_and_suspect_instances_are_reported() -> None:
     suspect = {**WATCHED, "state": "suspect", "detail": "connection refused"}
-    seen = sentinels.parse_status(json.dumps({**STATUS, "watched": [suspect]}))
-    assert sentinels.unwatched(seen, ["keystone", "galera"]) == [
-        "node n1: to the sentinel keystone is suspect (connection refused)",
+    status = sentinels.parse_status(json.dumps({**STATUS, "watched": [suspect]}))
+    assert sentinels.unwatched(status, ["keystone", "galera"]) == [
+        "node n1: the sentinel reports keystone as suspect (connection refused)",
         "node n1: the sentinel does not watch galera",
     ]
     assert sentinels.unwatched(sentinels.parse_status(json.dumps(STATUS)), ["keystone", "haproxy"]) == []
 
 
-# -- a lab that has it -----------------------------------------------------------------------------------------------
+# -- switching --------------------------------------------------------------------------------------------------------
 
 
 class Layout:
     subnet = "172.30.77.0/24"
 
 
-class Double:
-    """A lab of three nodes that holds a CIB, and whose daemons watch everything as soon as it has the sentinel."""
+class FakeLab:
+    """A three-node lab whose sentinels watch everything as soon as the CIB contains them."""
 
     name = "double"
     nodes = ("n1", "n2", "n3")
     layout = Layout()
 
-    def __init__(self, held: str = FORMER) -> None:
-        self.held = held
+    def __init__(self, xml: str = POLLING_CIB) -> None:
+        self.xml = xml
         self.loaded: list[str] = []
         self.cleaned = 0
-        self.done: list[str] = []
+        self.calls: list[str] = []
         self.program = True
         self.watching = True
-        self.lingers = 0
+        self.orphan_polls = 0
 
     def cib(self) -> str:
-        return self.held
+        return self.xml
 
     def load_cib(self, xml: str) -> None:
-        self.held = xml
+        self.xml = xml
         self.loaded.append(xml)
-        self.done.append("load")
+        self.calls.append("load")
 
     def clones(self) -> dict[str, int]:
-        return {service.clone: 0 for service in SERVICES if f'"{service.clone}"' in self.held}
+        return {service.clone: 0 for service in SERVICES if f'"{service.clone}"' in self.xml}
 
     def cleanup(self) -> None:
         self.cleaned += 1
-        self.done.append("cleanup")
+        self.calls.append("cleanup")
 
     def wait_healthy(self, deadline: float) -> float:
         return 0.0
 
     def health(self) -> Health:
-        """An orphan of the sentinel is seen a few times more."""
-        self.lingers -= 1
-        left = (Instance("sentinel", "", "n1", "Started", False, False, ""),) if self.lingers >= 0 else ()
-        return Health("n1", True, (), left, ())
+        """Report an orphaned sentinel for the next ``orphan_polls`` calls."""
+        self.orphan_polls -= 1
+        orphans = (Instance("sentinel", "", "n1", "Started", False, False, ""),) if self.orphan_polls >= 0 else ()
+        return Health("n1", True, (), orphans, ())
 
     def exec(self, node: str, argv: Sequence[str], *, timeout: float, check: bool) -> ExecResult:
         if argv[0] == "test":
             return ExecResult(0 if self.program else 1, "", "")
-        if '"sentinel-clone"' not in self.held or not self.watching:
+        if '"sentinel-clone"' not in self.xml or not self.watching:
             return ExecResult(1, "", "there is no sentinel here\n")
         return ExecResult(0, json.dumps({**STATUS, "node": node}), "")
 
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sentinels, "_LOOK", 0.01)
-    monkeypatch.setattr(sentinels, "_BEFORE_COUNTING", 0.0)
-    monkeypatch.setattr(sentinels, "cib_xml", lambda lab, sentinel: WANTED if sentinel else FORMER)
+    monkeypatch.setattr(sentinels, "_POLL_INTERVAL", 0.01)
+    monkeypatch.setattr(sentinels, "_SETTLE_DELAY", 0.0)
+    monkeypatch.setattr(sentinels, "cib_xml", lambda lab, sentinel: SENTINEL_CIB if sentinel else POLLING_CIB)
 
 
 @contextmanager
-def loaded(lab: Double) -> Iterator[None]:
+def loaded(lab: FakeLab) -> Iterator[None]:
     with sentinels.loaded(lab):  # type: ignore[arg-type]
         yield
 
 
-def test_the_configuration_is_loaded_and_taken_back() -> None:
-    lab = Double()
-    lab.lingers = 2
+def test_loaded_adds_the_sentinel_and_restores_the_cib() -> None:
+    lab = FakeLab()
+    lab.orphan_polls = 2
     with loaded(lab):
-        assert lab.held == WANTED
-    assert lab.loaded == [WANTED, FORMER]
-    assert lab.lingers < 0, "it is left when nothing of the sentinel runs any more"
+        assert lab.xml == SENTINEL_CIB
+    assert lab.loaded == [SENTINEL_CIB, POLLING_CIB]
+    assert lab.orphan_polls < 0, "must wait until the sentinel has stopped"
     assert lab.cleaned == 2
-    assert lab.done == ["load", "cleanup", "load", "cleanup"]
+    assert lab.calls == ["load", "cleanup", "load", "cleanup"]
 
 
-def test_it_is_taken_back_after_a_failure_too() -> None:
-    lab = Double()
+def test_cib_is_restored_after_an_exception() -> None:
+    lab = FakeLab()
     with pytest.raises(ZeroDivisionError), loaded(lab):
         raise ZeroDivisionError
-    assert lab.held == FORMER
+    assert lab.xml == POLLING_CIB
 
 
-def test_it_is_taken_back_when_nobody_watches(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sentinels, "_WATCHING", 0.05)
-    lab = Double()
+def test_cib_is_restored_if_the_sentinel_does_not_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sentinels, "_WATCH_TIMEOUT", 0.05)
+    lab = FakeLab()
     lab.watching = False
     with (
-        pytest.raises(Failed, match=r"node n1: the sentinel does not tell its status: there is no sentinel here"),
+        pytest.raises(Failed, match=r"node n1: cannot read the sentinel status: there is no sentinel here"),
         loaded(lab),
     ):
-        pytest.fail("nothing may be measured then")
-    assert lab.held == FORMER
+        pytest.fail("the block must not run")
+    assert lab.xml == POLLING_CIB
 
 
-def test_a_lab_that_has_it_anyhow_keeps_it() -> None:
-    lab = Double(WANTED)
+def test_loaded_changes_nothing_if_the_sentinel_is_configured() -> None:
+    lab = FakeLab(SENTINEL_CIB)
     with loaded(lab):
         pass
     assert lab.loaded == []
 
 
 def test_other_agents_are_not_replaced() -> None:
-    held = cib(primitive("keystone", "heartbeat", "anything"), primitive("web", "heartbeat", "apache"))
-    assert sentinels.conflicts(FORMER, WANTED) == []
-    assert sentinels.conflicts(held, WANTED) == [
+    xml = cib(primitive("keystone", "heartbeat", "anything"), primitive("web", "heartbeat", "apache"))
+    assert sentinels.conflicts(POLLING_CIB, SENTINEL_CIB) == []
+    assert sentinels.conflicts(xml, SENTINEL_CIB) == [
         "keystone is run by ocf:heartbeat:anything, not by ocf:quorate:keystone",
-        "web is run by ocf:heartbeat:apache, which it does not have",
+        "web is run by ocf:heartbeat:apache, but is missing from the new CIB",
     ]
-    lab = Double(held)
+    lab = FakeLab(xml)
     with pytest.raises(Problem, match="cannot switch the sentinel"), loaded(lab):
         pytest.fail("it must not get here")
     assert lab.loaded == []
 
 
-def test_nodes_with_older_agents_are_refused() -> None:
-    lab = Double()
+def test_nodes_without_the_sentinel_program_are_rejected() -> None:
+    lab = FakeLab()
     lab.program = False
     with pytest.raises(Problem, match=r"node n1 has no /usr/sbin/quorate-sentinel: run `quorate lab up"), loaded(lab):
         pytest.fail("it must not get here")
     assert lab.loaded == []
 
 
-@pytest.mark.parametrize(("initial", "loads"), [(WANTED, [FORMER, WANTED]), (FORMER, [])])
+@pytest.mark.parametrize(("initial", "loads"), [(SENTINEL_CIB, [POLLING_CIB, SENTINEL_CIB]), (POLLING_CIB, [])])
 def test_polling_removes_the_sentinel_and_restores_the_cib(initial: str, loads: list[str]) -> None:
-    lab = Double(initial)
+    lab = FakeLab(initial)
     with sentinels.polling(lab):  # type: ignore[arg-type]
-        assert lab.held == FORMER
+        assert lab.xml == POLLING_CIB
     assert lab.loaded == loads

@@ -1,4 +1,4 @@
-"""What a lab's folder keeps, and what a collection must not."""
+"""A lab's state directory: secrets, record and locks."""
 
 from __future__ import annotations
 
@@ -19,53 +19,53 @@ def _own_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
 
 
-def test_secrets_are_made_once_and_kept_closed() -> None:
-    home = state_dir("alpha")
-    first = secrets.load_or_generate(home)
-    assert secrets.load_or_generate(home).values() == first.values()
-    assert home.stat().st_mode & 0o777 == 0o700
-    assert (home / secrets.FILE).stat().st_mode & 0o777 == 0o600
+def test_secrets_are_generated_once_with_private_permissions() -> None:
+    directory = state_dir("alpha")
+    first = secrets.load_or_generate(directory)
+    assert secrets.load_or_generate(directory).values() == first.values()
+    assert directory.stat().st_mode & 0o777 == 0o700
+    assert (directory / secrets.FILE).stat().st_mode & 0o777 == 0o600
 
 
-def test_broken_secrets_are_one_sentence() -> None:
-    home = state_dir("alpha")
-    secrets.load_or_generate(home)
-    (home / secrets.FILE).write_text("{}")
-    with pytest.raises(Failed, match="does not hold a lab's secrets"):
-        secrets.load_or_generate(home)
+def test_corrupt_secrets_file_raises() -> None:
+    directory = state_dir("alpha")
+    secrets.load_or_generate(directory)
+    (directory / secrets.FILE).write_text("{}")
+    with pytest.raises(Failed, match="is not a valid lab secrets file"):
+        secrets.load_or_generate(directory)
 
 
-def test_a_record_is_read_back() -> None:
-    kept = state.Record(12, ("a", "b"), True)
-    state.write("alpha", kept)
-    assert state.read("alpha") == kept
+def test_record_round_trip() -> None:
+    record = state.Record(12, ("a", "b"), True)
+    state.write("alpha", record)
+    assert state.read("alpha") == record
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"release": 12}', '{"containers": [], "what": 1}'])
-def test_a_record_that_cannot_be_read_is_none(text: str) -> None:
-    home = state_dir("alpha")
-    home.mkdir(parents=True)
-    (home / "record.json").write_text(text)
+def test_unreadable_record_is_none(text: str) -> None:
+    directory = state_dir("alpha")
+    directory.mkdir(parents=True)
+    (directory / "record.json").write_text(text)
     assert state.read("alpha") is None
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a/b", "Alpha"])
-def test_no_other_folder_passes_for_that_of_a_lab(name: str, tmp_path: Path) -> None:
+def test_invalid_lab_name_cannot_select_another_directory(name: str, tmp_path: Path) -> None:
     state.save_topology("alpha", "nodes: []")
-    for touch in (state.forget, state.read, lambda name: bringup.down(name, cast(docker.DockerClient, None))):
-        with pytest.raises(Problem, match="a lab's name is lower-case letters"):
-            touch(name)
+    for operation in (state.forget, state.read, lambda name: bringup.down(name, cast(docker.DockerClient, None))):
+        with pytest.raises(Problem, match="invalid lab name"):
+            operation(name)
     assert state.topology_file("alpha").exists()
 
 
-def test_forgetting_leaves_nothing(tmp_path: Path) -> None:
+def test_deleting_state_is_complete_and_idempotent(tmp_path: Path) -> None:
     state.save_topology("alpha", "nodes: []")
     state.forget("alpha")
     state.forget("alpha")
     assert list(tmp_path.iterdir()) == []
 
 
-def test_one_command_at_a_time() -> None:
+def test_lock_excludes_a_second_command() -> None:
     with (
         state.locked("alpha"),
         pytest.raises(Failed, match="being changed by another command"),
@@ -74,7 +74,7 @@ def test_one_command_at_a_time() -> None:
         pass
 
 
-def test_a_collection_is_cleaned_of_secrets(tmp_path: Path) -> None:
+def test_collected_files_are_redacted(tmp_path: Path) -> None:
     root = tmp_path / "collection" / "n1"
     root.mkdir(parents=True)
     (root / "a.log").write_bytes(b"login with hunter2hunter2 ok\n\xff")

@@ -1,4 +1,4 @@
-"""The lab's own topologies: each can be read, moved to another subnet, and brought up in two steps."""
+"""The bundled topologies: validity, consistency with each other, and readdressing."""
 
 from __future__ import annotations
 
@@ -22,11 +22,10 @@ from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.provision import STATEFUL
 from quorate.lab.services import SERVICES
 
-WATCHED = paths.DEFAULT_TOPOLOGY
 TOPOLOGIES = (
     paths.POLLING_TOPOLOGY,
-    paths.LAB / "topologies" / "heartbeat.yaml",
-    WATCHED,
+    paths.HEARTBEAT_TOPOLOGY,
+    paths.DEFAULT_TOPOLOGY,
     paths.QUORUM_TOPOLOGY,
     paths.NDB_TOPOLOGY,
 )
@@ -41,86 +40,92 @@ def path(request: pytest.FixtureRequest) -> Path:
     return Path(request.param)
 
 
-def test_each_has_every_service_under_the_id_that_faults_and_audits_know(path: Path) -> None:
-    there = set(clones_of(cib(path)))
+def test_clone_ids_match_the_service_list(path: Path) -> None:
+    clones = set(clones_of(cib(path)))
     known = {service.clone for service in SERVICES}
     on_ndb = {clone for clone in known if clone.startswith("ndb-")}
-    assert known & there == known - ({"galera-clone"} if path == paths.NDB_TOPOLOGY else on_ndb)
+    assert known & clones == known - ({"galera-clone"} if path == paths.NDB_TOPOLOGY else on_ndb)
 
 
-def test_the_lab_on_ndb_is_the_watched_one_but_for_its_database() -> None:
-    watched, ndb = (yaml.safe_load(each.read_text(encoding="utf-8")) for each in (WATCHED, paths.NDB_TOPOLOGY))
-    assert watched["services"].pop("galera") == {}
+def test_ndb_topology_differs_from_the_default_only_in_its_database() -> None:
+    default, ndb = (
+        yaml.safe_load(each.read_text(encoding="utf-8")) for each in (paths.DEFAULT_TOPOLOGY, paths.NDB_TOPOLOGY)
+    )
+    assert default["services"].pop("galera") == {}
     assert {name for name in ndb["services"] if name.startswith("ndb-")} == {"ndb-mgmd", "ndb-data", "ndb-sql"}
-    ndb["services"] = {name: said for name, said in ndb["services"].items() if not name.startswith("ndb-")}
-    assert ndb == watched
+    ndb["services"] = {name: settings for name, settings in ndb["services"].items() if not name.startswith("ndb-")}
+    assert ndb == default
 
 
-def test_each_passes_pacemakers_own_check(path: Path) -> None:
+def test_topology_passes_crm_verify(path: Path) -> None:
     verify(cib(path), str(path))
 
 
-def test_no_address_stays_behind_in_another_subnet(path: Path) -> None:
+def test_readdressing_replaces_every_address(path: Path) -> None:
     moved = layout.topology_text(path, "10.9.8.0/24")
     assert "172.30.77." not in moved
     assert moved.count("10.9.8.") == layout.topology_text(path).count("172.30.77.")
 
 
-def test_the_stateful_services_come_first_alone(path: Path) -> None:
-    whole = cib(path)
+def test_cib_with_only_the_stateful_services_is_valid(path: Path) -> None:
+    full = cib(path)
     later = [service.clone for service in SERVICES if service.name not in STATEFUL]
-    first = remove_clones(whole, later)
+    first = remove_clones(full, later)
     verify(first, "the first step")
-    assert set(clones_of(first)) == set(clones_of(whole)) - set(later)
+    assert set(clones_of(first)) == set(clones_of(full)) - set(later)
     named = {value for element in etree.fromstring(first.encode()).iter("rsc_order") for value in element.values()}
     assert not named & set(later)
 
 
-def test_the_others_database_is_promotable_everywhere() -> None:
-    assert clones_of(cib(TOPOLOGIES[1]))["galera-clone"] == 3
-    assert not any(clones_of(cib(TOPOLOGIES[0])).values())
+def test_only_heartbeat_galera_is_promotable() -> None:
+    assert clones_of(cib(paths.HEARTBEAT_TOPOLOGY))["galera-clone"] == 3
+    assert not any(clones_of(cib(paths.POLLING_TOPOLOGY)).values())
 
 
-def test_the_watched_lab_is_the_default_one_with_a_sentinel() -> None:
-    default, watched = (yaml.safe_load(path.read_text(encoding="utf-8")) for path in (TOPOLOGIES[0], WATCHED))
-    sentinel = watched["services"].pop("sentinel")
-    raw = watched["extra"]["resources"]
+def test_polling_topology_is_the_default_without_the_sentinel() -> None:
+    polling, default = (
+        yaml.safe_load(path.read_text(encoding="utf-8")) for path in (paths.POLLING_TOPOLOGY, paths.DEFAULT_TOPOLOGY)
+    )
+    sentinel = default["services"].pop("sentinel")
+    raw = default["extra"]["resources"]
     assert 'id="haproxy-monitor-30s" name="monitor" interval="30s"' in raw
-    watched["extra"]["resources"] = raw.replace(
+    default["extra"]["resources"] = raw.replace(
         'monitor-30s" name="monitor" interval="30s"', 'monitor-5s" name="monitor" interval="5s"'
     )
-    assert watched == default
+    assert default == polling
     assert list(sentinel) == ["parameters"]
-    assert set(clones_of(cib(WATCHED))) == {*clones_of(cib(TOPOLOGIES[0])), "sentinel-clone"}
+    assert set(clones_of(cib(paths.DEFAULT_TOPOLOGY))) == {*clones_of(cib(paths.POLLING_TOPOLOGY)), "sentinel-clone"}
 
 
-def test_a_release_without_mirrored_queues_gets_the_default_lab_with_quorum_queues() -> None:
+def test_debian_13_defaults_to_quorum_queues() -> None:
     assert paths.default_topology(12) == paths.DEFAULT_TOPOLOGY
     assert paths.default_topology(13) == paths.QUORUM_TOPOLOGY
-    default, quorum = (yaml.safe_load(path.read_text(encoding="utf-8")) for path in (WATCHED, paths.QUORUM_TOPOLOGY))
+    default, quorum = (
+        yaml.safe_load(path.read_text(encoding="utf-8")) for path in (paths.DEFAULT_TOPOLOGY, paths.QUORUM_TOPOLOGY)
+    )
     shared = default["services"].pop("rabbitmq")["parameters"]
     queues = {"mirror": "none", "default_queue_type": "quorum"}
     assert quorum["services"].pop("rabbitmq") == {"parameters": {**queues, **shared}}
     assert quorum == default
 
 
-def test_a_lab_without_mirrored_queues_is_not_loaded_with_them() -> None:
-    (asked,) = scenarios.select(["kill-rabbitmq"])
-    assert adapt_to_topology(asked, layout.read_topology(paths.DEFAULT_TOPOLOGY)) is asked
-    assert adapt_to_topology(asked, layout.read_topology(paths.QUORUM_TOPOLOGY)).workloads == ("queue-quorum",)
+def test_quorum_topology_drops_the_mirrored_queue_workload() -> None:
+    (scenario,) = scenarios.select(["kill-rabbitmq"])
+    assert adapt_to_topology(scenario, layout.read_topology(paths.DEFAULT_TOPOLOGY)) is scenario
+    assert adapt_to_topology(scenario, layout.read_topology(paths.QUORUM_TOPOLOGY)).workloads == ("queue-quorum",)
 
 
-def test_the_sentinel_watches_the_front_end_by_its_own_pid_file() -> None:
-    root = etree.fromstring(cib(WATCHED).encode())
-    told = root.xpath("string(.//primitive[@type='sentinel']//nvpair[@name='watch']/@value)")
-    assert parse_watch(str(told)) == {
+def test_sentinel_watches_the_haproxy_pid_file() -> None:
+    root = etree.fromstring(cib(paths.DEFAULT_TOPOLOGY).encode())
+    watch = root.xpath("string(.//primitive[@type='sentinel']//nvpair[@name='watch']/@value)")
+    assert parse_watch(str(watch)) == {
         str(primitive.get("id")): str(primitive.xpath("string(.//nvpair[@name='pidfile']/@value)"))
         for primitive in root.iterfind(".//clone/primitive[@provider='heartbeat']")
     }
 
 
-def test_a_lab_without_some_services_keeps_its_sentinel() -> None:
-    first = remove_clones(cib(WATCHED), [service.clone for service in SERVICES])
+def test_removing_services_keeps_the_sentinel() -> None:
+    first = remove_clones(cib(paths.DEFAULT_TOPOLOGY), [service.clone for service in SERVICES])
     assert set(clones_of(first)) == {"haproxy-clone", "sentinel-clone"}
 
 

@@ -1,4 +1,4 @@
-"""A lab between two scenarios: it serves again, the audits find nothing, or it is made anew; and the report says so."""
+"""Health checks of a lab, and restoring or recreating it between scenarios."""
 
 from __future__ import annotations
 
@@ -19,8 +19,7 @@ from quorate.lab.chaos import restore, suite
 from quorate.lab.chaos import runner as run
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
-from quorate.lab.cluster import health
-from quorate.lab.cluster import state as record
+from quorate.lab.cluster import health, state
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.faults.base import Injected
 from quorate.lab.progress import Progress
@@ -28,26 +27,26 @@ from quorate.lib.errors import Failed, Problem
 from tests.support import chaos_runs as runs
 
 DIFFERS = Finding("galera data", INVALID, "table a differs")
-FINE = Finding("resources", VALID, "all active")
-UNSEEN = Finding("cib copies", UNKNOWN, "n1 cannot be asked")
+PASSED = Finding("resources", VALID, "all active")
+UNREACHABLE = Finding("cib copies", UNKNOWN, "n1 is unreachable")
 
 
-class Lab:
-    """What is done to a lab, and what it answers."""
+class FakeLab:
+    """A lab with configurable health that records the calls made to it."""
 
     name = "fake"
     nodes = ("n1", "n2")
 
     def __init__(self) -> None:
-        self.done: list[str] = []
-        self.lacks: tuple[str, ...] = ()
-        self.found: tuple[Finding, ...] = (FINE,)
+        self.calls: list[str] = []
+        self.problems: tuple[str, ...] = ()
+        self.found: tuple[Finding, ...] = (PASSED,)
         self.states: dict[str, str] = {}
-        self.asked: list[str] = []
-        """The CIB that each round of audits compared with."""
+        self.audited_cibs: list[str] = []
+        """The reference CIB passed to each audit run."""
 
     def health_problems(self) -> tuple[str, ...]:
-        return self.lacks
+        return self.problems
 
     def clones(self) -> dict[str, int]:
         return {"galera-clone": 0}
@@ -55,39 +54,39 @@ class Lab:
     def address(self, node: str) -> str:
         return node
 
-    def exec(self, node: str, argv: list[str], **given: object) -> ExecResult:
-        """What Galera says of itself there."""
-        state = self.states.get(node, "Synced")
-        ready = "ON" if state == "Synced" else "OFF"
-        return ExecResult(0, f"WSREP_LOCAL_STATE_COMMENT\t{state}\nWSREP_READY\t{ready}\n", "")
+    def exec(self, node: str, argv: list[str], **arguments: object) -> ExecResult:
+        """Return the Galera status of *node*."""
+        wsrep_state = self.states.get(node, "Synced")
+        ready = "ON" if wsrep_state == "Synced" else "OFF"
+        return ExecResult(0, f"WSREP_LOCAL_STATE_COMMENT\t{wsrep_state}\nWSREP_READY\t{ready}\n", "")
 
     def cleanup(self) -> None:
-        self.done.append("cleanup")
+        self.calls.append("cleanup")
 
-    def why(self) -> str:
+    def diagnostics(self) -> str:
         return ""
 
-    def mend(self) -> None:
-        self.done.append("made anew")
-        self.lacks, self.found = (), (FINE,)
+    def recreate(self) -> None:
+        self.calls.append("recreated")
+        self.problems, self.found = (), (PASSED,)
 
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
-    made = Lab()
+    created = FakeLab()
 
-    def audited(of: Lab, cib_before: str = "", patience: float = 0.0) -> Iterator[Finding]:
-        of.asked.append(cib_before)
-        yield from of.found
+    def audited(target: FakeLab, cib_before: str = "", timeout: float = 0.0) -> Iterator[Finding]:
+        target.audited_cibs.append(cib_before)
+        yield from target.found
 
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     monkeypatch.setattr(runner, "audit", audited)
     monkeypatch.setattr(services.Service, "connection_problem", lambda self, address, timeout=2.0: "")
     monkeypatch.setattr(health, "PATIENCE", 0.0)
-    return made
+    return created
 
 
-class Told(Progress):
+class RecordingProgress(Progress):
     def __init__(self) -> None:
         self.steps: list[str] = []
 
@@ -97,106 +96,104 @@ class Told(Progress):
         yield
 
 
-# -- whole or not --------------------------------------------------------------------------------------------
+# -- health and restoring ---------------------------------------------------------------------------------------------
 
 
-def test_a_service_that_is_silent_is_wanting_before_the_cluster_has_noticed(
-    lab: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unresponsive_service_is_detected_before_pacemaker_notices(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     assert health.health_problems(lab) == ()
-    silent = {"n2": "does not answer (timed out)"}
+    problems = {"n2": "does not answer (timed out)"}
     monkeypatch.setattr(
-        services.Service, "connection_problem", lambda self, address, timeout=2.0: silent.get(address, "")
+        services.Service, "connection_problem", lambda self, address, timeout=2.0: problems.get(address, "")
     )
     assert health.health_problems(lab) == ("galera on n2 does not answer (timed out)",)
-    with pytest.raises(Failed, match="'fake' is not whole after 0 s: galera on n2 does not answer"):
+    with pytest.raises(Failed, match="'fake' is not healthy after 0 s: galera on n2 does not answer"):
         health.wait_serving(lab, 0.0)
 
 
-def test_a_database_that_accepts_clients_and_refuses_their_queries_is_wanting(lab: Any) -> None:
+def test_database_that_rejects_queries_is_unhealthy(lab: Any) -> None:
     lab.states["n1"] = "Initialized"
-    assert health.health_problems(lab) == ("galera on n1 takes no queries (Initialized)",)
+    assert health.health_problems(lab) == ("galera on n1 rejects queries (Initialized)",)
 
 
-def test_a_cluster_that_stops_answering_in_between_is_wanting(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    def gone(of: Lab) -> dict[str, int]:
+def test_failed_cib_query_is_a_health_problem(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    def unreachable(target: FakeLab) -> dict[str, int]:
         raise Failed("node n1: no answer")
 
-    monkeypatch.setattr(Lab, "clones", gone)
+    monkeypatch.setattr(FakeLab, "clones", unreachable)
     assert health.health_problems(lab) == ("node n1: no answer",)
 
 
-def test_what_the_audits_cannot_see_is_no_finding(lab: Any) -> None:
-    lab.found = (FINE, UNSEEN, DIFFERS)
+def test_unknown_verdicts_are_not_findings(lab: Any) -> None:
+    lab.found = (PASSED, UNREACHABLE, DIFFERS)
     assert restore.findings(lab) == {"galera data": "table a differs"}
 
 
-def test_a_lab_that_is_whole_is_left_alone(lab: Any) -> None:
-    keeper = restore.LabRestorer(lab, lab.mend)
-    assert keeper.restore("before") == ""
-    assert keeper.restore("before", audited=True) == ""
-    assert lab.done == ["cleanup", "cleanup"]
-    assert lab.asked == ["before"], "what was audited since the last fault is not audited again"
+def test_healthy_lab_is_not_recreated(lab: Any) -> None:
+    restorer = restore.LabRestorer(lab, lab.recreate)
+    assert restorer.restore("before") == ""
+    assert restorer.restore("before", audited=True) == ""
+    assert lab.calls == ["cleanup", "cleanup"]
+    assert lab.audited_cibs == ["before"], "audits must not be repeated without a new fault"
 
 
-@pytest.mark.parametrize(("audited", "done"), [(False, ["queues", "user"]), (True, ["queues"])])
-def test_no_queue_of_a_former_run_is_there_to_expire_in_the_next_one(
-    lab: Any, monkeypatch: pytest.MonkeyPatch, audited: bool, done: list[str]
+@pytest.mark.parametrize(("audited", "calls"), [(False, ["queues", "user"]), (True, ["queues"])])
+def test_queues_of_earlier_runs_are_deleted(
+    lab: Any, monkeypatch: pytest.MonkeyPatch, audited: bool, calls: list[str]
 ) -> None:
-    monkeypatch.setattr(Lab, "clones", lambda of: {"rabbitmq-clone": 0})
-    monkeypatch.setattr(restore, "delete_old_queues", lambda of: of.done.append("queues"))
-    monkeypatch.setattr(restore.provision, "amqp_user", lambda of, node: of.done.append("user"))
-    assert restore.LabRestorer(lab, lab.mend).restore(audited=audited) == ""
-    assert lab.done == ["cleanup", *done]
+    monkeypatch.setattr(FakeLab, "clones", lambda target: {"rabbitmq-clone": 0})
+    monkeypatch.setattr(restore, "delete_old_queues", lambda target: target.calls.append("queues"))
+    monkeypatch.setattr(restore.provision, "amqp_user", lambda target, node: target.calls.append("user"))
+    assert restore.LabRestorer(lab, lab.recreate).restore(audited=audited) == ""
+    assert lab.calls == ["cleanup", *calls]
 
 
 @pytest.mark.parametrize("audited", [False, True])
-def test_a_lab_that_does_not_serve_is_made_anew(lab: Any, audited: bool) -> None:
-    lab.lacks = ("node n2 is offline",)
-    told = Told()
-    why = restore.LabRestorer(lab, lab.mend, told).restore(audited=audited)
-    assert why == "the lab 'fake' is not whole after 0 s: node n2 is offline"
-    assert lab.done == ["cleanup", "made anew"]
-    assert told.steps == ["seeing that the lab is whole", f"making the lab anew: {why}"]
+def test_unhealthy_lab_is_recreated(lab: Any, audited: bool) -> None:
+    lab.problems = ("node n2 is offline",)
+    progress = RecordingProgress()
+    reason = restore.LabRestorer(lab, lab.recreate, progress).restore(audited=audited)
+    assert reason == "the lab 'fake' is not healthy after 0 s: node n2 is offline"
+    assert lab.calls == ["cleanup", "recreated"]
+    assert progress.steps == ["checking that the lab is healthy", f"recreating the lab: {reason}"]
 
 
-def test_a_lab_that_serves_but_differs_is_made_anew(lab: Any) -> None:
-    lab.found = (FINE, DIFFERS)
-    keeper = restore.LabRestorer(lab, lab.mend)
-    assert keeper.restore() == "galera data: table a differs"
-    assert lab.done == ["cleanup", "made anew"]
+def test_lab_that_fails_an_audit_is_recreated(lab: Any) -> None:
+    lab.found = (PASSED, DIFFERS)
+    restorer = restore.LabRestorer(lab, lab.recreate)
+    assert restorer.restore() == "galera data: table a differs"
+    assert lab.calls == ["cleanup", "recreated"]
 
 
-def test_what_is_found_in_a_lab_just_made_is_no_reason_to_make_it_again(lab: Any) -> None:
+def test_findings_of_a_new_lab_do_not_trigger_another_rebuild(lab: Any) -> None:
     stray = Finding("processes", INVALID, "a process of nobody")
 
-    def mend() -> None:
-        lab.done.append("made anew")
+    def recreate() -> None:
+        lab.calls.append("recreated")
         lab.found = (stray,)
 
     lab.found = (stray, DIFFERS)
-    keeper = restore.LabRestorer(lab, mend)
-    assert keeper.restore() == "processes: a process of nobody; galera data: table a differs"
-    assert keeper.restore() == ""
+    restorer = restore.LabRestorer(lab, recreate)
+    assert restorer.restore() == "processes: a process of nobody; galera data: table a differs"
+    assert restorer.restore() == ""
     lab.found = (stray, DIFFERS)
-    assert keeper.restore() == "galera data: table a differs"
-    assert lab.done.count("made anew") == 2
+    assert restorer.restore() == "galera data: table a differs"
+    assert lab.calls.count("recreated") == 2
 
 
-def test_without_means_to_make_it_anew_it_is_a_failure(lab: Any) -> None:
+def test_restore_raises_without_a_recreate_function(lab: Any) -> None:
     lab.found = (DIFFERS,)
-    with pytest.raises(Failed, match="the lab 'fake' is not whole: galera data: table a differs"):
+    with pytest.raises(Failed, match="the lab 'fake' is not healthy: galera data: table a differs"):
         restore.LabRestorer(lab).restore()
 
 
-def test_at_the_end_it_has_to_serve_and_keeps_what_was_found(lab: Any) -> None:
+def test_settle_requires_health_but_ignores_audit_findings(lab: Any) -> None:
     lab.found = (DIFFERS,)
-    keeper = restore.LabRestorer(lab, lab.mend)
-    keeper.settle()
-    assert lab.done == ["cleanup"]
-    lab.lacks = ("no quorum",)
-    keeper.settle()
-    assert lab.done == ["cleanup", "cleanup", "made anew"]
+    restorer = restore.LabRestorer(lab, lab.recreate)
+    restorer.settle()
+    assert lab.calls == ["cleanup"]
+    lab.problems = ("no quorum",)
+    restorer.settle()
+    assert lab.calls == ["cleanup", "cleanup", "recreated"]
 
 
 # -- several scenarios ---------------------------------------------------------------------------------------
@@ -205,18 +202,18 @@ AUDITED = Verdict("audits", VALID, "11 audits found nothing")
 
 
 @dataclass
-class Breaks:
-    """A fault by name, and what it leaves behind in the lab."""
+class FakeFault:
+    """A fault whose *side_effects* are attributes to set on the fake lab."""
 
     name: str
-    leaves: dict[str, Any] = field(default_factory=dict)
+    side_effects: dict[str, Any] = field(default_factory=dict)
     audits: Verdict | None = AUDITED
-    why: str = ""
+    reason: str = ""
     interrupted: bool = False
     description: str = "something breaks"
 
     def unavailable_reason(self, lab: object) -> str:
-        return self.why
+        return self.reason
 
     @contextmanager
     def inject(self, lab: object, rng: random.Random) -> Iterator[Injected]:
@@ -224,15 +221,15 @@ class Breaks:
 
 
 @pytest.fixture
-def ran(lab: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Every scenario runs at once, and leaves what its fault says."""
+def suite_lab(lab: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Return a lab on which scenarios finish immediately and apply their fault's side effects."""
 
-    def fake(scenario: Scenario, of: Lab, folder: Path, *, seed: int | None, progress: Progress) -> run.Outcome:
-        with record.exclusive_lock(of.name):
-            of.done.append(scenario.name)
+    def fake(scenario: Scenario, target: FakeLab, folder: Path, *, seed: int | None, progress: Progress) -> run.Outcome:
+        with state.exclusive_lock(target.name):
+            target.calls.append(scenario.name)
         fault: Any = scenario.fault
-        for name, value in fault.leaves.items():
-            setattr(of, name, value)
+        for name, value in fault.side_effects.items():
+            setattr(target, name, value)
         outcome = runs.outcome(replace(runs.KILL, name=scenario.name, rate=2.0), folder.parent)
         (folder / "cib-before.xml").write_text(f"before {scenario.name}")
         verdicts = (fault.audits,) if fault.audits else ()
@@ -242,73 +239,85 @@ def ran(lab: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
     return lab
 
 
-def scenarios(*faults: Breaks) -> list[Scenario]:
+def scenarios(*faults: FakeFault) -> list[Scenario]:
     return [Scenario(fault.name, fault.description, fault) for fault in faults]
 
 
-def test_what_one_scenario_leaves_is_gone_before_the_next_and_the_outcome_says_so(ran: Any, tmp_path: Path) -> None:
-    spoils = Breaks("a", {"found": (DIFFERS,)}, Verdict("audits", INVALID, "galera data: table a differs"))
-    told = Told()
-    made = list(suite.run_all(scenarios(spoils, Breaks("b"), Breaks("c")), ran, tmp_path, mend=ran.mend, progress=told))
-    assert [outcome.lab_rebuilt_reason for outcome in made] == ["", "after a: galera data: table a differs", ""]
-    assert ran.done == ["cleanup", "a", "cleanup", "made anew", "b", "cleanup", "c", "cleanup"]
-    assert ran.asked == ["", "before a", ""], "first, after the finding, and the new lab"
-    assert [step for step in told.steps if "anew" in step] == ["making the lab anew: galera data: table a differs"]
+def test_lab_is_recreated_between_scenarios_and_the_reason_is_recorded(suite_lab: Any, tmp_path: Path) -> None:
+    corrupting = FakeFault("a", {"found": (DIFFERS,)}, Verdict("audits", INVALID, "galera data: table a differs"))
+    progress = RecordingProgress()
+    outcomes = list(
+        suite.run_all(
+            scenarios(corrupting, FakeFault("b"), FakeFault("c")),
+            suite_lab,
+            tmp_path,
+            mend=suite_lab.recreate,
+            progress=progress,
+        )
+    )
+    assert [outcome.lab_rebuilt_reason for outcome in outcomes] == ["", "after a: galera data: table a differs", ""]
+    assert suite_lab.calls == ["cleanup", "a", "cleanup", "recreated", "b", "cleanup", "c", "cleanup"]
+    assert suite_lab.audited_cibs == ["", "before a", ""], (
+        "audited at the start, after the finding, and after the rebuild"
+    )
+    assert [step for step in progress.steps if "recreating" in step] == [
+        "recreating the lab: galera data: table a differs"
+    ]
 
 
-def test_a_run_without_audits_is_audited_before_the_next(ran: Any, tmp_path: Path) -> None:
-    """It was cut short before them."""
-    cut = Breaks("a", {"found": (DIFFERS,)}, audits=None)
-    made = list(suite.run_all(scenarios(cut, Breaks("b")), ran, tmp_path, mend=ran.mend))
-    assert made[1].lab_rebuilt_reason == "after a: galera data: table a differs"
+def test_a_run_without_audits_is_audited_before_the_next(suite_lab: Any, tmp_path: Path) -> None:
+    """The run was aborted before its audits."""
+    aborted = FakeFault("a", {"found": (DIFFERS,)}, audits=None)
+    outcomes = list(suite.run_all(scenarios(aborted, FakeFault("b")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    assert outcomes[1].lab_rebuilt_reason == "after a: galera data: table a differs"
 
 
-def test_a_lab_that_was_spoilt_before_the_first_is_made_anew(ran: Any, tmp_path: Path) -> None:
-    ran.found = (DIFFERS,)
-    (outcome,) = suite.run_all(scenarios(Breaks("a")), ran, tmp_path, mend=ran.mend)
+def test_damaged_lab_is_recreated_before_the_first_scenario(suite_lab: Any, tmp_path: Path) -> None:
+    suite_lab.found = (DIFFERS,)
+    (outcome,) = suite.run_all(scenarios(FakeFault("a")), suite_lab, tmp_path, mend=suite_lab.recreate)
     assert outcome.lab_rebuilt_reason == "galera data: table a differs"
-    assert ran.done == ["cleanup", "made anew", "a", "cleanup"]
+    assert suite_lab.calls == ["cleanup", "recreated", "a", "cleanup"]
 
 
-def test_an_interrupted_run_is_the_last_and_nothing_is_waited_for(ran: Any, tmp_path: Path) -> None:
-    broken = Breaks("a", {"lacks": ("no quorum",)}, interrupted=True)
-    made = list(suite.run_all(scenarios(broken, Breaks("b")), ran, tmp_path, mend=ran.mend))
-    assert [outcome.interrupted for outcome in made] == [True]
-    assert ran.done == ["cleanup", "a"]
+def test_interrupt_ends_the_suite_without_waiting_for_recovery(suite_lab: Any, tmp_path: Path) -> None:
+    broken = FakeFault("a", {"problems": ("no quorum",)}, interrupted=True)
+    outcomes = list(suite.run_all(scenarios(broken, FakeFault("b")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    assert [outcome.interrupted for outcome in outcomes] == [True]
+    assert suite_lab.calls == ["cleanup", "a"]
 
 
-def test_what_a_lab_cannot_have_is_left_out_of_several_and_refused_alone(ran: Any, tmp_path: Path) -> None:
-    impossible = Breaks("a", why="there is no disk")
+def test_unavailable_scenario_is_skipped_in_a_suite_but_rejected_alone(suite_lab: Any, tmp_path: Path) -> None:
+    impossible = FakeFault("a", reason="there is no disk")
     with pytest.raises(Problem, match="scenario a: there is no disk"):
-        list(suite.run_all(scenarios(impossible), ran, tmp_path, mend=ran.mend))
-    assert ran.done == []
-    made = list(suite.run_all(scenarios(impossible, Breaks("b")), ran, tmp_path, mend=ran.mend))
-    assert [outcome.scenario.name for outcome in made] == ["b"]
+        list(suite.run_all(scenarios(impossible), suite_lab, tmp_path, mend=suite_lab.recreate))
+    assert suite_lab.calls == []
+    outcomes = list(suite.run_all(scenarios(impossible, FakeFault("b")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    assert [outcome.scenario.name for outcome in outcomes] == ["b"]
 
 
-def test_a_lab_that_another_run_hurts_is_not_touched(ran: Any, tmp_path: Path) -> None:
-    ran.found = (DIFFERS,)
-    with record.exclusive_lock(ran.name), pytest.raises(Failed, match="is being hurt by another command"):
-        list(suite.run_all(scenarios(Breaks("a")), ran, tmp_path, mend=ran.mend))
-    assert ran.done == []
+def test_locked_lab_is_not_touched(suite_lab: Any, tmp_path: Path) -> None:
+    suite_lab.found = (DIFFERS,)
+    with state.exclusive_lock(suite_lab.name), pytest.raises(Failed, match="is in use by another command"):
+        list(suite.run_all(scenarios(FakeFault("a")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    assert suite_lab.calls == []
 
 
 def test_a_signal_while_logs_are_collected_ends_the_suite(
     lab: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """It is held back there, and nothing is left of that run that it could interrupt."""
+    """The signal is deferred during collection, and no later step of that run would raise it."""
 
-    def look_back(*given: object) -> None:
+    def collect_evidence(*arguments: object) -> None:
         signal.raise_signal(signal.SIGTERM)
 
-    monkeypatch.setattr(run._Run, "go", lambda *given: None)
-    monkeypatch.setattr(run, "_collect_evidence", look_back)
-    monkeypatch.setattr(run.collect, "log_offsets", lambda of: {})
-    monkeypatch.setattr(health, "wait_serving", lambda *given: None)
-    monkeypatch.setattr(Lab, "cib", lambda of: "<cib/>", raising=False)
-    faults = [Scenario(name, "", Breaks(name), workloads=()) for name in "ab"]
+    monkeypatch.setattr(run._Run, "go", lambda *arguments: None)
+    monkeypatch.setattr(run, "_collect_evidence", collect_evidence)
+    monkeypatch.setattr(run.collect, "log_offsets", lambda target: {})
+    monkeypatch.setattr(health, "wait_serving", lambda *arguments: None)
+    monkeypatch.setattr(FakeLab, "cib", lambda target: "<cib/>", raising=False)
+    faults = [Scenario(name, "", FakeFault(name), workloads=()) for name in "ab"]
     monkeypatch.setattr(run, "adapt_to_topology", lambda scenario, topology: scenario)
-    monkeypatch.setattr(Lab, "topology", None, raising=False)
+    monkeypatch.setattr(FakeLab, "topology", None, raising=False)
     (outcome,) = suite.run_all(faults, lab, tmp_path)
     assert outcome.interrupted
     assert outcome.error == ""

@@ -1,4 +1,4 @@
-"""The power switch says no to everything but a signed on, off, reboot, status or list for its own lab's nodes."""
+"""The fencing gateway and its fence agent. Only signed requests for the lab's own nodes are accepted."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SECRET = b"a shared secret"
 
 
 class FakeEngine:
-    """Containers of two labs, and what was asked of them."""
+    """A Docker API with the containers of two labs, which records power requests."""
 
     def __init__(self) -> None:
         self.containers = {
@@ -31,7 +31,7 @@ class FakeEngine:
             "id-gw": {"lab": "alpha", "role": "gateway", "node": "gw", "state": "running"},
             "id-other": {"lab": "beta", "role": "node", "node": "b1", "state": "running"},
         }
-        self.asked: list[str] = []
+        self.requests: list[str] = []
 
     def __call__(self, method: str, path: str) -> tuple[int, Any]:
         parts = urllib.parse.urlsplit(path)
@@ -47,7 +47,7 @@ class FakeEngine:
             ]
             return 200, [each for each in described if set(wanted) <= {f"{k}={v}" for k, v in each["Labels"].items()}]
         _, _, container, verb = parts.path.split("/")
-        self.asked.append(f"{verb} {container}")
+        self.requests.append(f"{verb} {container}")
         running = self.containers[container]["state"] == "running"
         if verb == "kill" and not running:
             return 409, {"message": "is not running"}
@@ -71,32 +71,30 @@ def signed(request: str, nonce: str = "nonce", secret: bytes = SECRET) -> str:
 
 def test_reboot_is_kill_then_start(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
     assert fence_gateway.answer(signed("reboot n1"), "nonce", SECRET, switch) == "OK reboot"
-    assert engine.asked == ["kill id-n1", "start id-n1"]
+    assert engine.requests == ["kill id-n1", "start id-n1"]
 
 
-def test_off_of_a_node_that_is_off_is_done(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
+def test_off_is_idempotent(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
     assert fence_gateway.answer(signed("off n2"), "nonce", SECRET, switch) == "OK off"
     assert engine.containers["id-n2"]["state"] == "exited"
 
 
-def test_status_and_list_tell_the_power(switch: fence_gateway.Switch) -> None:
+def test_status_and_list_report_the_power_state(switch: fence_gateway.Switch) -> None:
     assert fence_gateway.answer(signed("status n1"), "nonce", SECRET, switch) == "OK on"
     assert fence_gateway.answer(signed("status n2"), "nonce", SECRET, switch) == "OK off"
     assert fence_gateway.answer(signed("list -"), "nonce", SECRET, switch) == "OK n1=on n2=off"
 
 
 @pytest.mark.parametrize("node", ["b1", "gw", "id-other", "-", "../n1", "n1/../../x"])
-def test_containers_that_are_not_its_nodes_are_refused(
-    engine: FakeEngine, switch: fence_gateway.Switch, node: str
-) -> None:
+def test_foreign_containers_are_refused(engine: FakeEngine, switch: fence_gateway.Switch, node: str) -> None:
     assert "is not a node of the lab 'alpha'" in fence_gateway.answer(signed(f"off {node}"), "nonce", SECRET, switch)
-    assert engine.asked == []
+    assert engine.requests == []
 
 
 @pytest.mark.parametrize("action", ["pause", "remove", "exec", "", "OFF"])
 def test_unknown_actions_are_refused(engine: FakeEngine, switch: fence_gateway.Switch, action: str) -> None:
     assert "unknown action" in fence_gateway.answer(signed(f"{action} n1"), "nonce", SECRET, switch)
-    assert engine.asked == []
+    assert engine.requests == []
 
 
 @pytest.mark.parametrize(
@@ -111,22 +109,22 @@ def test_unknown_actions_are_refused(engine: FakeEngine, switch: fence_gateway.S
         "\N{SNOWMAN} off n1\n",
     ],
 )
-def test_a_wrong_signature_learns_nothing(engine: FakeEngine, switch: fence_gateway.Switch, line: str) -> None:
+def test_bad_signature_is_refused_without_details(engine: FakeEngine, switch: fence_gateway.Switch, line: str) -> None:
     assert fence_gateway.answer(line, "nonce", SECRET, switch) == "ERROR wrong secret"
-    assert engine.asked == []
+    assert engine.requests == []
 
 
-def test_a_node_that_does_not_die_is_reported(monkeypatch: pytest.MonkeyPatch, engine: FakeEngine) -> None:
+def test_node_that_survives_the_kill_is_reported(monkeypatch: pytest.MonkeyPatch, engine: FakeEngine) -> None:
     monkeypatch.setattr(fence_gateway, "DEADLINE", 0.05)
 
-    def stubborn(method: str, path: str) -> tuple[int, Any]:
+    def ignore_kill(method: str, path: str) -> tuple[int, Any]:
         return (204, None) if method == "POST" else engine(method, path)
 
     with pytest.raises(fence_gateway.Refused, match="still running"):
-        fence_gateway.Switch("alpha", stubborn).handle("off", "n1")
+        fence_gateway.Switch("alpha", ignore_kill).handle("off", "n1")
 
 
-# -- the agent on the other side, against a listening gateway ------------------------------------------------
+# -- the fence agent against a running gateway ------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
@@ -157,14 +155,14 @@ def options(switch: fence_gateway.Switch, tmp_path: Path) -> Iterator[dict[str, 
         thread.join()
 
 
-def test_the_agent_and_the_gateway_understand_each_other(
+def test_agent_actions_reach_the_gateway(
     fence: ModuleType, options: dict[str, str], engine: FakeEngine, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert fence.run({**options, "action": "status"}) == 0
     assert fence.run({**options, "action": "status", "plug": "n2"}) == 2
     assert fence.run({**options, "action": "reboot"}) == 0
     assert fence.run({**options, "action": "monitor", "plug": ""}) == 0
-    assert engine.asked == ["kill id-n1", "start id-n1"]
+    assert engine.requests == ["kill id-n1", "start id-n1"]
     capsys.readouterr()
     assert fence.run({**options, "action": "list", "plug": ""}) == 0
     assert capsys.readouterr().out == "n1,\nn2,\n"
@@ -176,11 +174,11 @@ def test_the_agent_with_a_wrong_secret_is_refused(
     (tmp_path / "secret").write_bytes(b"wrong")
     with pytest.raises(fence.Refused, match="wrong secret"):
         fence.run({**options, "action": "off"})
-    assert engine.asked == []
+    assert engine.requests == []
 
 
 @pytest.mark.parametrize(
-    ("change", "complaint"),
+    ("change", "message"),
     [
         ({"action": "explode"}, "unknown action"),
         ({"plug": ""}, "needs a node"),
@@ -190,8 +188,10 @@ def test_the_agent_with_a_wrong_secret_is_refused(
         ({"action": "validate-all", "ipport": "x"}, "must be a number"),
     ],
 )
-def test_the_agent_says_why(fence: ModuleType, options: dict[str, str], change: dict[str, str], complaint: str) -> None:
-    with pytest.raises(fence.Refused, match=complaint):
+def test_agent_errors_name_the_cause(
+    fence: ModuleType, options: dict[str, str], change: dict[str, str], message: str
+) -> None:
+    with pytest.raises(fence.Refused, match=message):
         fence.run({**options, "action": "off", **change})
 
 

@@ -1,4 +1,4 @@
-"""A real small disk: made, filled to the last block, emptied and taken away. Root only."""
+"""Creating, filling and removing a real loop-mounted disk. Mounting requires root."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from quorate.lib.errors import Failed
 
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[disks.Disk]:
-    if why := disks.objection():
-        pytest.skip(why)
+    if reason := disks.objection():
+        pytest.skip(reason)
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
     small = disks.Disk("unit", "n1", dataclasses.replace(service("rabbitmq"), disk=16 << 20))
     try:
@@ -31,7 +31,7 @@ def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[disks.Disk
     small.unmount()
 
 
-def test_a_full_disk_takes_nothing_and_is_as_before_afterwards(disk: disks.Disk) -> None:
+def test_filled_disk_rejects_writes_until_it_is_freed(disk: disks.Disk) -> None:
     kept = disk.data / "kept"
     kept.write_bytes(b"1")
     before = disk.free()
@@ -40,26 +40,26 @@ def test_a_full_disk_takes_nothing_and_is_as_before_afterwards(disk: disks.Disk)
     with pytest.raises(OSError, match="No space") as caught:
         kept.write_bytes(bytes(64 << 10))
     assert caught.value.errno == errno.ENOSPC
-    assert [path.name for path in disk.data.iterdir()] == ["kept"], "the service sees nothing of what fills its disk"
+    assert [path.name for path in disk.data.iterdir()] == ["kept"], "the filler file must be hidden from the service"
     disk.relieve()
     disk.relieve()
     assert abs(disk.free() - before) <= 8192  # what `kept` grew by
-    assert disk.image.stat().st_blocks * 512 < 16 << 20, "filling it takes no space on this machine"
+    assert disk.image.stat().st_blocks * 512 < 16 << 20, "the image must stay sparse"
 
 
-def test_disks_are_removed_whatever_the_name_of_their_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_disks_are_removed_for_node_names_with_dots(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
-    made = disks.disks_of("unit", ("n1.example.org", "n1"))
-    assert len({disk.mount_point for disk in made}) == len(made)
-    for disk in made:
+    created = disks.disks_of("unit", ("n1.example.org", "n1"))
+    assert len({disk.mount_point for disk in created}) == len(created)
+    for disk in created:
         disk.mount_point.mkdir(parents=True)
         disk.image.touch()
     engine = SimpleNamespace(volumes=SimpleNamespace(list=lambda filters: []))
-    assert disks.remove(cast(docker.DockerClient, engine), "unit") == len(made)
-    assert not made[0].image.parent.exists()
+    assert disks.remove(cast(docker.DockerClient, engine), "unit") == len(created)
+    assert not created[0].image.parent.exists()
 
 
-def test_the_contents_outlast_an_unmount(disk: disks.Disk) -> None:
+def test_data_survives_a_remount(disk: disks.Disk) -> None:
     (disk.data / "kept").write_text("here")
     disk.unmount()
     assert not disk.mounted

@@ -1,4 +1,4 @@
-"""The lists of faults and scenarios, and healing that goes on when a part of it fails."""
+"""The fault and scenario registries, node selection, and healing."""
 
 from __future__ import annotations
 
@@ -19,40 +19,40 @@ from quorate.lib.errors import Failed, Problem
 KEBAB = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
 
 
-def names(things: object) -> list[str]:
-    return [thing.name for thing in things]  # type: ignore[attr-defined]
+def names(items: object) -> list[str]:
+    return [item.name for item in items]  # type: ignore[attr-defined]
 
 
-def test_names_are_unique_and_fit_a_command_line() -> None:
+def test_names_are_unique_and_kebab_case() -> None:
     for listed in (names(faults.FAULTS), names(scenarios.SCENARIOS)):
         assert len(set(listed)) == len(listed)
         assert [name for name in listed if not KEBAB.fullmatch(name)] == []
 
 
-def test_each_has_one_line_about_it() -> None:
-    for thing in (*faults.FAULTS, *scenarios.SCENARIOS):
-        assert thing.description
-        assert "\n" not in thing.description
-        assert len(thing.description) <= 120, thing.description
+def test_descriptions_are_one_line() -> None:
+    for item in (*faults.FAULTS, *scenarios.SCENARIOS):
+        assert item.description
+        assert "\n" not in item.description
+        assert len(item.description) <= 120, item.description
 
 
-def test_faults_cannot_be_changed() -> None:
+def test_faults_are_immutable() -> None:
     for fault in faults.FAULTS:
         with pytest.raises(dataclasses.FrozenInstanceError):
             fault.name = "another"  # type: ignore[misc]
 
 
-def test_every_service_is_killed_ended_and_stopped() -> None:
+def test_every_service_has_kill_term_and_hang_scenarios() -> None:
     listed = set(names(scenarios.SCENARIOS))
     assert {f"{signal}-{service.name}" for signal in ("kill", "term", "hang") for service in SERVICES} <= listed
 
 
-def test_every_load_exists() -> None:
+def test_scenario_workloads_exist() -> None:
     for scenario in scenarios.SCENARIOS:
         assert [workloads.make(name).name for name in scenario.workloads] == list(scenario.workloads)
 
 
-def test_the_subset_is_a_subset() -> None:
+def test_subset_names_existing_scenarios() -> None:
     assert [scenarios.find(name).name for name in scenarios.SUBSET] == list(scenarios.SUBSET)
 
 
@@ -63,39 +63,39 @@ def test_unknown_names_are_refused() -> None:
         scenarios.find("x")
 
 
-def test_healing_goes_on_after_a_part_of_it_failed() -> None:
-    done: list[str] = []
+def test_healing_continues_after_a_failed_step() -> None:
+    calls: list[str] = []
 
     def fails() -> None:
         raise Failed("n1 does not answer")
 
     with (
         pytest.raises(Failed, match="healing is incomplete: n1 does not answer"),
-        healed_by(fails, lambda: done.append("second")),
+        healed_by(fails, lambda: calls.append("second")),
     ):
-        done.append("hurt")
-    assert done == ["hurt", "second"]
+        calls.append("injected")
+    assert calls == ["injected", "second"]
 
 
-@pytest.mark.parametrize("ending", [KeyboardInterrupt(), Failed("not whole")])
-def test_failed_healing_does_not_hide_why_the_run_ended(ending: BaseException) -> None:
+@pytest.mark.parametrize("error", [KeyboardInterrupt(), Failed("not healthy")])
+def test_failed_healing_preserves_the_original_exception(error: BaseException) -> None:
     def fails() -> None:
         raise Failed("n1 does not answer")
 
-    with pytest.raises(type(ending)) as caught, healed_by(fails):
-        raise ending
-    assert caught.value is ending
-    assert ending.__notes__ == ["healing: n1 does not answer"]
+    with pytest.raises(type(error)) as caught, healed_by(fails):
+        raise error
+    assert caught.value is error
+    assert error.__notes__ == ["healing: n1 does not answer"]
 
 
-class Restless:
-    """A node that the engine can freeze only at the second try."""
+class SlowToFreeze:
+    """A container that Docker can pause only on the second attempt."""
 
     def __init__(self) -> None:
         self.attrs = {"State": {"Status": "running", "StartedAt": "now"}}
         self.tries = 0
 
-    def container(self, node: str) -> Restless:
+    def container(self, node: str) -> SlowToFreeze:
         return self
 
     def pause(self) -> None:
@@ -105,15 +105,15 @@ class Restless:
         self.attrs["State"]["Status"] = "paused"
 
 
-def test_a_restless_node_is_frozen_at_another_try() -> None:
-    lab = Restless()
+def test_freeze_is_retried() -> None:
+    lab = SlowToFreeze()
     helpers.freeze(lab, "n1")  # type: ignore[arg-type]
     assert lab.attrs["State"]["Status"] == "paused"
     helpers.freeze(lab, "n1")  # type: ignore[arg-type]
     assert lab.tries == 2
 
 
-def test_every_subset_of_three_nodes_has_every_end() -> None:
+def test_every_node_subset_has_every_fault_type() -> None:
     for service in scenarios.LOADS:
         found = names(scenarios.subsets(service))
         assert len(set(found)) == 7 * 4
@@ -122,7 +122,7 @@ def test_every_subset_of_three_nodes_has_every_end() -> None:
         }
     assert scenarios.select(["galera-subsets", "power-off-on-2"]) == list(scenarios.subsets("galera"))
     assert scenarios.find("kill-galera-on-1-3").description.startswith(
-        "SIGKILL to every process of galera on the lab's nodes 1 and 3"
+        "SIGKILL to every process of galera on nodes 1 and 3"
     )
 
 
@@ -131,10 +131,10 @@ class FakeLab:
     nodes: tuple[str, ...]
 
 
-def test_a_fault_takes_the_nodes_that_it_names_or_as_many_as_it_says() -> None:
+def test_nodes_are_selected_by_position_or_by_count() -> None:
     lab, rng = FakeLab(("a", "b", "c")), random.Random(1)
     assert helpers.choose(lab, rng, (3, 1)) == ("a", "c")  # type: ignore[arg-type]
     assert helpers.choose(lab, rng, helpers.ALL) == lab.nodes  # type: ignore[arg-type]
     assert len(helpers.choose(lab, rng, 2)) == 2  # type: ignore[arg-type]
     assert helpers.too_few(lab, (1, 3)) == ""  # type: ignore[arg-type]
-    assert helpers.too_few(FakeLab(("a",)), (2,)) == "it takes 2 nodes and the lab has 1"  # type: ignore[arg-type]
+    assert helpers.too_few(FakeLab(("a",)), (2,)) == "requires 2 nodes, but the lab has 1"  # type: ignore[arg-type]

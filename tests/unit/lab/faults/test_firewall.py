@@ -1,4 +1,4 @@
-"""The rules of a cut, and what is read back from them."""
+"""The iptables rules of network faults, and their packet counters."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ NODES = ("n1", "n2", "n3")
 ADDRESSES = {"n1": "10.0.0.11", "n2": "10.0.0.12", "n3": "10.0.0.13"}
 
 
-def test_what_a_node_must_not_hear_is_dropped_where_it_would_arrive() -> None:
+def test_packets_are_dropped_on_the_receiving_node() -> None:
     drops = Drops(frozenset({("n1", "n2")}))
     assert drops.rules("n2", ADDRESSES) == ("-A QUORATE-CHAOS -s 10.0.0.11/32 -j DROP",)
     assert drops.rules("n1", ADDRESSES) == drops.rules("n3", ADDRESSES) == ()
@@ -32,12 +32,12 @@ def test_one_port_is_dropped_whichever_side_opened_the_connection() -> None:
     )
 
 
-def test_a_share_is_left_to_chance() -> None:
+def test_packet_loss_uses_the_statistic_match() -> None:
     (rule,) = Drops(frozenset({("n1", "n2")}), share=0.25).rules("n2", ADDRESSES)
     assert rule == "-A QUORATE-CHAOS -s 10.0.0.11/32 -m statistic --mode random --probability 0.25 -j DROP"
 
 
-def test_a_conversation_takes_both_directions() -> None:
+def test_one_blocked_direction_disconnects_a_pair() -> None:
     drops = Drops(frozenset({("n1", "n2")}))
     assert drops.cut("n1", "n2")
     assert drops.cut("n2", "n1")
@@ -45,7 +45,7 @@ def test_a_conversation_takes_both_directions() -> None:
     assert not Drops(isolate(NODES), share=0.5).cut("n1", "n2")
 
 
-def test_the_chain_comes_first_and_is_made_anew_in_one_step() -> None:
+def test_chain_is_installed_first_and_atomically() -> None:
     script = install_script(("-A QUORATE-CHAOS -s 10.0.0.11/32 -j DROP",))
     removing, _, installing = script.partition("iptables-restore")
     assert removing == firewall.REMOVE

@@ -1,4 +1,4 @@
-"""Signals to real processes, by the script that runs on a node: which were hit, and when."""
+"""The signalling script, run locally against real processes."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from quorate.lab.faults.process import Processes, Signal, SignalResult
 from quorate.lib.errors import Failed
 
 NAME = f"qrt{os.getpid()}"
-"""A command name that nothing else on this machine has."""
-OURS = Processes("", (NAME,))
+"""A command name that is unique on this host."""
+PROCESSES = Processes("", (NAME,))
 
 
-class Here:
-    """A lab whose nodes are all this machine."""
+class LocalLab:
+    """A lab that runs every node's commands on the local host."""
 
     nodes = ("n1", "n2", "n3")
 
@@ -33,22 +33,22 @@ class Here:
         return {"galera-clone": 0}
 
     def exec(self, node: str, argv: Sequence[str], *, timeout: float, stdin: str = "") -> ExecResult:
-        done = subprocess.run(
+        result = subprocess.run(
             [sys.executable, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
-        if done.returncode:
-            raise Failed(done.stderr)
-        return ExecResult(done.returncode, done.stdout, done.stderr)
+        if result.returncode:
+            raise Failed(result.stderr)
+        return ExecResult(result.returncode, result.stdout, result.stderr)
 
 
 @pytest.fixture
 def sleepers(tmp_path: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
-    """Three processes called NAME. A zombie counts as gone, so that nobody has to wait for them meanwhile."""
+    """Start three processes called NAME. Zombies count as exited, so they are only reaped at teardown."""
     program = shutil.copy("/bin/sleep", tmp_path / NAME)
     started = [subprocess.Popen([program, "60"]) for _ in range(3)]
-    until = time.monotonic() + 10
-    while len(OURS.find(Here(), "n1")) < len(started):  # type: ignore[arg-type]
-        assert time.monotonic() < until
+    deadline = time.monotonic() + 10
+    while len(PROCESSES.find(LocalLab(), "n1")) < len(started):  # type: ignore[arg-type]
+        assert time.monotonic() < deadline
         time.sleep(0.01)
     yield started
     for process in started:
@@ -57,68 +57,68 @@ def sleepers(tmp_path: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
 
 
 @pytest.mark.parametrize("signal", ["KILL", "TERM", "STOP"])
-def test_a_strike_tells_whom_it_hit_and_when(sleepers: list[subprocess.Popen[bytes]], signal: str) -> None:
+def test_send_signal_returns_pids_and_timestamps(sleepers: list[subprocess.Popen[bytes]], signal: str) -> None:
     began = time.time()
-    strike = OURS.send_signal(Here(), "n1", signal)  # type: ignore[arg-type]
-    assert {pid for pid, _ in strike.hit} == {process.pid for process in sleepers}
-    assert all(start > 0 for _, start in strike.hit)
-    assert began <= strike.sent <= strike.over <= time.time()
+    result = PROCESSES.send_signal(LocalLab(), "n1", signal)  # type: ignore[arg-type]
+    assert {pid for pid, _ in result.hit} == {process.pid for process in sleepers}
+    assert all(start > 0 for _, start in result.hit)
+    assert began <= result.sent <= result.over <= time.time()
     if signal == "STOP":
-        assert {pid for pid, _ in OURS.find(Here(), "n1")} == {process.pid for process in sleepers}  # type: ignore[arg-type]
-        OURS.resume(Here(), "n1")  # type: ignore[arg-type]
+        assert {pid for pid, _ in PROCESSES.find(LocalLab(), "n1")} == {process.pid for process in sleepers}  # type: ignore[arg-type]
+        PROCESSES.resume(LocalLab(), "n1")  # type: ignore[arg-type]
     else:
         assert {process.wait(10) for process in sleepers} == {-9 if signal == "KILL" else -15}
 
 
-def test_what_takes_its_time_to_end_is_over_later_than_it_was_sent(tmp_path: Path) -> None:
-    """The process ends half a second after SIGTERM: between the two moments."""
+def test_slow_exit_is_confirmed_later_than_the_signal_was_sent(tmp_path: Path) -> None:
+    """The process exits half a second after SIGTERM."""
     program = shutil.copy(os.path.realpath(sys.executable), tmp_path / NAME)
     code = "import signal, sys, time; signal.signal(15, lambda *_: (time.sleep(0.5), sys.exit())); print(flush=True)"
-    late = subprocess.Popen([program, "-c", f"{code}; time.sleep(60)"], stdout=subprocess.PIPE)
+    slow = subprocess.Popen([program, "-c", f"{code}; time.sleep(60)"], stdout=subprocess.PIPE)
     try:
-        assert late.stdout is not None
-        assert late.stdout.readline() == b"\n"
-        strike = OURS.send_signal(Here(), "n1", "TERM")  # type: ignore[arg-type]
+        assert slow.stdout is not None
+        assert slow.stdout.readline() == b"\n"
+        result = PROCESSES.send_signal(LocalLab(), "n1", "TERM")  # type: ignore[arg-type]
     finally:
-        late.kill()
-        late.communicate()
-    assert [pid for pid, _ in strike.hit] == [late.pid]
-    assert 0.4 < strike.over - strike.sent < 5
+        slow.kill()
+        slow.communicate()
+    assert [pid for pid, _ in result.hit] == [slow.pid]
+    assert 0.4 < result.over - result.sent < 5
 
 
-def test_nobody_there_is_void() -> None:
+def test_no_matching_process_raises_not_injected() -> None:
     with pytest.raises(NotInjected, match="there is no process"):
-        OURS.send_signal(Here(), "n1", "KILL")  # type: ignore[arg-type]
+        PROCESSES.send_signal(LocalLab(), "n1", "KILL")  # type: ignore[arg-type]
 
 
-def test_the_moments_are_facts_of_the_fault_by_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    struck = {"n1": SignalResult(((11, 5),), 100.0, 100.5), "n2": SignalResult(((21, 6), (22, 7)), 101.0, 101.5)}
-    monkeypatch.setattr(Processes, "send_signal", lambda _, lab, node, signal, again=0.3: struck[node])
+def test_fault_facts_include_timestamps_by_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    results = {"n1": SignalResult(((11, 5),), 100.0, 100.5), "n2": SignalResult(((21, 6), (22, 7)), 101.0, 101.5)}
+    monkeypatch.setattr(Processes, "send_signal", lambda _, lab, node, signal, respawn_window=0.3: results[node])
     monkeypatch.setattr(helpers, "choose", lambda lab, rng, count: ("n1", "n2")[: count or 2])
-    with Signal("KILL", "galera", 2).inject(Here(), random.Random(1)) as seen:  # type: ignore[arg-type]
-        assert seen.facts == {
+    with Signal("KILL", "galera", 2).inject(LocalLab(), random.Random(1)) as injected:  # type: ignore[arg-type]
+        assert injected.facts == {
             "pids": {"n1": [11], "n2": [21, 22]},
             "sent": {"n1": 100.0, "n2": 101.0},
-            "over": {"n1": 100.5, "n2": 101.5},
+            "confirmed": {"n1": 100.5, "n2": 101.5},
         }
-        assert seen.message == "SIGKILL to galera, all seen gone: n1: 1 processes; n2: 2 processes"
+        assert injected.message == "SIGKILL to galera, all exited: n1: 1 processes; n2: 2 processes"
 
     monkeypatch.setattr(helpers, "boot_state", lambda lab, node: ("running", "today"))
     monkeypatch.setattr(helpers, "is_off", lambda lab, node: False)
-    monkeypatch.setattr(daemons, "_stack", lambda lab, node: None)
-    with daemons.KillDaemon("pacemaker-execd").inject(Here(), random.Random(1)) as seen:  # type: ignore[arg-type]
-        assert seen.facts == {"pid": 11, "sent": {"n1": 100.0}, "over": {"n1": 100.5}}
+    monkeypatch.setattr(daemons, "_reset_if_corosync_down", lambda lab, node: None)
+    with daemons.KillDaemon("pacemaker-execd").inject(LocalLab(), random.Random(1)) as injected:  # type: ignore[arg-type]
+        assert injected.facts == {"pid": 11, "sent": {"n1": 100.0}, "confirmed": {"n1": 100.5}}
 
 
-def test_a_machine_that_went_down_with_its_daemon_tells_no_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_timestamps_if_the_node_goes_down_with_the_daemon(monkeypatch: pytest.MonkeyPatch) -> None:
     boots = iter([("running", "today"), ("exited", "today"), ("exited", "today")])
 
-    def strike(*_: object, again: float) -> SignalResult:
+    def send_signal(*_: object, respawn_window: float) -> SignalResult:
         raise Failed("n1 does not answer")
 
-    monkeypatch.setattr(Processes, "send_signal", strike)
+    monkeypatch.setattr(Processes, "send_signal", send_signal)
     monkeypatch.setattr(helpers, "boot_state", lambda lab, node: next(boots))
     monkeypatch.setattr(helpers, "power_on_if_off", lambda lab, node: None)
-    monkeypatch.setattr(daemons, "_stack", lambda lab, node: None)
-    with daemons.KillDaemon("corosync").inject(Here(), random.Random(1)) as seen:  # type: ignore[arg-type]
-        assert seen.facts == {"pid": 0}
+    monkeypatch.setattr(daemons, "_reset_if_corosync_down", lambda lab, node: None)
+    with daemons.KillDaemon("corosync").inject(LocalLab(), random.Random(1)) as injected:  # type: ignore[arg-type]
+        assert injected.facts == {"pid": 0}

@@ -1,4 +1,4 @@
-"""The shapes of a partition, over clusters of every size that a lab has."""
+"""Properties of the partition shapes for clusters of two to seven nodes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SYMMETRIC = (partitions.ISOLATE, partitions.HALVES, partitions.BRIDGE, partition
 
 
 def reaches(nodes: list[str], cut: frozenset[partitions.Pair], one: str, other: str) -> bool:
-    """Whether the two can talk to each other directly."""
+    """Return whether the two nodes can reach each other in both directions."""
     return not {(one, other), (other, one)} & cut
 
 
@@ -43,7 +43,7 @@ def test_cuts_something_between_three_nodes(shape: Shape) -> None:
 
 
 @given(nodes=clusters)
-def test_isolate_leaves_the_others_alone(nodes: list[str]) -> None:
+def test_isolate_keeps_the_other_nodes_connected(nodes: list[str]) -> None:
     cut = partitions.isolate(nodes)
     assert all(not reaches(nodes, cut, nodes[0], other) for other in nodes[1:])
     assert all(reaches(nodes, cut, one, other) for one, other in combinations(nodes[1:], 2))
@@ -58,15 +58,15 @@ def test_halves_are_two_components_and_at_most_one_is_a_majority(nodes: list[str
 
 
 @given(nodes=clusters)
-def test_deaf_and_mute_are_one_direction_each_and_together_an_isolation(nodes: list[str]) -> None:
-    deaf, mute = partitions.deaf(nodes), partitions.mute(nodes)
-    assert {destination for _, destination in deaf} == {nodes[0]} == {source for source, _ in mute}
-    assert not deaf & mute
-    assert deaf | mute == partitions.isolate(nodes)
+def test_inbound_and_outbound_are_one_way_and_add_up_to_isolate(nodes: list[str]) -> None:
+    inbound, outbound = partitions.deaf(nodes), partitions.mute(nodes)
+    assert {destination for _, destination in inbound} == {nodes[0]} == {source for source, _ in outbound}
+    assert not inbound & outbound
+    assert inbound | outbound == partitions.isolate(nodes)
 
 
 @given(nodes=clusters)
-def test_everybody_reaches_the_bridge(nodes: list[str]) -> None:
+def test_every_node_reaches_the_bridge(nodes: list[str]) -> None:
     cut = partitions.bridge(nodes)
     assert all(reaches(nodes, cut, nodes[-1], other) for other in nodes[:-1])
     if len(nodes) == 3:
@@ -74,5 +74,5 @@ def test_everybody_reaches_the_bridge(nodes: list[str]) -> None:
 
 
 @given(nodes=clusters)
-def test_shatter_is_every_pair(nodes: list[str]) -> None:
-    assert partitions.shatter(nodes) == frozenset(permutations(nodes, 2))
+def test_total_partition_blocks_every_pair(nodes: list[str]) -> None:
+    assert partitions.SHATTER.cut(nodes) == frozenset(permutations(nodes, 2))

@@ -1,4 +1,4 @@
-"""Where the image's packages come from, derived from apt's own words."""
+"""Deriving the images' APT sources from the host's configuration."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Other|https://other.example/apt/|cloud|main
 """
 
 
-def test_only_debians_own_repositories_count() -> None:
+def test_third_party_repositories_are_ignored() -> None:
     assert apt.parse_index_targets(TARGETS) == (
         "http://mirror.example/debian",
         "https://mirror.example/debian-security",
@@ -29,12 +29,12 @@ def test_nothing_configured_falls_back_to_the_public_archive() -> None:
     )
 
 
-def test_a_cdrom_and_backports_are_no_archive() -> None:
+def test_cdrom_and_backports_are_ignored() -> None:
     text = "Debian|cdrom:[Debian]/|bookworm|main\nDebian|http://b.example/|bookworm-backports|main\n"
     assert apt.parse_index_targets(text) == (apt.PUBLIC_ARCHIVE, apt.PUBLIC_SECURITY)
 
 
-def test_only_the_options_that_decide_a_download_are_kept() -> None:
+def test_only_download_options_are_kept() -> None:
     dump = """\
 APT::Architecture "amd64";
 Acquire::Check-Valid-Until "false";

@@ -1,4 +1,4 @@
-"""A tag says what an image is made of: the same inputs, the same tag; other code, another last layer only."""
+"""Image tags are content hashes: a change rebuilds only its own layer and those above it."""
 
 from __future__ import annotations
 
@@ -7,26 +7,25 @@ from pathlib import Path
 import pytest
 
 from quorate.lab import paths
-from quorate.lab.images import layers as images
-from quorate.lab.images import mysql_cluster
+from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.images.apt import Sources
 
 SOURCES = Sources("bookworm", "http://a.example/debian", "http://s.example/debian-security")
 
 
 def tags(sources: Sources = SOURCES, release: int = 12) -> dict[str, str]:
-    return {layer.name: layer.tag for layer in images.plan(release, sources)}
+    return {layer.name: layer.tag for layer in layers.plan(release, sources)}
 
 
 def test_the_same_inputs_give_the_same_tags() -> None:
     assert tags() == tags()
 
 
-def test_each_layer_stands_on_the_one_before() -> None:
-    layers = images.plan(12, SOURCES)
-    assert [layer.parent for layer in layers] == [
-        images.root_tag(12, SOURCES),
-        *(layer.tag for layer in layers[:-1]),
+def test_each_layer_is_based_on_the_previous_one() -> None:
+    chain = layers.plan(12, SOURCES)
+    assert [layer.parent for layer in chain] == [
+        layers.root_tag(12, SOURCES),
+        *(layer.tag for layer in chain[:-1]),
     ]
 
 
@@ -38,7 +37,7 @@ def test_another_mirror_or_release_changes_every_layer() -> None:
 
 @pytest.fixture
 def copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A project of our own to change."""
+    """Return a temporary copy of the project that a test may modify."""
     import shutil
 
     for name in ("lib", "agents"):
@@ -54,13 +53,13 @@ def changed(before: dict[str, str]) -> list[str]:
     return [name for name, tag in tags().items() if before[name] != tag]
 
 
-def test_a_change_of_an_agent_rebuilds_the_last_layer_alone(copied: Path) -> None:
+def test_agent_change_rebuilds_only_the_last_layer(copied: Path) -> None:
     before = tags()
     (copied / "agents" / "keystone.py").write_text("# changed")
     assert changed(before) == ["node"]
 
 
-def test_a_change_of_the_installation_does_too_and_of_another_target_does_not(copied: Path) -> None:
+def test_only_the_install_rule_of_the_makefile_affects_the_tag(copied: Path) -> None:
     before = tags()
     makefile = copied / "Makefile"
     makefile.write_text(makefile.read_text().replace("false", "false || true"))
@@ -69,14 +68,14 @@ def test_a_change_of_the_installation_does_too_and_of_another_target_does_not(co
     assert changed(before) == ["node"]
 
 
-def test_byte_code_is_no_input(copied: Path) -> None:
+def test_bytecode_does_not_affect_the_tag(copied: Path) -> None:
     before = tags()
     (copied / "lib" / "__pycache__").mkdir(exist_ok=True)
     (copied / "lib" / "__pycache__" / "x.pyc").write_bytes(b"x")
     assert changed(before) == []
 
 
-def test_a_change_of_a_configuration_file_keeps_the_packages(copied: Path) -> None:
+def test_configuration_change_keeps_the_package_layers(copied: Path) -> None:
     before = tags()
     (copied / "image/config/files/etc/mysql/mariadb.conf.d/60-quorate.cnf").write_text("[mysqld]\n")
     assert changed(before) == ["config", "node"]
@@ -88,7 +87,7 @@ def test_no_file_of_the_image_names_a_mirror() -> None:
             assert "http://deb." not in path.read_text(), path
 
 
-def test_what_is_in_a_folder_of_a_package_is_an_input_too(copied: Path) -> None:
+def test_subpackages_and_scripts_affect_the_tag(copied: Path) -> None:
     before = tags()
     (copied / "lib" / "sentinel" / "records.py").write_text("# changed")
     assert changed(before) == ["node"]
@@ -97,19 +96,19 @@ def test_what_is_in_a_folder_of_a_package_is_an_input_too(copied: Path) -> None:
     assert changed(before) == ["node"]
 
 
-def test_the_sentinel_reaches_the_nodes() -> None:
-    files = images.installed()
+def test_sentinel_is_installed_in_the_image() -> None:
+    files = layers.installed()
     assert files["rootfs/usr/sbin/quorate-sentinel"][1] == 0o755
     assert files["rootfs/usr/lib/ocf/resource.d/quorate/sentinel"][1] == 0o755
     assert files["rootfs/usr/lib/ocf/lib/quorate/lib/sentinel/records.py"][1] == 0o644
-    assert not any("__pycache__" in path for path in files), "byte code is made on the node, for its own Python"
+    assert not any("__pycache__" in path for path in files), "bytecode must be compiled on the node"
 
 
-def test_only_a_lab_on_ndb_has_its_layer() -> None:
-    plain = images.plan(12, SOURCES)
-    cluster = images.plan(12, SOURCES, ndb=True)
+def test_ndb_layer_is_built_only_for_ndb_labs() -> None:
+    plain = layers.plan(12, SOURCES)
+    cluster = layers.plan(12, SOURCES, ndb=True)
     assert [layer.tag for layer in cluster[:-2]] == [layer.tag for layer in plain[:-1]]
     assert cluster[-2].name == "ndb"
-    prefix = mysql_cluster.tag_of(12, images.root_tag(12, SOURCES))
+    prefix = mysql_cluster.tag_of(12, layers.root_tag(12, SOURCES))
     assert f"COPY --from={prefix} " in cluster[-2].context()["Dockerfile"][0].decode()
     assert cluster[-1].tag != plain[-1].tag

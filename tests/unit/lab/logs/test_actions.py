@@ -1,4 +1,4 @@
-"""What Pacemaker did about a resource, read from lines as its controller writes them."""
+"""Recovery timings derived from pacemaker-controld log lines."""
 
 from __future__ import annotations
 
@@ -44,24 +44,24 @@ def read(text: str) -> list[Event]:
     return read_events([{PACEMAKER: text}], NODES, SENT)
 
 
-def test_a_recovery_that_pacemaker_was_told_to_begin() -> None:
-    seen = recovery_times(read(RECOVERY), "keystone", "n1", SENT)
-    assert seen.reported == pytest.approx(SENT + 0.021)
-    assert seen.begun == pytest.approx(SENT + 0.070)
-    assert seen.up == pytest.approx(SENT + 3.4)
-    assert seen.starting is not None
-    assert seen.begun < seen.starting < seen.up
+def test_recovery_after_a_reported_failure() -> None:
+    times = recovery_times(read(RECOVERY), "keystone", "n1", SENT)
+    assert times.reported == pytest.approx(SENT + 0.021)
+    assert times.begun == pytest.approx(SENT + 0.070)
+    assert times.up == pytest.approx(SENT + 3.4)
+    assert times.starting is not None
+    assert times.begun < times.starting < times.up
 
 
-def test_a_recovery_that_a_monitor_began_and_that_ends_with_the_promotion() -> None:
-    """The notification before is none of it, and what was only started is not yet up."""
-    half = recovery_times(read(PROMOTABLE), "galera", "n1", SENT)
-    assert (half.reported, half.up) == (None, None)
-    assert half.begun == pytest.approx(SENT + 7.2)
+def test_recovery_after_a_failed_monitor_ends_with_the_promote() -> None:
+    """The notify action does not begin the recovery, and a started but unpromoted instance is not up."""
+    unpromoted = recovery_times(read(PROMOTABLE), "galera", "n1", SENT)
+    assert (unpromoted.reported, unpromoted.up) == (None, None)
+    assert unpromoted.begun == pytest.approx(SENT + 7.2)
     assert recovery_times(read(PROMOTABLE + PROMOTED), "galera", "n1", SENT).up == pytest.approx(SENT + 24.5)
 
 
-def test_another_resource_another_node_and_what_was_before_do_not_count() -> None:
+def test_other_resources_other_nodes_and_earlier_events_are_ignored() -> None:
     events = read(RECOVERY)
     assert recovery_times(events, "nova-api", "n1", SENT) == RecoveryTimes()
     assert recovery_times(events, "key", "n1", SENT) == RecoveryTimes()
@@ -70,30 +70,33 @@ def test_another_resource_another_node_and_what_was_before_do_not_count() -> Non
 
 
 def test_an_action_of_the_same_millisecond_as_the_signal_counts() -> None:
-    """The log cuts microseconds off."""
-    assert recovery_times([Event(SENT, "stop", "n1", "stop of galera")], "galera", "n1", SENT + 0.0007).begun == SENT
+    """Log timestamps are truncated to milliseconds."""
+    assert (
+        recovery_times([Event(SENT, "stop", "n1", "stop of galera", "galera")], "galera", "n1", SENT + 0.0007).begun
+        == SENT
+    )
 
 
-def test_an_instance_with_a_number_is_the_same_resource() -> None:
-    events = [Event(SENT, "stop", "n1", "stop of web:1"), Event(SENT + 2, "started", "n1", "web:1")]
+def test_clone_instance_number_is_ignored() -> None:
+    events = [Event(SENT, "stop", "n1", "stop of web:1", "web:1"), Event(SENT + 2, "started", "n1", "web:1", "web:1")]
     assert recovery_times(events, "web", "n1", SENT) == RecoveryTimes(None, SENT, SENT + 2)
 
 
-def test_what_pacemaker_was_told_is_apart_from_what_its_monitors_found() -> None:
-    late = (
+def test_reported_failures_are_separate_from_monitor_failures() -> None:
+    timed_out = (
         "Nov 23 10:00:40.000 n2 pacemaker-controld  [48] (log_executor_event) \terror: Result of monitor operation for "
         "sentinel on n2: Timed Out after 20s (Resource agent did not complete within 20s) | CIB update 9, graph action "
         "unconfirmed; call=7 key=sentinel_monitor_10000\n"
     )
-    events = read(RECOVERY + PROMOTABLE + late)
-    assert [(one.node, one.text) for one in reported_failures(events)] == [
+    events = read(RECOVERY + PROMOTABLE + timed_out)
+    assert [(event.node, event.text) for event in reported_failures(events)] == [
         ("n1", "asyncmon of keystone: error (Simulated failure)")
     ]
-    assert [one.text for one in other_failures(events, ["sentinel"])] == ["monitor of galera: not running"]
-    assert [one.node for one in other_failures(events)] == ["n1", "n2"]
+    assert [event.text for event in other_failures(events, ["sentinel"])] == ["monitor of galera: not running"]
+    assert [event.node for event in other_failures(events)] == ["n1", "n2"]
 
 
-def test_a_fenced_node_is_trouble() -> None:
+def test_fencing_counts_as_a_failure() -> None:
     event = Event(SENT, "fenced", "n3", "n3 was fenced (reboot) by n1")
     assert other_failures([event]) == [event]
     assert reported_failures([event]) == []

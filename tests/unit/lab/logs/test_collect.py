@@ -1,4 +1,4 @@
-"""What is cut out of the logs that a run keeps."""
+"""Redaction and filtering of collected logs."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ TOKEN = b"gAAAAABnQK" + b"x" * 120 + b"=="
         (b"rabbitmqctl --password s3cretword status", b"status"),
     ],
 )
-def test_what_looks_like_a_secret_is_cut_out(line: bytes, kept: bytes) -> None:
+def test_secret_patterns_are_redacted(line: bytes, kept: bytes) -> None:
     masked = mask(line)
     assert b"s3cretword" not in masked
     assert REMOVED in masked
     assert kept in masked
 
 
-def test_tokens_and_the_secrets_of_the_lab_are_cut_out() -> None:
+def test_tokens_and_known_secrets_are_redacted() -> None:
     assert mask(b"validated " + TOKEN + b" for demo") == b"validated " + REMOVED + b" for demo"
     assert mask(b"word=hunter2hunter2 short", [b"hunter2hunter2", b"short"]) == b"word=" + REMOVED + b" short"
 
@@ -44,7 +44,7 @@ def test_tokens_and_the_secrets_of_the_lab_are_cut_out() -> None:
         b"AuthToken middleware is set with keystone_authtoken.service_token_roles_required set to False",
     ],
 )
-def test_what_only_speaks_of_secrets_stays(line: bytes) -> None:
+def test_lines_that_only_mention_secrets_are_kept(line: bytes) -> None:
     assert mask(line) == line
 
 
@@ -61,5 +61,5 @@ def test_what_only_speaks_of_secrets_stays(line: bytes) -> None:
         ("Nov 22 16:03:27.104 n2 pacemaker-schedulerd[45] (determine_online_status) \tinfo: n1 is online", False),
     ],
 )
-def test_the_lines_about_an_action_are_known(line: str, kept: bool) -> None:
+def test_action_lines_are_recognized(line: str, kept: bool) -> None:
     assert bool(_ACTION.match(line)) is kept

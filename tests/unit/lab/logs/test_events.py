@@ -1,4 +1,4 @@
-"""What the logs of a cluster tell, read from lines that a lab's nodes wrote."""
+"""Event extraction, tested on log lines recorded from a lab."""
 
 from __future__ import annotations
 
@@ -18,31 +18,31 @@ def at(text: str, year: int = 2026) -> float:
 SINCE = at("Nov 22 15:00:00")
 
 
-def found(pacemaker: str = "", corosync: str = "", since: float = SINCE) -> list[tuple[str, str, str]]:
-    """Kind, node and text of what one node's logs tell."""
+def parse(pacemaker: str = "", corosync: str = "", since: float = SINCE) -> list[tuple[str, str, str]]:
+    """Return (kind, node, text) for each event in one node's logs."""
     return brief(read_events([{PACEMAKER: pacemaker, COROSYNC: corosync}], NODES, since))
 
 
-def brief(seen: list[Event]) -> list[tuple[str, str, str]]:
-    return [(event.kind, event.node, event.text) for event in seen]
+def brief(events: list[Event]) -> list[tuple[str, str, str]]:
+    return [(event.kind, event.node, event.text) for event in events]
 
 
 # -- time ------------------------------------------------------------------------------------------------------------
 
 
-def test_a_stamp_has_milliseconds_and_the_year_of_the_run() -> None:
+def test_timestamp_has_milliseconds_and_the_year_of_the_run() -> None:
     assert read_stamp("Nov 22 16:03:25.084", SINCE) == pytest.approx(at("Nov 22 16:03:25") + 0.084)
     assert read_stamp("Nov  2 16:03:25", SINCE) == at("Nov 02 16:03:25")
 
 
-def test_a_run_over_new_year_has_lines_of_two_years() -> None:
+def test_timestamps_across_new_year() -> None:
     began = at("Dec 31 23:59:50")
     assert read_stamp("Dec 31 23:59:59.500", began) == pytest.approx(began + 9.5)
     assert read_stamp("Jan  1 00:00:10.000", began) == pytest.approx(began + 20)
     assert read_stamp("Dec 31 23:59:50", at("Jan 01 00:00:05", 2027)) == began
 
 
-def test_the_29th_of_february_is_a_day_of_its_own_year() -> None:
+def test_timestamp_on_a_leap_day() -> None:
     assert read_stamp("Feb 29 12:00:00", at("Mar 01 12:00:00", 2028)) == at("Feb 29 12:00:00", 2028)
 
 
@@ -63,8 +63,8 @@ Nov 22 16:34:52.420 n1 pacemaker-controld  [48] (log_executor_event) \tnotice: R
 """  # noqa: E501
 
 
-def test_what_a_resource_went_through() -> None:
-    assert found(OPERATIONS) == [
+def test_resource_operations_become_events() -> None:
+    assert parse(OPERATIONS) == [
         ("promote", "n1", "promote of galera"),
         ("promoted", "n1", "galera"),
         ("failed", "n1", "monitor of galera: not running"),
@@ -75,22 +75,22 @@ def test_what_a_resource_went_through() -> None:
     ]
 
 
-def test_what_was_written_before_the_run_is_left_out() -> None:
-    assert found(OPERATIONS, since=at("Nov 22 16:34:40")) == [("started", "n1", "galera")]
+def test_lines_before_the_run_are_ignored() -> None:
+    assert parse(OPERATIONS, since=at("Nov 22 16:34:40")) == [("started", "n1", "galera")]
 
 
 def test_a_failure_has_its_reason() -> None:
     line = (
         "Nov 22 16:20:51.108 n2 pacemaker-controld  [54] (log_executor_event) \tnotice: Result of start operation for "
-        "galera on n2: error (nothing to join or bootstrap for 15 s: n3 has not said yet what its data directory holds)"
+        "galera on n2: error (Cannot bootstrap after 15 s: n3 has not published the state of its data directory)"
         " | CIB update 35, graph action confirmed; call=22 key=galera_start_0 rc=1\n"
     )
-    assert found(line) == [
+    assert parse(line) == [
         (
             "failed",
             "n2",
-            "start of galera: error (nothing to join or bootstrap for 15 s: n3 has not said yet what its data "
-            "directory holds)",
+            "start of galera: error (Cannot bootstrap after 15 s: n3 has not published the state of its data "
+            "directory)",
         )
     ]
 
@@ -101,18 +101,18 @@ def test_a_degraded_service_has_not_failed() -> None:
         "for galera on n2: OCF_DEGRADED (the node is outside the primary component (non-Primary) for 0 s) | CIB "
         "update 90, graph action unconfirmed; call=76 key=galera_monitor_10000 rc=190\n"
     )
-    kind, node, text = found(line)[0]
+    kind, node, text = parse(line)[0]
     assert (kind, node) == ("degraded", "n2")
     assert text == ("monitor of galera: OCF_DEGRADED (the node is outside the primary component (non-Primary) for 0 s)")
 
 
-def test_lines_that_are_cut_off_or_of_somebody_else_are_passed_over() -> None:
-    torn = (
+def test_truncated_and_foreign_lines_are_ignored() -> None:
+    truncated = (
         "key=galera_start_0 rc=0\n"
         "Nov 22 16:21:35 galera(galera)[266] INFO: start: up after 1.5 s\n"
         "\0\0\0Nov 22 16:34:52.376 n1 pacemaker-contr"
     )
-    assert found(torn) == []
+    assert parse(truncated) == []
 
 
 # -- fencing ---------------------------------------------------------------------------------------------------------
@@ -130,27 +130,27 @@ Nov 22 16:20:35.164 n2 pacemaker-fenced    [43] (finalize_op) \tnotice: Operatio
 """  # noqa: E501
 
 
-def test_one_fencing_is_one_event_whoever_tells_of_it() -> None:
-    seen = read_events([{PACEMAKER: FENCING_DC}, {PACEMAKER: FENCING_OTHER}], NODES, SINCE)
-    assert brief(seen) == [
+def test_fencing_logged_by_several_nodes_is_one_event() -> None:
+    events = read_events([{PACEMAKER: FENCING_DC}, {PACEMAKER: FENCING_OTHER}], NODES, SINCE)
+    assert brief(events) == [
         ("fencing", "n3", "fencing (reboot) of n3 requested: peer is no longer part of the cluster"),
         ("fenced", "n3", "n3 was fenced (reboot) by n1"),
     ]
-    assert seen[1].wall == pytest.approx(at("Nov 22 16:20:35") + 0.160)
+    assert events[1].wall == pytest.approx(at("Nov 22 16:20:35") + 0.160)
 
 
-def test_a_fencing_that_did_not_succeed_has_failed() -> None:
+def test_unsuccessful_fencing_is_a_failed_event() -> None:
     line = FENCING_OTHER.replace("by n1 for", "by unknown node for").replace(
         "OK (complete)", "Error occurred (No device)"
     )
-    assert found(line) == [
+    assert parse(line) == [
         ("failed", "n3", "fencing (reboot) of n3 by unknown node: Error occurred (No device) [fef62d8c]")
     ]
 
 
-def test_two_fencings_of_a_node_are_two() -> None:
+def test_repeated_fencing_is_not_merged() -> None:
     later = FENCING_DC.replace("16:20:3", "16:22:3")
-    assert [kind for kind, _, _ in found(FENCING_DC + later)] == ["fencing", "fenced", "fencing", "fenced"]
+    assert [kind for kind, _, _ in parse(FENCING_DC + later)] == ["fencing", "fenced", "fencing", "fenced"]
 
 
 # -- membership ------------------------------------------------------------------------------------------------------
@@ -178,29 +178,29 @@ Nov 22 16:20:48.292 [17] n3 corosync notice  [QUORUM] Sync joined[2]: 1 2
 Nov 22 16:20:48.292 [17] n3 corosync notice  [TOTEM ] A new membership (1.1a) was formed. Members joined: 1 2
 Nov 22 16:20:48.428 [17] n3 corosync notice  [QUORUM] This node is within the primary component and will provide service.
 """  # noqa: E501
-TAKEN_BACK = """\
+REJOINED = """\
 Nov 22 16:20:48.288 [{pid}] {node} corosync notice  [QUORUM] Sync members[3]: 1 2 3
 Nov 22 16:20:48.288 [{pid}] {node} corosync notice  [QUORUM] Sync joined[1]: 3
 Nov 22 16:20:48.288 [{pid}] {node} corosync notice  [TOTEM ] A new membership (1.1a) was formed. Members joined: 3
 """
 
 
-def test_a_node_that_was_cut_off_and_came_back() -> None:
-    first = LEFT.format(ms="920", node="n1", pid=23) + TAKEN_BACK.format(node="n1", pid=23)
-    second = LEFT.format(ms="921", node="n2", pid=16) + TAKEN_BACK.format(node="n2", pid=16)
-    seen = read_events([{COROSYNC: text} for text in (first, second, ALONE + BACK)], NODES, SINCE)
-    assert brief(seen) == [
+def test_isolated_node_leaves_and_rejoins() -> None:
+    first = LEFT.format(ms="920", node="n1", pid=23) + REJOINED.format(node="n1", pid=23)
+    second = LEFT.format(ms="921", node="n2", pid=16) + REJOINED.format(node="n2", pid=16)
+    events = read_events([{COROSYNC: text} for text in (first, second, ALONE + BACK)], NODES, SINCE)
+    assert brief(events) == [
         ("membership-lost", "n3", "n3 left, n1 and n2 remain"),
         ("quorum", "n3", "n3 lost quorum"),
         ("daemon", "n3", "Corosync starts"),
         ("membership-joined", "n3", "n3 joined"),
         ("quorum", "n3", "n3 has quorum"),
     ]
-    assert seen[0].wall == pytest.approx(at("Nov 22 16:20:31") + 0.920)
+    assert events[0].wall == pytest.approx(at("Nov 22 16:20:31") + 0.920)
 
 
-def test_a_node_that_is_alone_says_who_it_is_cut_off_from() -> None:
-    assert found(corosync=ALONE)[1] == ("membership-lost", "n3", "n3 is cut off from n1 and n2")
+def test_isolated_node_lists_the_peers_it_lost() -> None:
+    assert parse(corosync=ALONE)[1] == ("membership-lost", "n3", "n3 is cut off from n1 and n2")
 
 
 COLD_START = """\
@@ -222,7 +222,7 @@ def test_nodes_that_start_together_all_join() -> None:
     ]
 
 
-def test_the_smaller_part_joins_the_larger_one() -> None:
+def test_smaller_partition_joins_the_larger_one() -> None:
     texts = [
         {COROSYNC: COLD_START.format(second=4, pid=1, node="n1", count=1, joined="2")},
         {COROSYNC: COLD_START.format(second=4, pid=1, node="n2", count=2, joined="1 3")},
@@ -230,7 +230,7 @@ def test_the_smaller_part_joins_the_larger_one() -> None:
     assert brief(read_events(texts, NODES, SINCE)) == [("membership-joined", "n2", "n2 joined")]
 
 
-# -- the rest --------------------------------------------------------------------------------------------------------
+# -- other events -----------------------------------------------------------------------------------------------------
 
 CONTROLD = "Nov 22 16:33:39.700 n1 pacemaker-controld  [53] ({}) \tinfo: {}\n"
 BASED = "Nov 22 16:47:16.816 n2 pacemaker-based     [49] (cib_perform_op) \tinfo: {}\n"
@@ -263,7 +263,7 @@ PACEMAKERD = "Nov 22 16:36:52.916 n3 pacemakerd          [34] ({}) \t{}\n"
                 "-- /cib/configuration/crm_config/cluster_property_set[@id='cib-bootstrap-options']/"
                 "nvpair[@id='cib-bootstrap-options-maintenance-mode']"
             ),
-            ("maintenance", "", "maintenance-mode is taken back"),
+            ("maintenance", "", "maintenance-mode is removed"),
         ),
         (
             BASED.format('++                     <nvpair id="nodes-3-standby" name="standby" value="on"/>'),
@@ -286,7 +286,7 @@ PACEMAKERD = "Nov 22 16:36:52.916 n3 pacemakerd          [34] ({}) \t{}\n"
                 "Transition 13 aborted by deletion of rsc_location[@id='cli-prefer-galera-clone']: Configuration change"
                 " | cib=0.17.0",
             ),
-            ("maintenance", "", "the constraint cli-prefer-galera-clone is taken back"),
+            ("maintenance", "", "the constraint cli-prefer-galera-clone is removed"),
         ),
         (
             PACEMAKERD.format("pcmk_child_exit", "warning: pacemaker-based[35] terminated with signal 9 (Killed)"),
@@ -311,7 +311,7 @@ PACEMAKERD = "Nov 22 16:36:52.916 n3 pacemakerd          [34] ({}) \t{}\n"
                 "cfg_connection_destroy",
                 "warning: Lost connection to cluster layer (connection will be reattempted once per second)",
             ),
-            ("daemon", "n3", "Pacemaker lost its Corosync"),
+            ("daemon", "n3", "Pacemaker lost its connection to Corosync"),
         ),
         (
             PACEMAKERD.format("main", "notice: Starting Pacemaker 2.1.5 | build=a3f44794f94 features:agent-manpages"),
@@ -320,7 +320,7 @@ PACEMAKERD = "Nov 22 16:36:52.916 n3 pacemakerd          [34] ({}) \t{}\n"
     ],
 )
 def test_one_line_is_one_event(line: str, event: tuple[str, str, str]) -> None:
-    assert found(line) == [event]
+    assert parse(line) == [event]
 
 
 @pytest.mark.parametrize(
@@ -334,22 +334,22 @@ def test_one_line_is_one_event(line: str, event: tuple[str, str, str]) -> None:
         "Transition 18 aborted by deletion of lrm[@id='1']: Resource state removal | cib=0.17.79",
     ],
 )
-def test_what_says_nothing_new_is_no_event(message: str) -> None:
-    assert found(CONTROLD.format("somebody", message)) == []
+def test_irrelevant_lines_produce_no_event(message: str) -> None:
+    assert parse(CONTROLD.format("somebody", message)) == []
 
 
-def test_the_same_operation_twice_in_a_second_is_twice() -> None:
+def test_repeated_operation_is_not_merged() -> None:
     once = Event(10.0, "failed", "n1", "monitor of galera: not running")
     again = Event(10.5, "failed", "n1", "monitor of galera: not running")
     assert merge([again, once]) == [once, again]
 
 
-def test_a_setting_is_told_once_even_by_a_node_that_was_away() -> None:
-    said = [
-        Event(10.0, "maintenance", "", "maintenance-mode is true"),
-        Event(10.5, "maintenance", "", "maintenance-mode is true"),
-        Event(40.0, "maintenance", "", "maintenance-mode is true"),
-        Event(50.0, "maintenance", "", "maintenance-mode is taken back"),
-        Event(60.0, "maintenance", "", "maintenance-mode is true"),
+def test_setting_change_is_reported_once_even_if_a_node_logs_it_late() -> None:
+    events = [
+        Event(10.0, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
+        Event(10.5, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
+        Event(40.0, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
+        Event(50.0, "maintenance", "", "maintenance-mode is removed", "maintenance-mode"),
+        Event(60.0, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
     ]
-    assert [event.wall for event in merge(said)] == [10.0, 50.0, 60.0]
+    assert [event.wall for event in merge(events)] == [10.0, 50.0, 60.0]
