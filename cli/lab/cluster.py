@@ -123,7 +123,7 @@ def status(name: str, as_json: bool) -> None:
             click.echo(f"database on {member:<15} {description}")
         for failure in current.failures:
             click.echo(f"failed action: {failure}")
-        for message in current.missing:
+        for message in current.problems:
             click.echo(f"problem: {message}")
         click.echo("healthy" if current.healthy else "NOT healthy")
     sys.exit(0 if current.healthy else 1)

@@ -8,13 +8,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
-from quorate.lab.audits.evidence import RUNNING, Answer, Audit, Evidence, Opinion, Question
+from quorate.lab.audits.evidence import RUNNING, Assessment, Audit, Evidence, Query, Response
 from quorate.lab.cluster.crm_mon import ACTIVE_ROLES, PROMOTED, Health, clones_of, parse_crm_mon
 from quorate.lib.errors import Failed
 
-CRM_MON = Question("crm_mon", ("crm_mon", "-1", "--inactive", "--fence-history=2", "--output-as=xml"))
-CIB = Question("cib", ("cibadmin", "--query", "--local"))
-VERIFY = Question("crm_verify", ("crm_verify", "--live-check", "--verbose"), once=True)
+CRM_MON = Query("crm_mon", ("crm_mon", "-1", "--inactive", "--fence-history=2", "--output-as=xml"))
+CIB = Query("cib", ("cibadmin", "--query", "--local"))
+VERIFY = Query("crm_verify", ("crm_verify", "--live-check", "--verbose"), once=True)
 
 CLI_CONSTRAINT_PREFIXES = ("cli-ban-", "cli-prefer-", "cli-standby-")
 """Id prefixes of the constraints that `crm_resource --move` and `--ban` create."""
@@ -39,7 +39,7 @@ def configuration(cib: str) -> etree._Element:
 
 def first_cib(evidence: Evidence) -> str:
     """Return the CIB of the first node that provided one, or an empty string."""
-    return next((response.out for response in evidence.told(CIB) if response.rc == 0), "")
+    return next((response.out for response in evidence.responses_to(CIB) if response.rc == 0), "")
 
 
 def _views(evidence: Evidence) -> tuple[dict[str, Health], dict[str, etree._Element], list[str], list[str]]:
@@ -47,15 +47,15 @@ def _views(evidence: Evidence) -> tuple[dict[str, Health], dict[str, etree._Elem
     views: dict[str, Health] = {}
     trees: dict[str, etree._Element] = {}
     problems: list[str] = []
-    for response in evidence.told(CRM_MON):
+    for response in evidence.responses_to(CRM_MON):
         try:
             if response.rc:
-                raise Failed(response.complaint)
+                raise Failed(response.error_summary)
             views[response.node] = parse_crm_mon(response.out)
             trees[response.node] = parse_xml(response.out)
         except Failed as failure:
             problems.append(f"{response.node}: crm_mon failed: {failure}")
-    return views, trees, problems, list(evidence.silent(CRM_MON))
+    return views, trees, problems, list(evidence.errors_for(CRM_MON))
 
 
 def _preferred_node(views: dict[str, Health]) -> str:
@@ -66,7 +66,7 @@ def _preferred_node(views: dict[str, Health]) -> str:
 # -- audits -----------------------------------------------------------------------------------------------------------
 
 
-def membership(evidence: Evidence) -> Opinion:
+def membership(evidence: Evidence) -> Assessment:
     """Check that every node sees all nodes online, and that all agree on the DC."""
     views, _, problems, unknowns = _views(evidence)
     for node, view in views.items():
@@ -75,16 +75,16 @@ def membership(evidence: Evidence) -> Opinion:
     dcs = sorted({view.dc for view in views.values() if view.dc})
     if len(dcs) > 1:
         problems.append(f"more than one DC: {', '.join(dcs)}")
-    return Opinion(f"{len(views)} nodes online with quorum, DC {', '.join(dcs)}", tuple(problems), tuple(unknowns))
+    return Assessment(f"{len(views)} nodes online with quorum, DC {', '.join(dcs)}", tuple(problems), tuple(unknowns))
 
 
-def resources(evidence: Evidence) -> Opinion:
+def resources(evidence: Evidence) -> Assessment:
     """Check that every resource is active exactly where it should be."""
     views, trees, problems, unknowns = _views(evidence)
     cib = first_cib(evidence)
     best = _preferred_node(views)
     if not cib or not best:
-        return Opinion("", tuple(problems), (*unknowns, "no node returned its CIB and resource status"))
+        return Assessment("", tuple(problems), (*unknowns, "no node returned its CIB and resource status"))
     wanted = clones_of(cib)
     powered_on = [
         node for node in evidence.nodes if node in evidence.machines and evidence.machines[node].power == RUNNING
@@ -96,7 +96,9 @@ def resources(evidence: Evidence) -> Opinion:
         if element.get("orphaned") == "true"
     ]
     active = sum(1 for each in views[best].instances if each.role in ACTIVE_ROLES)
-    return Opinion(f"{active} resource instances ({len(wanted)} clones) active on the expected nodes", tuple(problems))
+    return Assessment(
+        f"{active} resource instances ({len(wanted)} clones) active on the expected nodes", tuple(problems)
+    )
 
 
 def misplaced(health: Health, wanted: Mapping[str, int], nodes: Sequence[str], powered_on: Sequence[str]) -> list[str]:
@@ -122,17 +124,17 @@ def misplaced(health: Health, wanted: Mapping[str, int], nodes: Sequence[str], p
     return list(dict.fromkeys(problems))
 
 
-def failures(evidence: Evidence) -> Opinion:
+def failures(evidence: Evidence) -> Assessment:
     """Check that no failure blocks a resource and no fencing is pending. Recovered failures are only listed."""
     views, trees, problems, unknowns = _views(evidence)
     best = _preferred_node(views)
     if not best:
-        return Opinion("", tuple(problems), (*unknowns, "no node returned its failures"))
+        return Assessment("", tuple(problems), (*unknowns, "no node returned its failures"))
     problems += blocking_failures(trees[best])
     problems += [f"{e.resource} is blocked on {e.node or 'no node'}" for e in views[best].instances if e.blocked]
     past = [str(failure) for failure in views[best].failures]
     summary = f"{len(past)} recovered failures: {'; '.join(past)[:300]}" if past else "none recorded"
-    return Opinion(summary, tuple(problems))
+    return Assessment(summary, tuple(problems))
 
 
 def blocking_failures(root: etree._Element) -> list[str]:
@@ -157,13 +159,13 @@ def _number(text: str | None) -> int:
     return INFINITY if text.upper().lstrip("+") == "INFINITY" else int(text)
 
 
-def maintenance(evidence: Evidence) -> Opinion:
+def maintenance(evidence: Evidence) -> Assessment:
     """Check that nothing is in maintenance mode, in standby, unmanaged or disabled."""
     views, trees, problems, unknowns = _views(evidence)
     best = _preferred_node(views)
     if not best:
-        return Opinion("", tuple(problems), (*unknowns, "no node returned its state"))
-    return Opinion("everything is managed", (*problems, *unmanaged(trees[best])))
+        return Assessment("", tuple(problems), (*unknowns, "no node returned its state"))
+    return Assessment("everything is managed", (*problems, *unmanaged(trees[best])))
 
 
 def unmanaged(root: etree._Element) -> list[str]:
@@ -187,40 +189,42 @@ def unmanaged(root: etree._Element) -> list[str]:
     return list(dict.fromkeys(problems))
 
 
-def constraints(evidence: Evidence) -> Opinion:
+def constraints(evidence: Evidence) -> Assessment:
     """Check that no move or ban constraint remains."""
     cib = first_cib(evidence)
     if not cib:
-        return Opinion("", (), (*evidence.silent(CIB), "no node returned its CIB"))
-    left = [f"leftover move or ban constraint {name}" for name in moved(cib)]
-    return Opinion("no move or ban constraints", tuple(left))
+        return Assessment("", (), (*evidence.errors_for(CIB), "no node returned its CIB"))
+    left = [f"leftover move or ban constraint {name}" for name in cli_constraints(cib)]
+    return Assessment("no move or ban constraints", tuple(left))
 
 
-def moved(cib: str) -> list[str]:
+def cli_constraints(cib: str) -> list[str]:
     """Return the ids of the move and ban constraints in *cib*."""
     section = configuration(cib).find("constraints")
     ids = [element.get("id") or "" for element in section] if section is not None else []
     return [name for name in ids if name.startswith(CLI_CONSTRAINT_PREFIXES)]
 
 
-def valid(evidence: Evidence) -> Opinion:
+def cib_validity(evidence: Evidence) -> Assessment:
     """Check that the CIB passes crm_verify."""
     problems = [
-        f"crm_verify on {response.node}: {response.complaint}" for response in evidence.told(VERIFY) if response.rc
+        f"crm_verify on {response.node}: {response.error_summary}"
+        for response in evidence.responses_to(VERIFY)
+        if response.rc
     ]
-    return Opinion("crm_verify found no errors", tuple(problems), evidence.silent(VERIFY))
+    return Assessment("crm_verify found no errors", tuple(problems), evidence.errors_for(VERIFY))
 
 
-def copies(evidence: Evidence) -> Opinion:
+def cib_consistency(evidence: Evidence) -> Assessment:
     """Check that all nodes have the same CIB. A node may lag briefly during an update.
 
     The configuration, ``admin_epoch`` and ``epoch`` must agree. A lasting difference in ``num_updates`` alone is only
     noted: when partitions merge, the new DC can have a lower value than its peers, which then reject its copy until the
     next change (Pacemaker 2.1.5).
     """
-    responses, unknowns = evidence.told(CIB), list(evidence.silent(CIB))
+    responses, unknowns = evidence.responses_to(CIB), list(evidence.errors_for(CIB))
     problems = [
-        f"{response.node} did not return its CIB: {response.complaint}" for response in responses if response.rc
+        f"{response.node} did not return its CIB: {response.error_summary}" for response in responses if response.rc
     ]
     cibs = {response.node: _version_and_config(response) for response in responses if response.rc == 0}
     versions = {node: version for node, (version, _) in cibs.items()}
@@ -234,14 +238,18 @@ def copies(evidence: Evidence) -> Opinion:
             unknowns.append(f"the CIB is being changed: {shown}")
         else:
             reached = max(
-                (_version_and_config(response)[0] for response in evidence.earlier.told(CIB) if response.rc == 0),
+                (
+                    _version_and_config(response)[0]
+                    for response in evidence.earlier.responses_to(CIB)
+                    if response.rc == 0
+                ),
                 default=(0, 0, 0),
             )
             if any(_config_version(version) < _config_version(reached) for version in versions.values()):
                 problems.append(f"CIB versions did not converge: {shown}")
             elif any(version < reached for version in versions.values()):
                 summary = f"the same configuration on {len(cibs)} nodes, but num_updates differs ({shown})"
-    return Opinion(summary, tuple(problems), tuple(unknowns))
+    return Assessment(summary, tuple(problems), tuple(unknowns))
 
 
 def _config_version(version: tuple[int, ...]) -> tuple[int, ...]:
@@ -249,7 +257,7 @@ def _config_version(version: tuple[int, ...]) -> tuple[int, ...]:
     return version[:2]
 
 
-def _version_and_config(response: Answer) -> tuple[tuple[int, ...], bytes]:
+def _version_and_config(response: Response) -> tuple[tuple[int, ...], bytes]:
     """Return the version and canonical configuration of a node's CIB. The status is compared by version only."""
     root = parse_xml(response.out)
     version = tuple(int(root.get(part) or 0) for part in ("admin_epoch", "epoch", "num_updates"))
@@ -259,11 +267,11 @@ def _version_and_config(response: Answer) -> tuple[tuple[int, ...], bytes]:
 def unchanged(before: str) -> Audit:
     """Return an audit that checks that the configuration still matches the CIB *before*."""
 
-    def evaluate(evidence: Evidence) -> Opinion:
+    def evaluate(evidence: Evidence) -> Assessment:
         now = first_cib(evidence)
         if not now:
-            return Opinion("", (), (*evidence.silent(CIB), "no node returned its CIB"))
-        return Opinion("the same as before the run", tuple(changes(before, now)))
+            return Assessment("", (), (*evidence.errors_for(CIB), "no node returned its CIB"))
+        return Assessment("the same as before the run", tuple(changes(before, now)))
 
     return Audit("configuration", evaluate, (CIB,))
 
@@ -294,6 +302,6 @@ AUDITS = (
     Audit("failures", failures, (CRM_MON,)),
     Audit("maintenance", maintenance, (CRM_MON,)),
     Audit("constraints", constraints, (CIB,)),
-    Audit("cib", valid, (VERIFY,)),
-    Audit("cib copies", copies, (CIB,)),
+    Audit("cib", cib_validity, (VERIFY,)),
+    Audit("cib copies", cib_consistency, (CIB,)),
 )

@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 RUNNING = "running"
-NO_ANSWER = -1
+TIMED_OUT = -1
 """The exit code recorded for a command that timed out."""
 _CONCURRENCY = 6
 """Maximum number of concurrent queries. A lab has few CPUs, so more would only cause timeouts."""
 
 
 @dataclass(frozen=True)
-class Question:
+class Query:
     """A command to run on every node or, with *once*, on one node after another until it succeeds."""
 
     name: str
@@ -38,21 +38,21 @@ class Question:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """The result of a query on *node*. If the command could not be run at all, only *error* is set."""
 
     node: str
     rc: int = 0
     out: str = ""
     err: str = ""
-    trouble: str = ""
+    error: str = ""
 
     @property
-    def complaint(self) -> str:
+    def error_summary(self) -> str:
         """The first output line that mentions an error, or else the last line, with the exit code."""
         lines = [line.strip() for line in (self.err.strip() or self.out.strip()).splitlines() if line.strip()]
         message = next((line for line in lines if "error" in line.lower()), lines[-1] if lines else "(no output)")
-        return message[:300] if self.rc == NO_ANSWER else f"{message[:300]} (exit code {self.rc})"
+        return message[:300] if self.rc == TIMED_OUT else f"{message[:300]} (exit code {self.rc})"
 
 
 @dataclass(frozen=True)
@@ -76,36 +76,36 @@ class Evidence:
     services: frozenset[str] = frozenset()
     addresses: Mapping[str, str] = field(default_factory=dict)
     machines: Mapping[str, Machine] = field(default_factory=dict)
-    answers: Mapping[str, tuple[Answer, ...]] = field(default_factory=dict)
+    responses: Mapping[str, tuple[Response, ...]] = field(default_factory=dict)
     earlier: Evidence | None = None
 
-    def told(self, query: Question) -> tuple[Answer, ...]:
+    def responses_to(self, query: Query) -> tuple[Response, ...]:
         """Return the responses of the nodes on which *query* could be run."""
-        return tuple(response for response in self.answers.get(query.name, ()) if not response.trouble)
+        return tuple(response for response in self.responses.get(query.name, ()) if not response.error)
 
-    def silent(self, query: Question) -> tuple[str, ...]:
+    def errors_for(self, query: Query) -> tuple[str, ...]:
         """Return a message for each node on which *query* could not be run."""
         return tuple(
-            f"{response.node}: {response.trouble}" for response in self.answers.get(query.name, ()) if response.trouble
+            f"{response.node}: {response.error}" for response in self.responses.get(query.name, ()) if response.error
         )
 
 
 @dataclass(frozen=True)
-class Opinion:
+class Assessment:
     """An audit's result: the *problems* found, the *unknowns* it could not check, and a *summary* for success."""
 
-    fine: str
-    wrong: tuple[str, ...] = ()
-    unseen: tuple[str, ...] = ()
+    summary: str
+    problems: tuple[str, ...] = ()
+    unknowns: tuple[str, ...] = ()
 
     @property
     def value(self) -> str:
-        return INVALID if self.wrong else UNKNOWN if self.unseen else VALID
+        return INVALID if self.problems else UNKNOWN if self.unknowns else VALID
 
     @property
-    def seen(self) -> str:
+    def detail(self) -> str:
         """The problems followed by the unknowns, or the summary if there are neither."""
-        return "; ".join(dict.fromkeys((*self.wrong, *self.unseen))) or self.fine
+        return "; ".join(dict.fromkeys((*self.problems, *self.unknowns))) or self.summary
 
 
 @dataclass(frozen=True)
@@ -113,13 +113,13 @@ class Audit:
     """A named check and the queries it needs. If *service* is set, it applies only to clusters with that service."""
 
     name: str
-    judge: Callable[[Evidence], Opinion]
-    questions: tuple[Question, ...] = ()
+    evaluate: Callable[[Evidence], Assessment]
+    queries: tuple[Query, ...] = ()
     service: str = ""
 
 
 def gather(
-    lab: Lab, queries: Iterable[Question], services: frozenset[str] = frozenset(), earlier: Evidence | None = None
+    lab: Lab, queries: Iterable[Query], services: frozenset[str] = frozenset(), earlier: Evidence | None = None
 ) -> Evidence:
     """Run all *queries*. Node errors are recorded in the responses. Raises Failed only if Docker is unreachable."""
     machines = inspect_containers(lab)
@@ -152,24 +152,24 @@ def inspect_containers(lab: Lab) -> dict[str, Machine]:
     return machines
 
 
-def _run_on_first_node(lab: Lab, machines: Mapping[str, Machine], query: Question) -> Answer:
-    response = Answer("no node", trouble="there is no node")
+def _run_on_first_node(lab: Lab, machines: Mapping[str, Machine], query: Query) -> Response:
+    response = Response("no node", error="there is no node")
     for node in lab.nodes:
         response = _run_on_node(lab, machines, query, node)
-        if not response.trouble and response.rc == 0:
+        if not response.error and response.rc == 0:
             break
     return response
 
 
-def _run_on_node(lab: Lab, machines: Mapping[str, Machine], query: Question, node: str) -> Answer:
+def _run_on_node(lab: Lab, machines: Mapping[str, Machine], query: Query, node: str) -> Response:
     machine = machines.get(node)
     if machine is None or machine.power != RUNNING:
-        return Answer(node, trouble=f"unreachable, the container is {machine.power if machine else 'missing'}")
+        return Response(node, error=f"unreachable, the container is {machine.power if machine else 'missing'}")
     try:
         result = lab.exec(node, query.argv, timeout=query.timeout, check=False, stdin=query.stdin or None)
     except ExecTimeout as error:
         # The node is up, so a timeout counts as a failed command and not as unknown.
-        return Answer(node, NO_ANSWER, err=str(error)[:300])
+        return Response(node, TIMED_OUT, err=str(error)[:300])
     except Failed as failure:
-        return Answer(node, trouble=str(failure)[:300])
-    return Answer(node, result.rc, result.out, result.err)
+        return Response(node, error=str(failure)[:300])
+    return Response(node, result.rc, result.out, result.err)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate.lab.audits.evidence import Audit, Evidence, Opinion, Question
+from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
 from quorate.lab.cluster.database import CLIENT, GALERA_STATUS, parse_rows
 
 _COMMITTED = """\
@@ -21,7 +21,7 @@ SET @statement = IF(@tables IS NULL, 'DO 0', CONCAT('CHECKSUM TABLE ', @tables))
 PREPARE checksums FROM @statement;
 EXECUTE checksums;
 """
-STATE = Question(
+STATE = Query(
     "galera",
     CLIENT,
     stdin=GALERA_STATUS + _COMMITTED.format("before") + _CHECKSUMS + _COMMITTED.format("after"),
@@ -47,23 +47,23 @@ def parse(text: str) -> State:
     return State(status, int(rows.get("before", -1)), int(rows.get("after", -1)), tables)
 
 
-def component(evidence: Evidence) -> Opinion:
+def component(evidence: Evidence) -> Assessment:
     """Check that all nodes are Synced and in the same Primary Component."""
     problems: list[str] = []
     states = _states(evidence)
-    for response in evidence.told(STATE):
+    for response in evidence.responses_to(STATE):
         state = states[response.node]
         if state.status:
             problems += [
                 f"{response.node}: {message}" for message in status_problems(state.status, len(evidence.nodes))
             ]
         else:
-            problems.append(f"the database on {response.node} does not answer: {response.complaint}")
+            problems.append(f"the database on {response.node} does not answer: {response.error_summary}")
     ids = {state.status.get("wsrep_cluster_state_uuid") for state in states.values() if state.status}
     if len(ids) > 1:
         problems.append("the nodes have different cluster state UUIDs")
     summary = f"{len(states)} nodes Synced in one Primary Component"
-    return Opinion(summary, tuple(problems), evidence.silent(STATE))
+    return Assessment(summary, tuple(problems), evidence.errors_for(STATE))
 
 
 def status_problems(status: Mapping[str, str], nodes: int) -> list[str]:
@@ -77,11 +77,11 @@ def status_problems(status: Mapping[str, str], nodes: int) -> list[str]:
     return [f"{name} is {status.get(name)}" for name, value in expected.items() if status.get(name) != value]
 
 
-def data(evidence: Evidence) -> Opinion:
+def data(evidence: Evidence) -> Assessment:
     """Check that all nodes have committed the same transactions and have the same table checksums."""
-    responses, unknowns = evidence.told(STATE), list(evidence.silent(STATE))
+    responses, unknowns = evidence.responses_to(STATE), list(evidence.errors_for(STATE))
     unknowns += [
-        f"the tables of {response.node} could not be checksummed: {response.complaint}"
+        f"the tables of {response.node} could not be checksummed: {response.error_summary}"
         for response in responses
         if response.rc
     ]
@@ -100,7 +100,7 @@ def data(evidence: Evidence) -> Opinion:
             unknowns.append("the databases are being written to")
     tables = max((len(state.tables) for state in states.values()), default=0)
     summary = f"{tables} identical tables on {len(states)} nodes at seqno {max(positions, default=0)}"
-    return Opinion(summary, tuple(problems), tuple(unknowns))
+    return Assessment(summary, tuple(problems), tuple(unknowns))
 
 
 def diverging_tables(states: Mapping[str, State]) -> list[str]:
@@ -125,7 +125,7 @@ def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> 
 
 
 def _states(evidence: Evidence) -> dict[str, State]:
-    return {response.node: parse(response.out) for response in evidence.told(STATE)}
+    return {response.node: parse(response.out) for response in evidence.responses_to(STATE)}
 
 
 AUDITS = (

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.lab.audits.evidence import RUNNING, Audit, Evidence, Opinion, Question
+from quorate.lab.audits.evidence import RUNNING, Assessment, Audit, Evidence, Query
 from quorate.lab.docker.fence_gateway import PORT
 from quorate.lab.services import SERVICES, Service
 
@@ -52,8 +52,8 @@ _FOLDERS = (
     *(service.data for service in SERVICES if service.data),
 )
 _REQUEST = {"records": [service.name for service in SERVICES], "folders": _FOLDERS}
-MACHINE = Question("machine", ("/usr/bin/python3", "-I", "-S", "-", json.dumps(_REQUEST)), stdin=_SCRIPT)
-FIREWALL = Question("firewall", ("sh", "-c", "iptables-save && ip6tables-save"))
+MACHINE = Query("machine", ("/usr/bin/python3", "-I", "-S", "-", json.dumps(_REQUEST)), stdin=_SCRIPT)
+FIREWALL = Query("firewall", ("sh", "-c", "iptables-save && ip6tables-save"))
 
 
 @dataclass(frozen=True)
@@ -100,17 +100,19 @@ def parse(text: str) -> HostState:
 # -- power -----------------------------------------------------------------------------------------------------------
 
 
-def power(evidence: Evidence) -> Opinion:
+def power(evidence: Evidence) -> Assessment:
     """Check that every container is running at its address and that the fencing gateway responds."""
-    problems = list(unpowered(evidence))
+    problems = list(container_problems(evidence))
     gateway = evidence.machines.get("gateway")
     if gateway is not None and gateway.power == RUNNING:
         problem = _gateway_problem(evidence.addresses["gateway"])
         problems += [f"the fencing gateway {problem}"] if problem else []
-    return Opinion(f"{len(evidence.machines)} containers are running and the fencing gateway responds", tuple(problems))
+    return Assessment(
+        f"{len(evidence.machines)} containers are running and the fencing gateway responds", tuple(problems)
+    )
 
 
-def unpowered(evidence: Evidence) -> Iterator[str]:
+def container_problems(evidence: Evidence) -> Iterator[str]:
     """Describe the containers that are missing, not running, or at the wrong address."""
     for name in (*evidence.nodes, "gateway"):
         machine = evidence.machines.get(name)
@@ -185,7 +187,7 @@ def _is_transient(process: Process, by_pid: Mapping[int, Process]) -> bool:
     return top.pid != 1 and top.parent == 0 and top.comm == "timeout"
 
 
-def orphans(evidence: Evidence) -> Opinion:
+def orphans(evidence: Evidence) -> Assessment:
     """Check that no node has stray service processes or a second instance of a service."""
     problems = []
     for node, host in _host_states(evidence):
@@ -193,10 +195,10 @@ def orphans(evidence: Evidence) -> Opinion:
             problems += [
                 f"{node}: {message}" for message in strays(service, host.processes, host.records.get(service.name))
             ]
-    return Opinion("no stray service processes", tuple(problems), _query_errors(evidence))
+    return Assessment("no stray service processes", tuple(problems), _query_errors(evidence))
 
 
-def stopped(evidence: Evidence) -> Opinion:
+def stopped(evidence: Evidence) -> Assessment:
     """Check that no process is stopped by SIGSTOP."""
     problems = [
         f"{node}: {process} is stopped by a signal"
@@ -204,20 +206,20 @@ def stopped(evidence: Evidence) -> Opinion:
         for process in host.processes
         if process.state in "Tt"
     ]
-    return Opinion("no stopped processes", tuple(problems), _query_errors(evidence))
+    return Assessment("no stopped processes", tuple(problems), _query_errors(evidence))
 
 
 # -- packet filter and disks -----------------------------------------------------------------------------------------
 
 
-def firewall(evidence: Evidence) -> Opinion:
+def firewall(evidence: Evidence) -> Assessment:
     """Check that no firewall rules remain."""
     problems = []
-    for response in evidence.told(FIREWALL):
+    for response in evidence.responses_to(FIREWALL):
         if response.rc:
-            problems.append(f"iptables-save failed on {response.node}: {response.complaint}")
+            problems.append(f"iptables-save failed on {response.node}: {response.error_summary}")
         problems += [f"{response.node}: {rule}" for rule in rules(response.out)]
-    return Opinion("no rule on any node", tuple(problems), evidence.silent(FIREWALL))
+    return Assessment("no rule on any node", tuple(problems), evidence.errors_for(FIREWALL))
 
 
 def rules(saved: str) -> list[str]:
@@ -240,7 +242,7 @@ def rules(saved: str) -> list[str]:
     return found
 
 
-def disks(evidence: Evidence) -> Opinion:
+def disks(evidence: Evidence) -> Assessment:
     """Check that no disk is full."""
     problems = [
         f"{node}: the disk of {path} is full: {free >> 20} of {size >> 20} MiB are free"
@@ -248,18 +250,20 @@ def disks(evidence: Evidence) -> Opinion:
         for path, (size, free) in host.disks.items()
         if size and free < MIN_FREE_FRACTION * size
     ]
-    return Opinion("no disk is full", tuple(problems), _query_errors(evidence))
+    return Assessment("no disk is full", tuple(problems), _query_errors(evidence))
 
 
 def _host_states(evidence: Evidence) -> Iterator[tuple[str, HostState]]:
-    for response in evidence.told(MACHINE):
+    for response in evidence.responses_to(MACHINE):
         if response.rc == 0:
             yield response.node, parse(response.out)
 
 
 def _query_errors(evidence: Evidence) -> tuple[str, ...]:
-    failed = tuple(f"{response.node}: {response.complaint}" for response in evidence.told(MACHINE) if response.rc)
-    return (*evidence.silent(MACHINE), *failed)
+    failed = tuple(
+        f"{response.node}: {response.error_summary}" for response in evidence.responses_to(MACHINE) if response.rc
+    )
+    return (*evidence.errors_for(MACHINE), *failed)
 
 
 AUDITS = (

@@ -6,10 +6,10 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.lab.audits.evidence import Answer, Audit, Evidence, Opinion, Question
+from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
 from quorate.lab.cluster.config import AMQP_USER
 
-STATUS = Question("rabbitmq status", ("rabbitmqctl", "cluster_status", "--formatter", "json"), timeout=20)
+STATUS = Query("rabbitmq status", ("rabbitmqctl", "cluster_status", "--formatter", "json"), timeout=20)
 _COLUMNS = "name type members online state"
 # Versions without mirrored queues reject the mirror columns with exit code 64 (EX_USAGE).
 _LIST = f"""
@@ -18,23 +18,23 @@ $list slave_pids synchronised_slave_pids; rc=$?
 [ $rc = 64 ] || exit $rc
 exec $list
 """
-QUEUES = Question("rabbitmq queues", ("sh", "-c", _LIST), timeout=20, once=True)
-USERS = Question("rabbitmq users", ("rabbitmqctl", "list_users", "--formatter", "json"), timeout=20, once=True)
+QUEUES = Query("rabbitmq queues", ("sh", "-c", _LIST), timeout=20, once=True)
+USERS = Query("rabbitmq users", ("rabbitmqctl", "list_users", "--formatter", "json"), timeout=20, once=True)
 _DOWN = ("down", "crashed", "stopped", "minority", "terminated")
 
 
-def cluster(evidence: Evidence) -> Opinion:
+def cluster(evidence: Evidence) -> Assessment:
     """Check that every node sees all nodes as running members, without partitions or alarms."""
     problems: list[str] = []
-    responses = evidence.told(STATUS)
+    responses = evidence.responses_to(STATUS)
     for response in responses:
         data = _parse_json(response)
         if isinstance(data, dict):
             problems += [f"{response.node} sees: {message}" for message in cluster_problems(data, evidence.nodes)]
         else:
-            problems.append(f"rabbitmqctl on {response.node}: {response.complaint}")
+            problems.append(f"rabbitmqctl on {response.node}: {response.error_summary}")
     summary = f"{len(responses)} nodes see each other, no partition, no alarm"
-    return Opinion(summary, tuple(problems), evidence.silent(STATUS))
+    return Assessment(summary, tuple(problems), evidence.errors_for(STATUS))
 
 
 def cluster_problems(status: dict[str, Any], nodes: Sequence[str]) -> list[str]:
@@ -56,21 +56,21 @@ def cluster_problems(status: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     return problems
 
 
-def queues(evidence: Evidence) -> Opinion:
+def queues(evidence: Evidence) -> Assessment:
     """Check that every quorum queue and mirrored queue has an online or synchronised replica on every node."""
     problems: list[str] = []
     count = 0
-    for response in evidence.told(QUEUES):
+    for response in evidence.responses_to(QUEUES):
         data = _parse_json(response)
         if isinstance(data, list):
-            problems += [message for queue in data for message in incomplete(queue, evidence.nodes)]
+            problems += [message for queue in data for message in queue_problems(queue, evidence.nodes)]
             count = len(data)
         else:
-            problems.append(f"rabbitmqctl on {response.node}: {response.complaint}")
-    return Opinion(f"{count} queues, no missing replicas", tuple(problems), evidence.silent(QUEUES))
+            problems.append(f"rabbitmqctl on {response.node}: {response.error_summary}")
+    return Assessment(f"{count} queues, no missing replicas", tuple(problems), evidence.errors_for(QUEUES))
 
 
-def incomplete(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
+def queue_problems(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     """Describe the problems of *queue*, a row of ``list_queues``, in which inapplicable fields are empty strings."""
     name, problems = f"queue {queue['name']!r}", []
     if str(queue.get("state")) in _DOWN:
@@ -86,19 +86,19 @@ def incomplete(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     return problems
 
 
-def users(evidence: Evidence) -> Opinion:
+def users(evidence: Evidence) -> Assessment:
     """Check that the services' AMQP user exists. Without it, the brokers run but reject every login."""
     problems: list[str] = []
-    for response in evidence.told(USERS):
+    for response in evidence.responses_to(USERS):
         data = _parse_json(response)
         if not isinstance(data, list):
-            problems.append(f"rabbitmqctl on {response.node}: {response.complaint}")
+            problems.append(f"rabbitmqctl on {response.node}: {response.error_summary}")
         elif AMQP_USER not in [each.get("user") for each in data]:
             problems.append(f"the AMQP user {AMQP_USER!r} is missing, so the services cannot log in")
-    return Opinion(f"the AMQP user {AMQP_USER!r} exists", tuple(problems), evidence.silent(USERS))
+    return Assessment(f"the AMQP user {AMQP_USER!r} exists", tuple(problems), evidence.errors_for(USERS))
 
 
-def _parse_json(response: Answer) -> Any:
+def _parse_json(response: Response) -> Any:
     """Return the command's JSON output, or None if it failed or printed invalid JSON."""
     try:
         return json.loads(response.out) if response.rc == 0 else None

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.lab.audits import cluster, galera, machine, rabbitmq
-from quorate.lab.audits.evidence import Audit, Evidence, Opinion, gather
+from quorate.lab.audits.evidence import Assessment, Audit, Evidence, gather
 from quorate.lab.checkers.base import UNKNOWN, VALID
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 AUDITS: tuple[Audit, ...] = (*cluster.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
-PATIENCE = 10.0
+SETTLE_TIMEOUT = 10.0
 """Seconds for transient states to clear."""
 _RETRY_INTERVAL = 1.0
 
@@ -35,7 +35,7 @@ class Finding:
     detail: str
 
 
-def audit(lab: Lab, cib_before: str = "", timeout: float = PATIENCE) -> Iterator[Finding]:
+def audit(lab: Lab, cib_before: str = "", timeout: float = SETTLE_TIMEOUT) -> Iterator[Finding]:
     """Yield the findings of all applicable audits in a fixed order, retrying for up to *timeout* seconds.
 
     With *cib_before*, also check that the configuration is unchanged. Never raises: anything that cannot be checked,
@@ -71,7 +71,7 @@ def _findings(lab: Lab, audits: Sequence[Audit], services: frozenset[str], timeo
     remaining, earlier, retried = list(audits), None, False
     while True:
         try:
-            evidence = gather(lab, [query for check in remaining for query in check.questions], services, earlier)
+            evidence = gather(lab, [query for check in remaining for query in check.queries], services, earlier)
         except Problem as failure:
             found |= {check.name: Finding(check.name, UNKNOWN, str(failure)) for check in remaining}
             earlier = None
@@ -90,7 +90,7 @@ def _findings(lab: Lab, audits: Sequence[Audit], services: frozenset[str], timeo
 def _evaluate(check: Audit, evidence: Evidence) -> Finding:
     """Evaluate one audit. An exception gives an unknown verdict."""
     try:
-        assessment = check.judge(evidence)
+        assessment = check.evaluate(evidence)
     except Exception as error:
-        assessment = Opinion("", unseen=(f"the audit crashed: {type(error).__name__}: {error}",))
-    return Finding(check.name, assessment.value, assessment.seen)
+        assessment = Assessment("", unknowns=(f"the audit crashed: {type(error).__name__}: {error}",))
+    return Finding(check.name, assessment.value, assessment.detail)

@@ -271,8 +271,8 @@ def measure_detection(lab: Lab, target: Target, node: str, *, stop: bool = False
     )
     with healed_by(*healing):
         # Look for surviving processes only briefly, or the restarted service would be signalled too.
-        signalled = target.processes.send_signal(lab, node, signal, again=_RESIGNAL_PERIOD)
-        origin = signalled.sent if stop else signalled.over
+        signalled = target.processes.send_signal(lab, node, signal, respawn_window=_RESIGNAL_PERIOD)
+        origin = signalled.sent if stop else signalled.confirmed
         with (
             poll_service(lab, target.service, [node], _CONNECT_INTERVAL, _CONNECT_TIMEOUT, until_up=True)
             if target.service

@@ -290,7 +290,7 @@ def _run_sentinel_kills(lab: Lab, settings: Settings, progress: Progress) -> str
         sentinels.kill(lab, node)
         progress.detail(f"{number + 1} of {settings.sentinel_kills}: {node}")
         time.sleep(max(0.0, settings.kill_interval_s - (time.monotonic() - started)))
-    sentinels.await_watching(lab, patience=_SENTINEL_TIMEOUT)
+    sentinels.await_watching(lab, timeout=_SENTINEL_TIMEOUT)
     return f"{settings.sentinel_kills} sentinel kills, {settings.kill_interval_s:g} s apart"
 
 

@@ -23,13 +23,13 @@ def _recovery_problem(lab: Lab) -> str:
     """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
     try:
         lab.cleanup()
-        health.wait_serving(lab, health.PATIENCE)
+        health.wait_serving(lab, health.RECOVERY_TIMEOUT)
     except (Failed, OSError, docker.errors.DockerException) as failure:
         return (str(failure) or type(failure).__name__).splitlines()[0]
     return ""
 
 
-def findings(lab: Lab, cib_before: str = "", timeout: float = runner.PATIENCE) -> dict[str, str]:
+def findings(lab: Lab, cib_before: str = "", timeout: float = runner.SETTLE_TIMEOUT) -> dict[str, str]:
     """Map the name of each audit that still fails after *timeout* seconds to its message.
 
     With *cib_before*, also check that the configuration is unchanged. Unknown verdicts are omitted, because recreating
@@ -48,7 +48,7 @@ def reset_brokers(lab: Lab, *, users: bool = True) -> None:
     if service("rabbitmq").clone in lab.clones():
         delete_old_queues(lab)
         if users:
-            provision.amqp_user(lab, lab.nodes[0])
+            provision.ensure_amqp_user(lab, lab.nodes[0])
 
 
 class LabRestorer:

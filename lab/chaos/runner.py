@@ -150,7 +150,7 @@ class _Run:
     def _restore_amqp_user(self) -> None:
         """Record the loss of the AMQP user and recreate it, so that the final reads can check for lost messages."""
         try:
-            if provision.amqp_user(self.lab, self.lab.nodes[0]):
+            if provision.ensure_amqp_user(self.lab, self.lab.nodes[0]):
                 message = "the AMQP user of the services was missing after the recovery, so clients could not log in"
                 self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, message=message)
         except Failed as failure:

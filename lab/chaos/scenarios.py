@@ -111,10 +111,10 @@ SCENARIOS: tuple[Scenario, ...] = (
     # The network between the nodes.
     _scenario("partition-isolate", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-halves", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
-    _scenario("partition-deaf", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
-    _scenario("partition-mute", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-inbound", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-outbound", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-bridge", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
-    _scenario("partition-shatter", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-total", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-isolate-tcp-25672", _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
     _scenario("partition-bridge-tcp-25672", _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
     _scenario("partition-isolate-tcp-4567", _DATABASE, _EVICTION_HOLD, _LONG_RECOVERY),

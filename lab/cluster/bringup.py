@@ -39,10 +39,10 @@ _COMPILE = "python3 -m compileall -q -f --invalidation-mode unchecked-hash /usr/
 
 _GATEWAY_SOURCE = Path(containers.__file__).with_name("fence_gateway.py")
 
-FORM = 60.0
+MEMBERSHIP_TIMEOUT = 60.0
 """Seconds to wait for the nodes to form a cluster."""
 
-SETTLE = 420.0
+START_TIMEOUT = 420.0
 """Seconds to wait for every service to start on every node."""
 
 
@@ -81,7 +81,7 @@ def down(
     with state.locked(lab_name), progress.step(f"removing the lab {lab_name}"):
         existed = state.topology_file(lab_name).exists()
         existed = bool(containers.remove(client, lab_name)) or existed
-    state.forget(lab_name)
+    state.delete(lab_name)
     if with_images:
         with progress.step("removing images"):
             layers.prune(client)
@@ -166,7 +166,7 @@ def _create_cluster(lab: Lab, release: int, image: str, layer: str, topology_tex
         _check_conflicts(lab)
     except Problem:
         if not state.topology_file(lab.name).exists():
-            state.forget(lab.name)  # the directory contains only our lock file
+            state.delete(lab.name)  # the directory contains only our lock file
         raise
     if has_leftovers:
         with progress.step("removing leftovers of an earlier run"):
@@ -181,12 +181,12 @@ def _create_cluster(lab: Lab, release: int, image: str, layer: str, topology_tex
         except Problem:
             # The conflicting object is not ours, and the error names it. Remove only what we created.
             containers.remove(lab.client, lab.name)
-            state.forget(lab.name)
+            state.delete(lab.name)
             raise
         with ThreadPoolExecutor(len(lab.nodes)) as pool:
             list(pool.map(lab.power_on, lab.nodes))
     with progress.step("forming the cluster"):
-        lab.wait_online(FORM)
+        lab.wait_online(MEMBERSHIP_TIMEOUT)
     record = Record(release, created)
     state.write(lab.name, record)
     return record
@@ -237,7 +237,7 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
                 if lab.container(node).status == "paused":
                     lab.container(node).unpause()
                 lab.power_on(node)
-            lab.wait_online(FORM)
+            lab.wait_online(MEMBERSHIP_TIMEOUT)
     for node in iptables.nodes_with_rules(lab):
         with progress.step(f"{node}: removing firewall rules left by an aborted run"):
             lab.exec(node, ["sh", "-s"], stdin=iptables.REMOVE)
@@ -253,7 +253,7 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
         sentinel_clones = [service.clone_id for service in lab.topology.services if service.name == SENTINEL]
         for clone in set(sentinel_clones) & set(lab.clones()):
             with progress.step("restarting the sentinel to load the new code"):
-                lab.exec(lab.nodes[0], ["crm_resource", "--restart", "--resource", clone], timeout=SETTLE)
+                lab.exec(lab.nodes[0], ["crm_resource", "--restart", "--resource", clone], timeout=START_TIMEOUT)
 
 
 def _replace_code(lab: Lab, node: str, files: list[File]) -> None:
@@ -279,19 +279,19 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
     names = [service.name for service in present]
     if not record.provisioned:
         stateful = [name for name in names if name in provision.STATEFUL]
-        loaded = provision.tables(lab, names, progress)
+        loaded = provision.prepare_ndb_tables(lab, names, progress)
         with progress.step(f"starting {' and '.join(stateful) or 'the cluster'}"):
             lab.load_cib(remove_clones(xml, [service.clone for service in present if service.name not in stateful]))
-            lab.wait_healthy(SETTLE)
-        provision.databases(lab, names, progress, loaded)
+            lab.wait_healthy(START_TIMEOUT)
+        provision.create_databases(lab, names, progress, loaded)
     if difference(xml, lab.cib()) or lab.health_problems():
         with progress.step("loading the CIB"):
             lab.load_cib(xml)  # also reverts changes left by tests, such as a node in standby
             lab.cleanup()  # resources that reached migration-threshold are not retried otherwise
     if lab.health_problems():
         with progress.step("waiting for all resources to start"):
-            lab.wait_healthy(SETTLE)
+            lab.wait_healthy(START_TIMEOUT)
     if not record.provisioned:
         if "keystone" in names:
-            provision.identities(lab, progress)
+            provision.create_identities(lab, progress)
         state.write(lab.name, replace(record, provisioned=True))

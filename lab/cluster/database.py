@@ -28,20 +28,20 @@ def parse_rows(output: str) -> dict[str, str]:
     return dict(line.split("\t", 1) for line in output.splitlines() if "\t" in line)
 
 
-def places(lab: Lab) -> dict[str, str]:
+def describe_servers(lab: Lab) -> dict[str, str]:
     """Map each running node to a one-line description of its database server, or to the error of the query."""
     if not {service("galera").clone, service("ndb-sql").clone} & set(lab.clones()):
         return {}
     descriptions = {}
     for node in lab.running():
         try:
-            descriptions[node] = place(lab.exec(node, CLIENT, stdin=_STATUS_QUERY, timeout=10).out)
+            descriptions[node] = describe_server(lab.exec(node, CLIENT, stdin=_STATUS_QUERY, timeout=10).out)
         except Failed as failure:
             descriptions[node] = f"does not answer: {str(failure).splitlines()[0]}"
     return descriptions
 
 
-def place(output: str) -> str:
+def describe_server(output: str) -> str:
     """Summarize the *output* of the status query in one line."""
     status = parse_rows(output)
     version = status.get("version", "?")

@@ -9,7 +9,7 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.services import SERVICES, service
 from quorate.lib.errors import Failed
 
-PATIENCE = 180.0
+RECOVERY_TIMEOUT = 180.0
 """Seconds to wait for a lab to recover without intervention."""
 POLL_INTERVAL = 0.5
 """Seconds between status checks."""
@@ -51,10 +51,12 @@ def _galera_problem(lab: Lab, node: str) -> str:
     return "" if status.get("wsrep_ready") == "ON" else f"rejects queries ({status.get('wsrep_local_state_comment')})"
 
 
-def wait_serving(lab: Lab, timeout: float = PATIENCE) -> None:
+def wait_serving(lab: Lab, timeout: float = RECOVERY_TIMEOUT) -> None:
     """Wait until there are no health problems. Raises Failed, with diagnostics, after *timeout* seconds."""
     deadline = time.monotonic() + timeout
     while problems := health_problems(lab):
         if time.monotonic() > deadline:
-            raise Failed(f"the lab {lab.name!r} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{lab.why()}")
+            raise Failed(
+                f"the lab {lab.name!r} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{lab.diagnostics()}"
+            )
         time.sleep(POLL_INTERVAL)

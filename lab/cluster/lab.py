@@ -202,12 +202,13 @@ class Lab:
         while problems := check():
             if time.monotonic() - started > timeout:
                 raise Failed(
-                    f"the lab {self.name!r} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{self.why()}"
+                    f"the lab {self.name!r} is not healthy after {timeout:.0f} s: {'; '.join(problems)}"
+                    f"{self.diagnostics()}"
                 )
             time.sleep(_POLL_INTERVAL)
         return time.monotonic() - started
 
-    def why(self) -> str:
+    def diagnostics(self) -> str:
         """Return failed actions and recent log lines, formatted for appending to an error message."""
         lines: list[str] = []
         try:
@@ -216,12 +217,12 @@ class Lab:
             pass
         for node in self.nodes:
             try:
-                lines += [f"  {node}: {line}" for line in self.last_words(node)]
+                lines += [f"  {node}: {line}" for line in self.log_tail(node)]
             except Failed as failure:
                 lines.append(f"  {failure}")
         return "".join(f"\n{line}" for line in lines)
 
-    def last_words(self, node: str, lines: int = 4) -> list[str]:
+    def log_tail(self, node: str, lines: int = 4) -> list[str]:
         """Return the last Pacemaker warnings and errors of *node*, or its console output if it is powered off."""
         if node not in self.running():
             text = self.container(node).logs(tail=lines).decode("utf-8", "replace")

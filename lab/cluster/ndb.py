@@ -60,7 +60,7 @@ class Tables:
 
 
 @contextmanager
-def plain_server(lab: Lab, node: str) -> Iterator[Callable[[str], None]]:
+def temporary_server(lab: Lab, node: str) -> Iterator[Callable[[str], None]]:
     """Run a temporary MariaDB on *node*, and yield a function that executes SQL on it.
 
     It listens on the port that the services are configured with, so HAProxy must not be running yet.

@@ -33,12 +33,12 @@ _MIGRATION_TIMEOUT = 300.0
 """Seconds allowed for one schema migration."""
 
 
-def tables(lab: Lab, services: Collection[str], progress: Progress) -> dict[str, ndb.Tables]:
+def prepare_ndb_tables(lab: Lab, services: Collection[str], progress: Progress) -> dict[str, ndb.Tables]:
     """Return the converted schemas of *services* by database, or nothing without NDB. Call before HAProxy starts."""
     if "ndb-sql" not in services:
         return {}
     node = lab.nodes[0]
-    with ndb.plain_server(lab, node) as run:
+    with ndb.temporary_server(lab, node) as run:
         run(sql(lab))
         _migrate_schemas(lab, node, services, progress)
         with progress.step("converting the tables for NDB"):
@@ -50,7 +50,7 @@ def tables(lab: Lab, services: Collection[str], progress: Progress) -> dict[str,
     return created
 
 
-def databases(
+def create_databases(
     lab: Lab, services: Collection[str], progress: Progress, loaded: Mapping[str, ndb.Tables] | None = None
 ) -> None:
     """Create the databases, database users, schemas and AMQP user that *services* need.
@@ -76,7 +76,7 @@ def databases(
                 _await_database(lab, node)
     # Both tasks are single-threaded, so create the AMQP user in parallel with the schemas.
     with ThreadPoolExecutor(1) as pool:
-        user = pool.submit(amqp_user, lab, node) if "rabbitmq" in services else None
+        user = pool.submit(ensure_amqp_user, lab, node) if "rabbitmq" in services else None
         if "galera" in services:
             _migrate_schemas(lab, node, services, progress)
         if user is not None:
@@ -106,7 +106,7 @@ def _migrate_schemas(lab: Lab, node: str, services: Collection[str], progress: P
             _nova_schemas(lab, node)
 
 
-def identities(lab: Lab, progress: Progress) -> None:
+def create_identities(lab: Lab, progress: Progress) -> None:
     """Create the service and demo users, their projects and roles, and Nova's endpoints. Keystone must be running."""
     with progress.step("creating Keystone users and endpoints"):
         lab.exec(
@@ -193,7 +193,7 @@ def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
         time.sleep(0.5)
 
 
-def amqp_user(lab: Lab, node: str) -> bool:
+def ensure_amqp_user(lab: Lab, node: str) -> bool:
     """Create or update the services' AMQP user and delete ``guest``. Return whether the user was missing."""
     password = lab.secrets.amqp_password
     known = lab.exec(node, ["rabbitmqctl", "-q", "--formatter", "json", "list_users"]).out

@@ -145,7 +145,7 @@ def unwatched(node_status: Status, instances: Sequence[str]) -> list[str]:
     return problems
 
 
-def wanting(lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = ()) -> tuple[str, ...]:
+def watch_problems(lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = ()) -> tuple[str, ...]:
     """Return the :func:`unwatched` messages for *instances* (default: all services) on *nodes* (default: all)."""
     names = tuple(instances) or tuple(service.name for service in SERVICES if service.clone in lab.clones())
     problems: list[str] = []
@@ -161,7 +161,7 @@ def await_watching(
     lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = (), timeout: float = _WATCH_TIMEOUT
 ) -> None:
     """Wait until *instances* are watched and alive on *nodes*. Raises Failed after *timeout* seconds."""
-    _await(lambda: wanting(lab, nodes, instances), timeout)
+    _await(lambda: watch_problems(lab, nodes, instances), timeout)
 
 
 def await_status(lab: Lab, node: str, timeout: float = _WATCH_TIMEOUT) -> Status:
@@ -280,7 +280,7 @@ def _load(lab: Lab, xml: str, *, cleanup: bool) -> None:
         retry(lab.cleanup)
     lab.wait_healthy(_HEALTHY_TIMEOUT)
     if sentinel:
-        _await(partial(wanting, lab), _WATCH_TIMEOUT)
+        _await(partial(watch_problems, lab), _WATCH_TIMEOUT)
 
 
 def _remaining_instances(lab: Lab) -> tuple[str, ...]:

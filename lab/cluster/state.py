@@ -50,7 +50,7 @@ def save_topology(name: str, text: str) -> None:
     _write(topology_file(name), text)
 
 
-def forget(name: str) -> None:
+def delete(name: str) -> None:
     """Delete the lab's state directory, and its parent if no other lab remains."""
     shutil.rmtree(state_dir(name), ignore_errors=True)
     try:

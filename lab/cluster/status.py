@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from quorate.lab.cluster.crm_mon import Health
-from quorate.lab.cluster.database import places
+from quorate.lab.cluster.database import describe_servers
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
 
@@ -28,7 +28,7 @@ class LabStatus:
     name: str
     healthy: bool
     nodes: tuple[NodeStatus, ...]
-    missing: tuple[str, ...]
+    problems: tuple[str, ...]
     resources: tuple[tuple[str, tuple[str, ...]], ...]
     failures: tuple[str, ...]
     database: dict[str, str]
@@ -60,8 +60,8 @@ def status(lab: Lab) -> LabStatus:
             NodeStatus(node, lab.address(node), "on" if node in running else "off", node in online)
             for node in lab.nodes
         ),
-        missing=problems,
+        problems=problems,
         resources=tuple((name, tuple(sorted(nodes))) for name, nodes in active.items()),
         failures=tuple(str(failure) for failure in health.failures) if health else (),
-        database=places(lab) if health else {},
+        database=describe_servers(lab) if health else {},
     )

@@ -98,7 +98,7 @@ class Disk:
                 else:
                     size = min(size, self.free())
 
-    def relieve(self) -> None:
+    def unfill(self) -> None:
         """Delete the filler file, if there is one."""
         (self.mount_point / _FILL).unlink(missing_ok=True)
 
@@ -108,7 +108,7 @@ def disks_of(lab: str, nodes: tuple[str, ...]) -> tuple[Disk, ...]:
     return tuple(Disk(lab, node, service) for node in nodes for service in SERVICES if service.data)
 
 
-def objection() -> str:
+def unavailable_reason() -> str:
     """Return why this host cannot provide data disks, or an empty string if the prerequisites are met."""
     if os.geteuid() != 0:
         return "mounting data disks requires root"
@@ -120,7 +120,7 @@ def objection() -> str:
 
 def make(client: docker.DockerClient, layout: Layout, image: str) -> str:
     """Create all disks and volumes and return an empty string. On failure, create none and return the reason."""
-    reason = objection()
+    reason = unavailable_reason()
     disks = disks_of(layout.name, tuple(node.name for node in layout.nodes))
     remove(client, layout.name)
     if not reason:
@@ -155,7 +155,7 @@ def attach(layout: Layout) -> None:
     for disk in disks_of(layout.name, tuple(node.name for node in layout.nodes)):
         if disk.image.exists():
             disk.mount()
-            disk.relieve()
+            disk.unfill()
 
 
 def remove(client: docker.DockerClient, name: str) -> int:

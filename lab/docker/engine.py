@@ -38,11 +38,11 @@ def connect(timeout: float = 60.0) -> docker.DockerClient:
         client = docker.DockerClient.from_env(timeout=int(timeout), version="auto", max_pool_size=32)
         client.ping()
     except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
-        raise Unavailable(refusal(host, error)) from error
+        raise Unavailable(describe_error(host, error)) from error
     return client
 
 
-def refusal(host: str, error: BaseException) -> str:
+def describe_error(host: str, error: BaseException) -> str:
     """Return an error message with advice, based on the first recognized cause of *error*."""
     cause: BaseException | None = error
     while cause is not None:
@@ -56,7 +56,7 @@ def refusal(host: str, error: BaseException) -> str:
         cause = next((arg for arg in cause.args if isinstance(arg, BaseException)), None) or cause.__cause__
     text = str(error)
     if "Permission denied" in text:
-        return refusal(host, PermissionError())
+        return describe_error(host, PermissionError())
     if "No such file" in text or "refused" in text:
-        return refusal(host, FileNotFoundError())
+        return describe_error(host, FileNotFoundError())
     return f"the Docker engine at {host} cannot be used: {text or type(error).__name__}"

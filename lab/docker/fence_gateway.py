@@ -23,7 +23,7 @@ from typing import Any
 PORT = 7421
 ENGINE_SOCKET = "/var/run/docker.sock"
 NODE_ACTIONS = ("on", "off", "reboot", "status")
-DEADLINE = 10.0
+TIMEOUT = 10.0
 """Seconds allowed for a request, and for a killed node to stop."""
 
 
@@ -36,7 +36,7 @@ class EngineConnection(http.client.HTTPConnection):
 
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
-        self.sock.settimeout(DEADLINE)
+        self.sock.settimeout(TIMEOUT)
         self.sock.connect(ENGINE_SOCKET)
 
 
@@ -81,10 +81,10 @@ class Switch:
 
     def _off(self, node: str, container: str) -> None:
         self._post(f"/containers/{container}/kill", 204, 409)  # 409: it is off already
-        deadline = time.monotonic() + DEADLINE
+        deadline = time.monotonic() + TIMEOUT
         while self._nodes()[node][1] != "off":
             if time.monotonic() > deadline:
-                raise Refused(f"{node!r} is still running {DEADLINE:.0f} s after it was killed")
+                raise Refused(f"{node!r} is still running {TIMEOUT:.0f} s after it was killed")
             time.sleep(0.02)
 
     def _post(self, path: str, *accepted_statuses: int) -> None:
@@ -108,7 +108,7 @@ class Switch:
         }
 
 
-def answer(line: str, nonce: str, secret: bytes, switch: Switch) -> str:
+def handle_request(line: str, nonce: str, secret: bytes, switch: Switch) -> str:
     """Verify and execute the request *line* and return the reply. A bad signature reveals nothing about the lab."""
     signature, _, request = line.strip().partition(" ")
     expected = hmac.new(secret, f"{nonce} {request}".encode(), "sha256").hexdigest()
@@ -136,7 +136,7 @@ class Server(socketserver.ThreadingTCPServer):
 class RequestHandler(socketserver.StreamRequestHandler):
     """Handles a connection: sends a nonce, reads one request and replies."""
 
-    timeout = DEADLINE
+    timeout = TIMEOUT
     server: Server
 
     def handle(self) -> None:
@@ -144,7 +144,7 @@ class RequestHandler(socketserver.StreamRequestHandler):
         try:
             self.wfile.write(f"{nonce}\n".encode())
             line = self.rfile.readline(512).decode("utf-8", "replace")
-            reply = answer(line, nonce, self.server.secret, self.server.switch)
+            reply = handle_request(line, nonce, self.server.secret, self.server.switch)
             self.wfile.write(f"{reply}\n".encode())
         except OSError:
             return  # the client disconnected

@@ -10,7 +10,7 @@ from quorate.lab.faults.firewall import Port
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart
-from quorate.lab.faults.partitions import BRIDGE, DEAF, HALVES, ISOLATE, MUTE, SHATTER
+from quorate.lab.faults.partitions import BRIDGE, HALVES, INBOUND, ISOLATE, OUTBOUND, TOTAL
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
 from quorate.lab.services import SERVICES
@@ -47,11 +47,11 @@ FAULTS: tuple[Fault, ...] = (
     Power("reboot", ALL),
     Power("reboot", ALL, _STAGGER),
     Partition(ISOLATE),
-    Partition(HALVES, lead=True),
-    Partition(DEAF),
-    Partition(MUTE),
+    Partition(HALVES, dc_first=True),
+    Partition(INBOUND),
+    Partition(OUTBOUND),
     Partition(BRIDGE),
-    Partition(SHATTER),
+    Partition(TOTAL),
     Partition(ISOLATE, _ERLANG_DISTRIBUTION),
     Partition(BRIDGE, _ERLANG_DISTRIBUTION),
     Partition(ISOLATE, _GALERA_REPLICATION),

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.faults.process import Processes, moments
+from quorate.lab.faults.process import Processes, timestamp_facts
 from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
@@ -67,7 +67,7 @@ class KillDaemon:
             try:
                 # The daemon is respawned immediately. Do not kill the new process.
                 result = processes.send_signal(lab, node, "KILL", respawn_window=0)
-                pid, facts = result.hit[0][0], moments({node: result})
+                pid, facts = result.processes[0][0], timestamp_facts({node: result})
                 message = f"{node}: killed {self.daemon} (pid {pid})"
             except NotInjected:
                 raise

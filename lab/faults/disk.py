@@ -54,7 +54,7 @@ class DiskFull:
 
     @property
     def description(self) -> str:
-        where = helpers.words(self.count)
+        where = helpers.describe_nodes(self.count)
         return f"fill the data disk of {self.service} on {where} until writes fail"
 
     def unavailable_reason(self, lab: Lab) -> str:
@@ -64,9 +64,9 @@ class DiskFull:
             disk = self._disk(lab, node)
             mounted_volumes = {mount.get("Name") for mount in lab.container(node).attrs.get("Mounts", ())}
             if disk.volume not in mounted_volumes or not disk.mounted:
-                reason = disks.objection() or "recreate the lab with `quorate lab down` and `quorate lab up`"
+                reason = disks.unavailable_reason() or "recreate the lab with `quorate lab down` and `quorate lab up`"
                 return f"{self.service} on {node} has no separate data disk to fill ({reason})"
-        return helpers.too_few(lab, self.count)
+        return helpers.node_count_problem(lab, self.count)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
@@ -92,7 +92,7 @@ class DiskFull:
 
     def _unfill(self, lab: Lab, node: str) -> None:
         try:
-            self._disk(lab, node).relieve()
+            self._disk(lab, node).unfill()
         except OSError as error:
             raise Failed(f"node {node}: the disk of {self.service} is still full: {error}") from error
 

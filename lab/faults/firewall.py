@@ -66,7 +66,7 @@ class Drops:
             f"-A {CHAIN} -s {addresses[source]}/32 {port}{sampling}-j DROP" for source in sources for port in ports
         )
 
-    def cut(self, node: str, other: str) -> bool:
+    def disconnects(self, node: str, other: str) -> bool:
         """Return whether all packets between the two nodes are dropped in at least one direction."""
         return self.share == 1 and bool({(node, other), (other, node)} & self.pairs)
 
@@ -213,7 +213,7 @@ class PacketFilter:
             return  # with random packet loss, either result is possible
         for node, peers in reachability.items():
             for other, reachable in peers.items():
-                cut = self._drops.cut(node, other)
+                cut = self._drops.disconnects(node, other)
                 if reachable == cut:
                     yield node, other, cut
 

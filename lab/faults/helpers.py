@@ -14,7 +14,7 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-Which = int | tuple[int, ...]
+NodeSelection = int | tuple[int, ...]
 """A number of randomly chosen nodes, or a tuple of 1-based positions in node list."""
 ALL = 0
 """Selects every node."""
@@ -23,12 +23,12 @@ _DESCRIPTIONS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
 _OFF = ("created", "exited", "dead")
 
 
-def suffix(which: Which) -> str:
+def suffix(which: NodeSelection) -> str:
     """Return the suffix of a fault's name for this selection, such as ``-on-two`` or ``-on-1-3``."""
     return _SUFFIX[which] if isinstance(which, int) else f"-on-{'-'.join(map(str, which))}"
 
 
-def words(which: Which) -> str:
+def describe_nodes(which: NodeSelection) -> str:
     """Describe the selection, for example "two nodes"."""
     if isinstance(which, int):
         return _DESCRIPTIONS[which]
@@ -36,13 +36,13 @@ def words(which: Which) -> str:
     return f"nodes {', '.join(others)} and {last}" if others else f"node {last}"
 
 
-def too_few(lab: Lab, which: Which) -> str:
+def node_count_problem(lab: Lab, which: NodeSelection) -> str:
     """Return a message if *lab* has too few nodes for the selection, or an empty string."""
     required = which if isinstance(which, int) else max(which)
     return f"requires {required} nodes, but the lab has {len(lab.nodes)}" if required > len(lab.nodes) else ""
 
 
-def choose(lab: Lab, rng: random.Random, which: Which) -> tuple[str, ...]:
+def choose(lab: Lab, rng: random.Random, which: NodeSelection) -> tuple[str, ...]:
     """Return the names of the selected nodes, in the lab's order."""
     if not isinstance(which, int):
         return tuple(lab.nodes[position - 1] for position in sorted(which))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.firewall import Drops, Port, dropping
-from quorate.lab.faults.partitions import Shape, everybody
+from quorate.lab.faults.partitions import Shape, all_pairs
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
@@ -25,7 +25,7 @@ class Partition:
 
     shape: Shape
     port: Port | None = None
-    lead: bool = False
+    dc_first: bool = False
 
     @property
     def name(self) -> str:
@@ -35,7 +35,7 @@ class Partition:
     @property
     def description(self) -> str:
         port = f", for {self.port} only" if self.port else ""
-        dc = ", with the DC on the smaller side" if self.lead else ""
+        dc = ", with the DC on the smaller side" if self.dc_first else ""
         return f"{self.shape.description}{dc}{port}"
 
     def unavailable_reason(self, lab: Lab) -> str:
@@ -47,7 +47,7 @@ class Partition:
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         nodes = list(lab.nodes)
         rng.shuffle(nodes)
-        if self.lead:
+        if self.dc_first:
             dc = lab.health().dc
             nodes.sort(key=lambda node: node != dc)
         pairs = self.shape.cut(nodes)
@@ -82,6 +82,6 @@ class Loss:
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        pairs = everybody(lab.nodes)
+        pairs = all_pairs(lab.nodes)
         with dropping(lab, Drops(pairs, share=self.share)) as summary:
             yield Injected(lab.nodes, f"{self.share:.0%} packet loss; {summary}", {"pairs": sorted(pairs)})

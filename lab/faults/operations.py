@@ -163,7 +163,7 @@ class Ban:
     """Ban *service* from the selected nodes, which stops it cleanly there. Healing clears the ban."""
 
     service: str
-    which: helpers.Which = 1
+    which: helpers.NodeSelection = 1
 
     @property
     def name(self) -> str:
@@ -171,10 +171,10 @@ class Ban:
 
     @property
     def description(self) -> str:
-        return f"ban {self.service} from {helpers.words(self.which)}, then clear the ban"
+        return f"ban {self.service} from {helpers.describe_nodes(self.which)}, then clear the ban"
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return _missing_service_reason(lab, self.service) or helpers.too_few(lab, self.which)
+        return _missing_service_reason(lab, self.service) or helpers.node_count_problem(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:

@@ -26,12 +26,12 @@ def halves(nodes: Sequence[str]) -> frozenset[Pair]:
     return between(nodes[:middle], nodes[middle:])
 
 
-def deaf(nodes: Sequence[str]) -> frozenset[Pair]:
+def inbound(nodes: Sequence[str]) -> frozenset[Pair]:
     """Block traffic to the first node, but not from it."""
     return frozenset((other, nodes[0]) for other in nodes[1:])
 
 
-def mute(nodes: Sequence[str]) -> frozenset[Pair]:
+def outbound(nodes: Sequence[str]) -> frozenset[Pair]:
     """Block traffic from the first node, but not to it."""
     return frozenset((nodes[0], other) for other in nodes[1:])
 
@@ -43,7 +43,7 @@ def bridge(nodes: Sequence[str]) -> frozenset[Pair]:
     return between(rest[:middle], rest[middle:])
 
 
-def everybody(nodes: Sequence[str]) -> frozenset[Pair]:
+def all_pairs(nodes: Sequence[str]) -> frozenset[Pair]:
     """Block every link, so that no node has quorum."""
     return frozenset(permutations(nodes, 2))
 
@@ -59,9 +59,9 @@ class Shape:
 
 ISOLATE = Shape("isolate", "isolate one node from all others", isolate)
 HALVES = Shape("halves", "split the nodes into two halves", halves)
-DEAF = Shape("inbound", "one node can send to its peers but not receive", deaf)
-MUTE = Shape("outbound", "one node can receive from its peers but not send", mute)
+INBOUND = Shape("inbound", "one node can send to its peers but not receive", inbound)
+OUTBOUND = Shape("outbound", "one node can receive from its peers but not send", outbound)
 BRIDGE = Shape("bridge", "two nodes cannot reach each other, but both reach the third", bridge)
-SHATTER = Shape("total", "isolate every node from all others", everybody)
+TOTAL = Shape("total", "isolate every node from all others", all_pairs)
 
-SHAPES = (ISOLATE, HALVES, DEAF, MUTE, BRIDGE, SHATTER)
+SHAPES = (ISOLATE, HALVES, INBOUND, OUTBOUND, BRIDGE, TOTAL)

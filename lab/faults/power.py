@@ -36,7 +36,7 @@ class Power:
     """Apply *kind* (a key of :data:`KINDS`) to the selected nodes, simultaneously or *apart* seconds apart."""
 
     kind: str
-    which: helpers.Which = 1
+    which: helpers.NodeSelection = 1
     apart: float = 0.0
 
     @property
@@ -46,10 +46,10 @@ class Power:
     @property
     def description(self) -> str:
         apart = f", {self.apart:.0f} s apart" if self.apart else ""
-        return KINDS[self.kind].format(nodes=helpers.words(self.which), apart=apart)
+        return KINDS[self.kind].format(nodes=helpers.describe_nodes(self.which), apart=apart)
 
     def unavailable_reason(self, lab: Lab) -> str:
-        return helpers.too_few(lab, self.which)
+        return helpers.node_count_problem(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:

@@ -100,9 +100,9 @@ class SignalResult:
     reaction times from *sent*, because recovery may begin before *confirmed*.
     """
 
-    hit: tuple[tuple[int, int], ...]
+    processes: tuple[tuple[int, int], ...]
     sent: float
-    over: float
+    confirmed: float
 
 
 @dataclass(frozen=True)
@@ -156,7 +156,7 @@ class Signal:
 
     signal: str
     service: str
-    which: helpers.Which = 1
+    which: helpers.NodeSelection = 1
 
     @property
     def name(self) -> str:
@@ -165,12 +165,12 @@ class Signal:
 
     @property
     def description(self) -> str:
-        return f"SIG{self.signal} to every process of {self.service} on {helpers.words(self.which)}"
+        return f"SIG{self.signal} to every process of {self.service} on {helpers.describe_nodes(self.which)}"
 
     def unavailable_reason(self, lab: Lab) -> str:
         if service(self.service).clone not in lab.clones():
             return f"{self.service} is not in the lab's topology"
-        return helpers.too_few(lab, self.which)
+        return helpers.node_count_problem(lab, self.which)
 
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
@@ -186,17 +186,19 @@ class Signal:
             with ThreadPoolExecutor(len(nodes)) as pool:
                 outcomes = list(pool.map(lambda node: processes.send_signal(lab, node, self.signal), nodes))
             results = dict(zip(nodes, outcomes, strict=True))
-            counts = "; ".join(f"{node}: {len(result.hit)} processes" for node, result in results.items())
+            counts = "; ".join(f"{node}: {len(result.processes)} processes" for node, result in results.items())
             state = "stopped" if self.signal == "STOP" else "exited"
-            facts = {"pids": {node: [pid for pid, _ in result.hit] for node, result in results.items()}}
+            facts = {"pids": {node: [pid for pid, _ in result.processes] for node, result in results.items()}}
             yield Injected(
-                nodes, f"SIG{self.signal} to {self.service}, all {state}: {counts}", {**facts, **moments(results)}
+                nodes,
+                f"SIG{self.signal} to {self.service}, all {state}: {counts}",
+                {**facts, **timestamp_facts(results)},
             )
 
 
-def moments(results: Mapping[str, SignalResult]) -> dict[str, dict[str, float]]:
+def timestamp_facts(results: Mapping[str, SignalResult]) -> dict[str, dict[str, float]]:
     """Convert results by node into the ``sent`` and ``confirmed`` entries of :attr:`Injected.facts`."""
     return {
         "sent": {node: result.sent for node, result in results.items()},
-        "confirmed": {node: result.over for node, result in results.items()},
+        "confirmed": {node: result.confirmed for node, result in results.items()},
     }

@@ -94,7 +94,7 @@ def _run_logged(argv: list[str], environment: dict[str, str], log: BuildLog, pro
         assert process.stdout is not None
         for line in process.stdout:
             log.write(line)
-            progress.detail(log.interesting())
+            progress.detail(log.progress_line())
     if process.returncode:
         raise Failed(f"building the base image failed: {argv[0]} exited with code {process.returncode}:\n{log.tail()}")
 

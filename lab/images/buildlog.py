@@ -43,7 +43,7 @@ class BuildLog:
         """The last complete line."""
         return self._last[-1] if self._last else ""
 
-    def interesting(self) -> str:
+    def progress_line(self) -> str:
         """Return the most recent line that indicates build progress."""
         return self._progress
 

@@ -169,7 +169,7 @@ def _build(client: docker.DockerClient, layer: Layer, release: int, progress: Pr
                 if error := event.get("error"):
                     raise Failed(f"building the image layer {layer.name!r} failed: {str(error).strip()}\n{log.tail()}")
                 log.write(str(event.get("stream") or event.get("status") or ""))
-                if output := log.interesting():
+                if output := log.progress_line():
                     progress.detail(output)
         except docker.errors.DockerException as error:
             raise Failed(f"building the image layer {layer.name!r} failed: {error}\n{log.tail()}") from error

@@ -84,7 +84,7 @@ def _build(client: docker.DockerClient, tag: str, base: str, progress: Progress)
 def _progress_text(log: BuildLog) -> str:
     """Return the compiler's progress, or else the last progress line of *log*."""
     match = _TARGET.match(log.last)
-    return f"compiling {match[1]} of {match[2]}" if match else log.interesting()
+    return f"compiling {match[1]} of {match[2]}" if match else log.progress_line()
 
 
 def prune(client: docker.DockerClient) -> None:

@@ -66,7 +66,7 @@ _PACEMAKER_LINE = re.compile(rf"{_STAMP} (\S+) ([\w-]+?)\s*\[\d+\] \([^)]*\)\s+\
 _COROSYNC_LINE = re.compile(rf"{_STAMP} \[\d+\] (\S+) corosync \w+\s+\[(\w+)\s*\] (.*)")
 
 
-def read_stamp(stamp: str, near: float) -> float:
+def parse_timestamp(stamp: str, near: float) -> float:
     """Convert a syslog timestamp in UTC to Unix time. It has no year, so use the one closest to the time *near*."""
     seconds, _, fraction = stamp.partition(".")
     year = datetime.fromtimestamp(near, UTC).year
@@ -92,7 +92,7 @@ def lines(text: str, pattern: re.Pattern[str], since: float) -> Iterator[Line]:
             continue
         stamp, node, source, message = match.groups()
         if stamp != last:
-            last, wall = stamp, read_stamp(stamp, since)
+            last, wall = stamp, parse_timestamp(stamp, since)
         # Log timestamps are truncated to milliseconds.
         if wall >= since - 0.001:
             yield Line(wall, node, source, message)
@@ -356,5 +356,5 @@ def _starts_before(text: str, since: float) -> bool:
     for raw in text.splitlines():
         match = _PACEMAKER_LINE.match(raw) or _COROSYNC_LINE.match(raw)
         if match:
-            return read_stamp(match[1], since) < since
+            return parse_timestamp(match[1], since) < since
     return False

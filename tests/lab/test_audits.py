@@ -95,7 +95,7 @@ def test_every_plant_is_found_and_only_those_and_they_are_events(healed: Lab, tm
     invalid = {name for name, one in found.items() if one.value == "invalid"}
     assert set(PLANTS) | {"configuration"} <= invalid
     assert invalid <= set(PLANTS) | {"configuration", "resources"}
-    assert f"{NODE}: the rule -A {CHAIN} -s 192.0.2.1/32 -j DROP is left" in found["firewall"].detail
+    assert f"{NODE}: leftover rule -A {CHAIN} -s 192.0.2.1/32 -j DROP" in found["firewall"].detail
     assert f"table {DATABASE}.t differs" in found["galera data"].detail
     assert "uwsgi_python3" in found["processes"].detail
 

@@ -98,7 +98,7 @@ def test_a_command_gives_its_output_error_and_code(lab: Lab) -> None:
     script = "cat; printf err >&2; exit 7"
     result = lab.exec("n2", ["sh", "-c", script], stdin="some input", env={"X": "1"}, check=False)
     assert (result.rc, result.out, result.err) == (7, "some input", "err")
-    with pytest.raises(Failed, match=r"node n2: `sh -c .* ended with 7: err"):
+    with pytest.raises(Failed, match=r"node n2: `sh -c .* exited with code 7: err"):
         lab.exec("n2", ["sh", "-c", script], stdin="")
 
 
@@ -112,7 +112,7 @@ def test_a_large_output_is_whole(lab: Lab) -> None:
 
 def test_a_command_ends_at_its_deadline_there_too(lab: Lab) -> None:
     begun = time.monotonic()
-    with pytest.raises(ExecTimeout, match="was not done within 1 s"):
+    with pytest.raises(ExecTimeout, match="timed out after 1 s"):
         lab.exec("n1", ["sleep", "4321"], timeout=1.0)
     assert time.monotonic() - begun < 10
     assert lab.exec("n1", ["pgrep", "-f", "^sleep 4321"], check=False).out == ""
@@ -200,7 +200,7 @@ def test_status_is_readable_for_programs(lab: Lab) -> None:
     assert result.exit_code == 0, result.output
     told = json.loads(result.output)
     assert told["healthy"] is True
-    assert told["missing"] == []
+    assert told["problems"] == []
     assert sorted(told["resources"]["galera"]) == list(NAMES)
     assert sorted(told["database"]) == list(NAMES)
     assert all(
@@ -296,7 +296,7 @@ def test_a_container_name_that_somebody_has_is_named(lab: Lab, second: str) -> N
     image = layers.ensure(lab.client, release=RELEASE)
     foreign = lab.client.containers.create(image, ["true"], name=f"{second}-n2", network_mode="none")
     try:
-        with pytest.raises(Problem, match="a container 'clash-n2' that is not of the lab 'clash'"):
+        with pytest.raises(Problem, match="container 'clash-n2' already exists and is not part of the lab 'clash'"):
             bring_up_second(second, "172.30.92.0/24")
         assert not containers.networks_of(lab.client, second)
     finally:

@@ -132,4 +132,4 @@ def test_what_the_lab_does_not_have_is_refused_in_a_sentence(lab: Lab, monkeypat
     monkeypatch.setattr(Lab, "clones", lambda lab: {"galera-clone": 0})
     assert Signal("KILL", "galera").unavailable_reason(lab) == ""
     assert Signal("KILL", "rabbitmq").unavailable_reason(lab) == "rabbitmq is not in the lab's topology"
-    assert "it takes 9 nodes and the lab has 3" in Power("power-off", 9).unavailable_reason(lab)
+    assert "requires 9 nodes, but the lab has 3" in Power("power-off", 9).unavailable_reason(lab)

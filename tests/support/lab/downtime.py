@@ -32,7 +32,7 @@ def of_keystone(lab: Lab, database: str) -> float:
         with ThreadPoolExecutor(1) as pool:
             gap = pool.submit(_longest_gap, place, token, WATCHED)
             time.sleep(1)
-            Processes(killed.user, killed.commands).send_signal(lab, node, "KILL", again=0)
+            Processes(killed.user, killed.commands).send_signal(lab, node, "KILL", respawn_window=0)
         gaps.append(gap.result())
         health.wait_serving(lab)
         lab.cleanup()

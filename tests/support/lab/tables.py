@@ -26,7 +26,7 @@ def prepare_database(lab: Lab) -> str:
 def kill_service(lab: Lab, name: str, node: str) -> None:
     """Send SIGKILL to all processes of the service *name* on *node*."""
     target = service(name)
-    Processes(target.user, target.commands).send_signal(lab, node, "KILL", again=0)
+    Processes(target.user, target.commands).send_signal(lab, node, "KILL", respawn_window=0)
 
 
 def database(lab: Lab, node: str, password: str) -> pymysql.connections.Connection[pymysql.cursors.Cursor]:

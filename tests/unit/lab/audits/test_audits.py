@@ -12,7 +12,7 @@ import pytest
 
 from quorate.lab import paths
 from quorate.lab.audits import cluster, galera, machine, rabbitmq, runner
-from quorate.lab.audits.evidence import NO_ANSWER, Answer, Audit, Evidence, Machine, Opinion, Question
+from quorate.lab.audits.evidence import TIMED_OUT, Assessment, Audit, Evidence, Machine, Query, Response
 from quorate.lab.cluster.crm_mon import parse_crm_mon
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.layout import read_topology
@@ -24,33 +24,33 @@ SERVICES = frozenset({"galera", "rabbitmq", "keystone", "nova-api", "dashboard"}
 MACHINES = {name: Machine(name, "running", address) for name, address in ADDRESSES.items()}
 
 
-def evidence(query: Question, *responses: Answer, **more: Any) -> Evidence:
+def evidence(query: Query, *responses: Response, **more: Any) -> Evidence:
     return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {query.name: responses}, **more)
 
 
-def everywhere(query: Question, text: str) -> Evidence:
-    return evidence(query, *(Answer(node, out=text) for node in NODES))
+def everywhere(query: Query, text: str) -> Evidence:
+    return evidence(query, *(Response(node, out=text) for node in NODES))
 
 
 # -- responses and assessments ----------------------------------------------------------------------------------------
 
 
 def test_problems_take_precedence_over_unknowns() -> None:
-    assert Opinion("fine").value == "valid"
-    assert Opinion("fine", unseen=("n1: off",)).value == "unknown"
-    both = Opinion("fine", ("broken", "broken"), ("n1: off",))
-    assert (both.value, both.seen) == ("invalid", "broken; n1: off")
+    assert Assessment("fine").value == "valid"
+    assert Assessment("fine", unknowns=("n1: off",)).value == "unknown"
+    both = Assessment("fine", ("broken", "broken"), ("n1: off",))
+    assert (both.value, both.detail) == ("invalid", "broken; n1: off")
 
 
 def test_error_summary_prefers_the_error_line_to_the_usage_text() -> None:
     output = "Error: this command requires the 'rabbit' app to be running\n\nUsage\nrabbitmqctl [--node <node>]\n"
-    assert Answer("n1", 64, err=output).complaint.startswith("Error: this command requires")
-    assert Answer("n1", NO_ANSWER, err="not done within 18 s").complaint == "not done within 18 s"
-    assert Answer("n1", 1).complaint == "(no output) (exit code 1)"
+    assert Response("n1", 64, err=output).error_summary.startswith("Error: this command requires")
+    assert Response("n1", TIMED_OUT, err="not done within 18 s").error_summary == "not done within 18 s"
+    assert Response("n1", 1).error_summary == "(no output) (exit code 1)"
 
 
 def test_crashing_audit_is_unknown() -> None:
-    def crash(_: Evidence) -> Opinion:
+    def crash(_: Evidence) -> Assessment:
         raise ZeroDivisionError("by zero")
 
     found = runner._evaluate(Audit("broken", crash), Evidence(NODES))
@@ -67,9 +67,9 @@ def test_audit_is_retried_once_even_if_a_round_exceeds_the_timeout(
         now[0] += 20
         return Evidence(NODES)
 
-    def changing(_: Evidence) -> Opinion:
+    def changing(_: Evidence) -> Assessment:
         calls.append(now[0])
-        return Opinion("at rest", unseen=("it is being changed",) if len(calls) == 1 else ())
+        return Assessment("at rest", unknowns=("it is being changed",) if len(calls) == 1 else ())
 
     monkeypatch.setattr(runner, "gather", gather)
     monkeypatch.setattr(runner.time, "monotonic", lambda: now[0])
@@ -79,14 +79,14 @@ def test_audit_is_retried_once_even_if_a_round_exceeds_the_timeout(
     assert finding.value == ("valid" if rounds == 2 else "unknown")
 
 
-@pytest.mark.parametrize("one", runner.AUDITS, ids=lambda audit: audit.name)
+@pytest.mark.parametrize("audit", runner.AUDITS, ids=lambda audit: audit.name)
 def test_no_audit_is_valid_without_responses(audit: Audit) -> None:
     unreachable = {
-        query.name: tuple(Answer(node, trouble="unreachable, the container is exited") for node in NODES)
-        for query in audit.questions
+        query.name: tuple(Response(node, error="unreachable, the container is exited") for node in NODES)
+        for query in audit.queries
     }
     off = {name: Machine(name, "exited", "") for name in ADDRESSES}
-    assert audit.judge(Evidence(NODES, SERVICES, ADDRESSES, off, unreachable)).value != "valid"
+    assert audit.evaluate(Evidence(NODES, SERVICES, ADDRESSES, off, unreachable)).value != "valid"
 
 
 def test_all_audits_are_unknown_without_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -183,16 +183,22 @@ def cib(meta: str = "", constraints: str = "") -> str:
 
 def cluster_evidence(mon: str = "", config: str = "") -> Evidence:
     found = everywhere(cluster.CRM_MON, mon or crm_mon())
-    responses = tuple(Answer(node, out=config or cib()) for node in NODES)
-    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {**found.answers, cluster.CIB.name: responses})
+    responses = tuple(Response(node, out=config or cib()) for node in NODES)
+    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {**found.responses, cluster.CIB.name: responses})
 
 
 def test_a_healthy_cluster_is_valid() -> None:
-    for evaluate in (cluster.membership, cluster.resources, cluster.maintenance, cluster.constraints, cluster.copies):
+    for evaluate in (
+        cluster.membership,
+        cluster.resources,
+        cluster.maintenance,
+        cluster.constraints,
+        cluster.cib_consistency,
+    ):
         assert evaluate(cluster_evidence()).value == "valid", evaluate.__name__
     past = cluster.failures(cluster_evidence())
     assert past.value == "valid"
-    assert "galera_monitor_10000 on n2: not running" in past.seen
+    assert "galera_monitor_10000 on n2: not running" in past.detail
 
 
 @pytest.mark.parametrize(
@@ -221,7 +227,7 @@ def test_a_healthy_cluster_is_valid() -> None:
 def test_misplaced_resources_are_invalid(mon: str, config: str, message: str) -> None:
     assessment = cluster.resources(cluster_evidence(mon, config))
     assert assessment.value == "invalid"
-    assert message in assessment.seen
+    assert message in assessment.detail
 
 
 def test_heartbeat_galera_is_valid_when_all_instances_are_promoted() -> None:
@@ -235,15 +241,15 @@ def test_instance_on_a_powered_off_node_is_reported() -> None:
 
 
 def test_two_dcs_are_invalid() -> None:
-    responses = (Answer("n1", out=crm_mon(dc="n1")), Answer("n2", out=crm_mon()), Answer("n3", out=crm_mon()))
+    responses = (Response("n1", out=crm_mon(dc="n1")), Response("n2", out=crm_mon()), Response("n3", out=crm_mon()))
     assessment = cluster.membership(evidence(cluster.CRM_MON, *responses))
-    assert (assessment.value, assessment.seen) == ("invalid", "more than one DC: n1, n2")
+    assert (assessment.value, assessment.detail) == ("invalid", "more than one DC: n1, n2")
 
 
 def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
-    responses = (Answer("n1", trouble="unreachable, the container is exited"), Answer("n2", out=crm_mon()))
+    responses = (Response("n1", error="unreachable, the container is exited"), Response("n2", out=crm_mon()))
     assessment = cluster.membership(evidence(cluster.CRM_MON, *responses))
-    assert (assessment.value, assessment.seen) == ("unknown", "n1: unreachable, the container is exited")
+    assert (assessment.value, assessment.detail) == ("unknown", "n1: unreachable, the container is exited")
     assert cluster.maintenance(evidence(cluster.CRM_MON, *responses)).value == "valid"
 
 
@@ -259,14 +265,14 @@ def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
 def test_failures_are_invalid_only_at_migration_threshold(history: str, message: str) -> None:
     assessment = cluster.failures(cluster_evidence(crm_mon(history=history)))
     assert assessment.value == ("invalid" if message else "valid")
-    assert message in assessment.seen
+    assert message in assessment.detail
 
 
 def test_pending_fencing_is_invalid() -> None:
     event = '<fence_event action="reboot" target="n3" client="pacemaker-controld.46" origin="n2" status="{}"/>'
     assert cluster.failures(cluster_evidence(crm_mon(fencing=event.format("success")))).value == "valid"
     assert (
-        cluster.failures(cluster_evidence(crm_mon(fencing=event.format("pending")))).seen
+        cluster.failures(cluster_evidence(crm_mon(fencing=event.format("pending")))).detail
         == "fencing (reboot) of n3 is pending"
     )
 
@@ -283,7 +289,7 @@ def test_pending_fencing_is_invalid() -> None:
 def test_unmanaged_or_disabled_resources_are_invalid(mon: str, message: str) -> None:
     assessment = cluster.maintenance(cluster_evidence(mon))
     assert assessment.value == "invalid"
-    assert message in assessment.seen
+    assert message in assessment.detail
 
 
 BAN = '<rsc_location id="cli-ban-power-on-n3" rsc="power" role="Started" node="n3" score="-INFINITY"/>'
@@ -291,8 +297,8 @@ BAN = '<rsc_location id="cli-ban-power-on-n3" rsc="power" role="Started" node="n
 
 def test_only_move_and_ban_constraints_count_as_leftovers() -> None:
     order = '<rsc_order id="haproxy-then-keystone" first="haproxy-clone" then="keystone-clone" kind="Optional"/>'
-    assert cluster.moved(cib(constraints=order)) == []
-    assert cluster.moved(cib(constraints=order + BAN)) == ["cli-ban-power-on-n3"]
+    assert cluster.cli_constraints(cib(constraints=order)) == []
+    assert cluster.cli_constraints(cib(constraints=order + BAN)) == ["cli-ban-power-on-n3"]
 
 
 def test_configuration_changes_are_listed() -> None:
@@ -313,7 +319,7 @@ def test_side_effects_of_a_cleanup_are_not_configuration_changes() -> None:
 
 
 def copies(*texts: str, earlier: Evidence | None = None) -> Evidence:
-    responses = (Answer(node, out=text) for node, text in zip(NODES, texts, strict=True))
+    responses = (Response(node, out=text) for node, text in zip(NODES, texts, strict=True))
     return evidence(cluster.CIB, *responses, earlier=earlier)
 
 
@@ -323,19 +329,19 @@ def version(epoch: int, updates: int) -> str:
 
 def test_persistently_outdated_cib_is_invalid() -> None:
     first = copies(version(7, 75), version(7, 75), version(6, 90))
-    assert cluster.copies(first).value == "unknown"
-    again = cluster.copies(copies(version(7, 80), version(7, 80), version(6, 90), earlier=first))
+    assert cluster.cib_consistency(first).value == "unknown"
+    again = cluster.cib_consistency(copies(version(7, 80), version(7, 80), version(6, 90), earlier=first))
     assert again.value == "invalid"
-    assert again.seen == "CIB versions did not converge: n1 has 0.7.80, n2 has 0.7.80, n3 has 0.6.90"
+    assert again.detail == "CIB versions did not converge: n1 has 0.7.80, n2 has 0.7.80, n3 has 0.6.90"
 
 
 def test_lower_num_updates_on_the_dc_is_valid() -> None:
     """Observed after three partitions merged: n1 became DC, and n2 and n3 rejected its CIB until the next change."""
     first = copies(version(7, 20), version(7, 75), version(7, 75))
-    assert cluster.copies(first).value == "unknown"
-    again = cluster.copies(copies(version(7, 22), version(7, 75), version(7, 75), earlier=first))
+    assert cluster.cib_consistency(first).value == "unknown"
+    again = cluster.cib_consistency(copies(version(7, 22), version(7, 75), version(7, 75), earlier=first))
     assert again.value == "valid"
-    assert again.seen == (
+    assert again.detail == (
         "the same configuration on 3 nodes, but num_updates differs (n1 has 0.7.22, n2 has 0.7.75, n3 has 0.7.75)"
     )
 
@@ -344,10 +350,12 @@ def test_different_configuration_is_invalid_regardless_of_num_updates() -> None:
     first = copies(version(7, 20), version(7, 75), version(7, 75))
     other = version(7, 80).replace('value="true"', 'value="false"')
     for earlier in (None, first):
-        assessment = cluster.copies(copies(version(7, 80), version(7, 85), other.replace("80", "90"), earlier=earlier))
+        assessment = cluster.cib_consistency(
+            copies(version(7, 80), version(7, 85), other.replace("80", "90"), earlier=earlier)
+        )
         assert assessment.value == "invalid"
         assert (
-            assessment.seen
+            assessment.detail
             == "CIB configurations differ at the same epoch: n1 has 0.7.80, n2 has 0.7.85, n3 has 0.7.90"
         )
 
@@ -355,18 +363,18 @@ def test_different_configuration_is_invalid_regardless_of_num_updates() -> None:
 def test_outdated_admin_epoch_is_invalid() -> None:
     new, old = version(7, 75).replace('admin_epoch="0"', 'admin_epoch="1"'), version(9, 75)
     first = copies(new, new, old)
-    assert cluster.copies(copies(new, new, old, earlier=first)).value == "invalid"
+    assert cluster.cib_consistency(copies(new, new, old, earlier=first)).value == "invalid"
 
 
 def test_changing_cib_is_valid_if_every_node_catches_up() -> None:
     first = copies(version(7, 75), version(7, 75), version(7, 70))
-    assert cluster.copies(copies(version(8, 1), version(8, 2), version(7, 76), earlier=first)).value == "valid"
+    assert cluster.cib_consistency(copies(version(8, 1), version(8, 2), version(7, 76), earlier=first)).value == "valid"
 
 
 def test_different_cibs_with_the_same_version_are_invalid() -> None:
-    assessment = cluster.copies(copies(cib(), cib(), cib(constraints=BAN)))
+    assessment = cluster.cib_consistency(copies(cib(), cib(), cib(constraints=BAN)))
     assert assessment.value == "invalid"
-    assert assessment.seen.startswith("CIB configurations differ at the same epoch: n1 has 0.7.75")
+    assert assessment.detail.startswith("CIB configurations differ at the same epoch: n1 has 0.7.75")
 
 
 def test_first_crm_verify_error_is_reported() -> None:
@@ -374,9 +382,9 @@ def test_first_crm_verify_error_is_reported() -> None:
         "(is_op_dup) \terror: Operation power-monitor-b is duplicate of power-monitor-60s\n"
         "crm_verify: Errors found during check: config not valid\n"
     )
-    assessment = cluster.valid(evidence(cluster.VERIFY, Answer("n1", 78, err=output)))
+    assessment = cluster.cib_validity(evidence(cluster.VERIFY, Response("n1", 78, err=output)))
     assert assessment.value == "invalid"
-    assert "power-monitor-b is duplicate of power-monitor-60s" in assessment.seen
+    assert "power-monitor-b is duplicate of power-monitor-60s" in assessment.detail
 
 
 # -- RabbitMQ --------------------------------------------------------------------------------------------------------
@@ -412,19 +420,19 @@ ALARM = {"node": "rabbit@n3", "resource": "memory", "type": "resource_limit"}
 def test_rabbitmq_cluster_problems_are_reported(change: dict[str, Any], message: str) -> None:
     assessment = rabbitmq.cluster(everywhere(rabbitmq.STATUS, json.dumps({**STATUS, **change})))
     assert assessment.value == ("invalid" if message else "valid")
-    assert message in assessment.seen
+    assert message in assessment.detail
 
 
 def test_one_unclustered_broker_is_reported() -> None:
     alone = {**STATUS, "disk_nodes": ["rabbit@n2"], "running_nodes": ["rabbit@n2"]}
-    responses = (Answer("n1", out=json.dumps(STATUS)), Answer("n2", out=json.dumps(alone)))
-    assert rabbitmq.cluster(evidence(rabbitmq.STATUS, *responses)).seen.startswith("n2 sees: the members are n2")
+    responses = (Response("n1", out=json.dumps(STATUS)), Response("n2", out=json.dumps(alone)))
+    assert rabbitmq.cluster(evidence(rabbitmq.STATUS, *responses)).detail.startswith("n2 sees: the members are n2")
 
 
 def test_stopped_broker_is_invalid() -> None:
     output = "Error: this command requires the 'rabbit' app to be running on the target node.\n"
-    assessment = rabbitmq.cluster(evidence(rabbitmq.STATUS, Answer("n3", 64, err=output)))
-    assert (assessment.value, "the 'rabbit' app" in assessment.seen) == ("invalid", True)
+    assessment = rabbitmq.cluster(evidence(rabbitmq.STATUS, Response("n3", 64, err=output)))
+    assert (assessment.value, "the 'rabbit' app" in assessment.detail) == ("invalid", True)
 
 
 @pytest.mark.parametrize(("mirrors", "broken", "rc"), [(True, 0, 0), (False, 0, 0), (True, 69, 69)])
@@ -441,9 +449,9 @@ def test_queue_query_omits_mirror_columns_if_unsupported(tmp_path: Path, mirrors
 
 
 def test_fully_replicated_queues_are_valid() -> None:
-    assert [message for queue in QUEUES for message in rabbitmq.incomplete(queue, NODES)] == []
-    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Answer("n1", out=json.dumps(QUEUES)))).value == "valid"
-    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Answer("n1", out="[\n\n]"))).value == "valid"
+    assert [message for queue in QUEUES for message in rabbitmq.queue_problems(queue, NODES)] == []
+    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Response("n1", out=json.dumps(QUEUES)))).value == "valid"
+    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Response("n1", out="[\n\n]"))).value == "valid"
 
 
 @pytest.mark.parametrize(
@@ -457,7 +465,7 @@ def test_fully_replicated_queues_are_valid() -> None:
     ],
 )
 def test_missing_queue_replica_is_reported(queue: int, change: dict[str, Any], message: str) -> None:
-    assert message in "; ".join(rabbitmq.incomplete({**QUEUES[queue], **change}, NODES))
+    assert message in "; ".join(rabbitmq.queue_problems({**QUEUES[queue], **change}, NODES))
 
 
 # -- Galera ----------------------------------------------------------------------------------------------------------
@@ -475,14 +483,14 @@ def state(
 
 
 def galera_evidence(*texts: str, earlier: Evidence | None = None) -> Evidence:
-    responses = (Answer(node, out=text) for node, text in zip(NODES, texts, strict=True))
+    responses = (Response(node, out=text) for node, text in zip(NODES, texts, strict=True))
     return evidence(galera.STATE, *responses, earlier=earlier)
 
 
 def test_equal_nodes_of_one_component_are_valid() -> None:
     same = galera_evidence(state(), state(), state())
     assert galera.component(same).value == "valid"
-    assert galera.data(same).seen == "2 identical tables on 3 nodes at seqno 1845"
+    assert galera.data(same).detail == "2 identical tables on 3 nodes at seqno 1845"
 
 
 @pytest.mark.parametrize(
@@ -496,30 +504,30 @@ def test_equal_nodes_of_one_component_are_valid() -> None:
 )
 def test_galera_node_outside_the_synced_primary_component_is_invalid(text: str, message: str) -> None:
     assessment = galera.component(galera_evidence(state(), state(), text))
-    assert (assessment.value, assessment.seen) == ("invalid", message)
+    assert (assessment.value, assessment.detail) == ("invalid", message)
 
 
 def test_unreachable_database_is_invalid() -> None:
     refusal = "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)\n"
-    assessment = galera.component(evidence(galera.STATE, Answer("n1", 1, err=refusal)))
+    assessment = galera.component(evidence(galera.STATE, Response("n1", 1, err=refusal)))
     assert assessment.value == "invalid"
-    assert "Can't connect" in assessment.seen
+    assert "Can't connect" in assessment.detail
 
 
 def test_checksum_mismatch_is_invalid() -> None:
     assessment = galera.data(galera_evidence(state(), state(), state(table="3036305396")))
     assert assessment.value == "invalid"
-    assert assessment.seen == "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 3036305396"
+    assert assessment.detail == "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 3036305396"
 
 
 def test_missing_table_is_reported() -> None:
     without = state().replace("chaos_set.numbers\t2048426882\n", "")
-    assert "n3 missing" in galera.data(galera_evidence(state(), state(), without)).seen
+    assert "n3 missing" in galera.data(galera_evidence(state(), state(), without)).detail
 
 
 def test_checksum_mismatch_during_writes_is_unknown() -> None:
     busy = galera_evidence(state(10), state(12), state(14, table="1"))
-    assert (galera.data(busy).value, galera.data(busy).seen) == ("unknown", "the databases are being written to")
+    assert (galera.data(busy).value, galera.data(busy).detail) == ("unknown", "the databases are being written to")
 
 
 def test_node_that_catches_up_is_valid() -> None:
@@ -530,7 +538,7 @@ def test_node_that_catches_up_is_valid() -> None:
 def test_persistent_checksum_mismatch_during_writes_is_invalid() -> None:
     earlier = galera_evidence(state(10), state(12), state(14, table="1"))
     still = galera.data(galera_evidence(state(15), state(17), state(19, table="1"), earlier=earlier))
-    assert (still.value, still.seen) == (
+    assert (still.value, still.detail) == (
         "invalid",
         "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 1",
     )
@@ -542,15 +550,17 @@ def test_persistently_lagging_node_is_invalid() -> None:
     earlier = galera_evidence(state(10), state(20), state(20))
     assessment = galera.data(galera_evidence(state(10), state(25), state(25), earlier=earlier))
     assert assessment.value == "invalid"
-    assert "n1 is at seqno 10, another node had 20 in the previous check" in assessment.seen
+    assert "n1 is at seqno 10, another node had 20 in the previous check" in assessment.detail
 
 
 def test_failed_checksum_query_is_unknown() -> None:
-    broken = Answer("n3", 1, out="WSREP_CLUSTER_STATUS\tPrimary\nbefore\t7\n", err="ERROR 1205 (HY000) at line 9: Lock")
-    responses = (Answer("n1", out=state()), Answer("n2", out=state()), broken)
+    broken = Response(
+        "n3", 1, out="WSREP_CLUSTER_STATUS\tPrimary\nbefore\t7\n", err="ERROR 1205 (HY000) at line 9: Lock"
+    )
+    responses = (Response("n1", out=state()), Response("n2", out=state()), broken)
     assessment = galera.data(evidence(galera.STATE, *responses))
     assert assessment.value == "unknown"
-    assert "n3 could not be checksummed: ERROR 1205" in assessment.seen
+    assert "n3 could not be checksummed: ERROR 1205" in assessment.detail
 
 
 # -- machines --------------------------------------------------------------------------------------------------------
@@ -621,9 +631,9 @@ def test_one_instance_per_service_is_valid() -> None:
 
 def test_second_instance_is_reported_with_or_without_a_pid_file() -> None:
     known = machine.orphans(host_evidence([STRAY]))
-    assert "n1: uwsgi_python3 (pid 2497) of keystone is not part of the instance with pid 1661" in known.wrong
+    assert "n1: uwsgi_python3 (pid 2497) of keystone is not part of the instance with pid 1661" in known.problems
     unknown = machine.orphans(host_evidence([STRAY], records={}))
-    assert "n1: keystone runs 2 times: uwsgi_python3 (pid 1661), uwsgi_python3 (pid 2497)" in unknown.wrong
+    assert "n1: keystone runs 2 times: uwsgi_python3 (pid 1661), uwsgi_python3 (pid 2497)" in unknown.problems
 
 
 def test_pid_file_with_a_reused_pid_is_ignored() -> None:
@@ -652,19 +662,21 @@ def test_zombie_with_threads_counts_as_running() -> None:
 
 
 def test_unconfigured_services_are_not_audited() -> None:
-    other = Evidence(NODES, frozenset({"galera"}), ADDRESSES, MACHINES, host_evidence([STRAY]).answers)
+    other = Evidence(NODES, frozenset({"galera"}), ADDRESSES, MACHINES, host_evidence([STRAY]).responses)
     assert machine.orphans(other).value == "valid"
 
 
 def test_a_stopped_process_is_found() -> None:
     assert machine.stopped(host_evidence()).value == "valid"
     stopped = machine.stopped(host_evidence([[2469, 1, 2469, 9, "T", 1, "corosync", "root"]]))
-    assert "n2: corosync (pid 2469) is stopped by a signal" in stopped.wrong
+    assert "n2: corosync (pid 2469) is stopped by a signal" in stopped.problems
 
 
 def test_a_full_disk_is_found() -> None:
     assert machine.disks(host_evidence()).value == "valid"
-    assert "n1: the disk of / is full: 1024 of 258048 MiB are free" in machine.disks(host_evidence(free=1 << 30)).wrong
+    assert (
+        "n1: the disk of / is full: 1024 of 258048 MiB are free" in machine.disks(host_evidence(free=1 << 30)).problems
+    )
 
 
 @pytest.mark.parametrize(
@@ -677,8 +689,8 @@ def test_a_full_disk_is_found() -> None:
 )
 def test_stopped_or_misaddressed_container_is_reported(changed: Machine, message: str) -> None:
     snapshot = Evidence(NODES, SERVICES, ADDRESSES, {**MACHINES, changed.name: changed})
-    assert list(machine.unpowered(snapshot)) == [message]
-    assert list(machine.unpowered(Evidence(NODES, SERVICES, ADDRESSES, MACHINES))) == []
+    assert list(machine.container_problems(snapshot)) == [message]
+    assert list(machine.container_problems(Evidence(NODES, SERVICES, ADDRESSES, MACHINES))) == []
 
 
 def test_audits_refer_to_known_services() -> None:

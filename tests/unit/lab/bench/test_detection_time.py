@@ -162,7 +162,7 @@ def fake_node(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """Fake signals and logs. A signal is recorded in ``done`` and copies the events in ``plan`` to the log."""
     state: dict[str, Any] = {"events": [], "done": [], "watching": []}
 
-    def send_signal(processes: Processes, lab: Any, node: str, signal: str, *, again: float) -> SignalResult:
+    def send_signal(processes: Processes, lab: Any, node: str, signal: str, *, respawn_window: float) -> SignalResult:
         state["done"].append(signal)
         state["sent"] = time.time()
         for event in state["plan"]:
@@ -180,10 +180,10 @@ def fake_node(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
 
 RECOVERED = (
-    Event(0.03, "failed", "", "asyncmon of keystone: error (Simulated failure)"),
-    Event(0.12, "stop", "", "stop of keystone"),
-    Event(0.30, "start", "", "start of keystone"),
-    Event(0.90, "started", "", "keystone"),
+    Event(0.03, "failed", "", "asyncmon of keystone: error (Simulated failure)", "keystone", "asyncmon"),
+    Event(0.12, "stop", "", "stop of keystone", "keystone"),
+    Event(0.30, "start", "", "start of keystone", "keystone"),
+    Event(0.90, "started", "", "keystone", "keystone"),
 )
 
 
@@ -210,7 +210,7 @@ def test_hang_is_timed_from_the_signal_and_the_process_is_resumed(
 def test_undetected_failure_raises(
     fake_node: dict[str, Any], listening_service: Service, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fake_node["plan"] = (Event(0.03, "stop", "", "stop of galera"),)
+    fake_node["plan"] = (Event(0.03, "stop", "", "stop of galera", "galera"),)
     monkeypatch.setattr(detection_time, "DETECTION_TIMEOUT", 0.1)
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
     with pytest.raises(Failed, match=r"keystone on n3: Pacemaker did not react to SIGKILL"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab.cluster.database import place
+from quorate.lab.cluster.database import describe_server
 
 
 @pytest.mark.parametrize(
@@ -24,4 +24,4 @@ from quorate.lab.cluster.database import place
     ],
 )
 def test_server_description_has_version_and_cluster_state(output: str, expected: str) -> None:
-    assert place(output) == expected
+    assert describe_server(output) == expected

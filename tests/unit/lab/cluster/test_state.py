@@ -52,7 +52,7 @@ def test_unreadable_record_is_none(text: str) -> None:
 @pytest.mark.parametrize("name", ["", ".", "..", "a/b", "Alpha"])
 def test_invalid_lab_name_cannot_select_another_directory(name: str, tmp_path: Path) -> None:
     state.save_topology("alpha", "nodes: []")
-    for operation in (state.forget, state.read, lambda name: bringup.down(name, cast(docker.DockerClient, None))):
+    for operation in (state.delete, state.read, lambda name: bringup.down(name, cast(docker.DockerClient, None))):
         with pytest.raises(Problem, match="invalid lab name"):
             operation(name)
     assert state.topology_file("alpha").exists()
@@ -60,8 +60,8 @@ def test_invalid_lab_name_cannot_select_another_directory(name: str, tmp_path: P
 
 def test_deleting_state_is_complete_and_idempotent(tmp_path: Path) -> None:
     state.save_topology("alpha", "nodes: []")
-    state.forget("alpha")
-    state.forget("alpha")
+    state.delete("alpha")
+    state.delete("alpha")
     assert list(tmp_path.iterdir()) == []
 
 
@@ -80,4 +80,4 @@ def test_collected_files_are_redacted(tmp_path: Path) -> None:
     (root / "a.log").write_bytes(b"login with hunter2hunter2 ok\n\xff")
     (root / "b.log").write_bytes(b"nothing here")
     assert collect.clean(root.parent, [b"hunter2hunter2", b"short"]) == 1
-    assert (root / "a.log").read_bytes() == b"login with (secret removed) ok\n\xff"
+    assert (root / "a.log").read_bytes() == b"login with [redacted] ok\n\xff"

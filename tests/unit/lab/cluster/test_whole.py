@@ -82,7 +82,7 @@ def lab(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     monkeypatch.setattr(runner, "audit", audited)
     monkeypatch.setattr(services.Service, "connection_problem", lambda self, address, timeout=2.0: "")
-    monkeypatch.setattr(health, "PATIENCE", 0.0)
+    monkeypatch.setattr(health, "RECOVERY_TIMEOUT", 0.0)
     return created
 
 
@@ -142,7 +142,7 @@ def test_queues_of_earlier_runs_are_deleted(
 ) -> None:
     monkeypatch.setattr(FakeLab, "clones", lambda target: {"rabbitmq-clone": 0})
     monkeypatch.setattr(restore, "delete_old_queues", lambda target: target.calls.append("queues"))
-    monkeypatch.setattr(restore.provision, "amqp_user", lambda target, node: target.calls.append("user"))
+    monkeypatch.setattr(restore.provision, "ensure_amqp_user", lambda target, node: target.calls.append("user"))
     assert restore.LabRestorer(lab, lab.recreate).restore(audited=audited) == ""
     assert lab.calls == ["cleanup", *calls]
 

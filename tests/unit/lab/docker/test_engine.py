@@ -33,7 +33,7 @@ def test_invalid_docker_host_is_named_in_the_error(monkeypatch: pytest.MonkeyPat
 def test_permission_error_has_its_own_message() -> None:
     cause = PermissionError(13, "Permission denied")
     error = docker.errors.DockerException("Error while fetching server API version", cause)
-    assert "no permission to use the Docker engine at X" in engine.refusal("X", error)
+    assert "no permission to use the Docker engine at X" in engine.describe_error("X", error)
 
 
 def frame(stream: int, data: bytes) -> bytes:

@@ -70,30 +70,32 @@ def signed(request: str, nonce: str = "nonce", secret: bytes = SECRET) -> str:
 
 
 def test_reboot_is_kill_then_start(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
-    assert fence_gateway.answer(signed("reboot n1"), "nonce", SECRET, switch) == "OK reboot"
+    assert fence_gateway.handle_request(signed("reboot n1"), "nonce", SECRET, switch) == "OK reboot"
     assert engine.requests == ["kill id-n1", "start id-n1"]
 
 
 def test_off_is_idempotent(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
-    assert fence_gateway.answer(signed("off n2"), "nonce", SECRET, switch) == "OK off"
+    assert fence_gateway.handle_request(signed("off n2"), "nonce", SECRET, switch) == "OK off"
     assert engine.containers["id-n2"]["state"] == "exited"
 
 
 def test_status_and_list_report_the_power_state(switch: fence_gateway.Switch) -> None:
-    assert fence_gateway.answer(signed("status n1"), "nonce", SECRET, switch) == "OK on"
-    assert fence_gateway.answer(signed("status n2"), "nonce", SECRET, switch) == "OK off"
-    assert fence_gateway.answer(signed("list -"), "nonce", SECRET, switch) == "OK n1=on n2=off"
+    assert fence_gateway.handle_request(signed("status n1"), "nonce", SECRET, switch) == "OK on"
+    assert fence_gateway.handle_request(signed("status n2"), "nonce", SECRET, switch) == "OK off"
+    assert fence_gateway.handle_request(signed("list -"), "nonce", SECRET, switch) == "OK n1=on n2=off"
 
 
 @pytest.mark.parametrize("node", ["b1", "gw", "id-other", "-", "../n1", "n1/../../x"])
 def test_foreign_containers_are_refused(engine: FakeEngine, switch: fence_gateway.Switch, node: str) -> None:
-    assert "is not a node of the lab 'alpha'" in fence_gateway.answer(signed(f"off {node}"), "nonce", SECRET, switch)
+    assert "is not a node of the lab 'alpha'" in fence_gateway.handle_request(
+        signed(f"off {node}"), "nonce", SECRET, switch
+    )
     assert engine.requests == []
 
 
 @pytest.mark.parametrize("action", ["pause", "remove", "exec", "", "OFF"])
 def test_unknown_actions_are_refused(engine: FakeEngine, switch: fence_gateway.Switch, action: str) -> None:
-    assert "unknown action" in fence_gateway.answer(signed(f"{action} n1"), "nonce", SECRET, switch)
+    assert "unknown action" in fence_gateway.handle_request(signed(f"{action} n1"), "nonce", SECRET, switch)
     assert engine.requests == []
 
 
@@ -110,12 +112,12 @@ def test_unknown_actions_are_refused(engine: FakeEngine, switch: fence_gateway.S
     ],
 )
 def test_bad_signature_is_refused_without_details(engine: FakeEngine, switch: fence_gateway.Switch, line: str) -> None:
-    assert fence_gateway.answer(line, "nonce", SECRET, switch) == "ERROR wrong secret"
+    assert fence_gateway.handle_request(line, "nonce", SECRET, switch) == "ERROR wrong secret"
     assert engine.requests == []
 
 
 def test_node_that_survives_the_kill_is_reported(monkeypatch: pytest.MonkeyPatch, engine: FakeEngine) -> None:
-    monkeypatch.setattr(fence_gateway, "DEADLINE", 0.05)
+    monkeypatch.setattr(fence_gateway, "TIMEOUT", 0.05)
 
     def ignore_kill(method: str, path: str) -> tuple[int, Any]:
         return (204, None) if method == "POST" else engine(method, path)

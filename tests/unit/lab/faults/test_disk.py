@@ -19,7 +19,7 @@ from quorate.lib.errors import Failed
 
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[disks.Disk]:
-    if reason := disks.objection():
+    if reason := disks.unavailable_reason():
         pytest.skip(reason)
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
     small = disks.Disk("unit", "n1", dataclasses.replace(service("rabbitmq"), disk=16 << 20))
@@ -41,8 +41,8 @@ def test_filled_disk_rejects_writes_until_it_is_freed(disk: disks.Disk) -> None:
         kept.write_bytes(bytes(64 << 10))
     assert caught.value.errno == errno.ENOSPC
     assert [path.name for path in disk.data.iterdir()] == ["kept"], "the filler file must be hidden from the service"
-    disk.relieve()
-    disk.relieve()
+    disk.unfill()
+    disk.unfill()
     assert abs(disk.free() - before) <= 8192  # what `kept` grew by
     assert disk.image.stat().st_blocks * 512 < 16 << 20, "the image must stay sparse"
 

@@ -136,5 +136,5 @@ def test_nodes_are_selected_by_position_or_by_count() -> None:
     assert helpers.choose(lab, rng, (3, 1)) == ("a", "c")  # type: ignore[arg-type]
     assert helpers.choose(lab, rng, helpers.ALL) == lab.nodes  # type: ignore[arg-type]
     assert len(helpers.choose(lab, rng, 2)) == 2  # type: ignore[arg-type]
-    assert helpers.too_few(lab, (1, 3)) == ""  # type: ignore[arg-type]
-    assert helpers.too_few(FakeLab(("a",)), (2,)) == "requires 2 nodes, but the lab has 1"  # type: ignore[arg-type]
+    assert helpers.node_count_problem(lab, (1, 3)) == ""  # type: ignore[arg-type]
+    assert helpers.node_count_problem(FakeLab(("a",)), (2,)) == "requires 2 nodes, but the lab has 1"  # type: ignore[arg-type]

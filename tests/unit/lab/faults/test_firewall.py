@@ -6,7 +6,7 @@ from itertools import permutations
 
 from quorate.lab.faults import firewall
 from quorate.lab.faults.firewall import Drops, Port, dropped_packets, install_script
-from quorate.lab.faults.partitions import everybody, isolate
+from quorate.lab.faults.partitions import all_pairs, isolate
 
 NODES = ("n1", "n2", "n3")
 ADDRESSES = {"n1": "10.0.0.11", "n2": "10.0.0.12", "n3": "10.0.0.13"}
@@ -19,7 +19,7 @@ def test_packets_are_dropped_on_the_receiving_node() -> None:
 
 
 def test_every_pair_has_its_rule() -> None:
-    drops = Drops(everybody(NODES))
+    drops = Drops(all_pairs(NODES))
     rules = {(rule, node) for node in NODES for rule in drops.rules(node, ADDRESSES)}
     assert len(rules) == len(list(permutations(NODES, 2)))
 
@@ -39,10 +39,10 @@ def test_packet_loss_uses_the_statistic_match() -> None:
 
 def test_one_blocked_direction_disconnects_a_pair() -> None:
     drops = Drops(frozenset({("n1", "n2")}))
-    assert drops.cut("n1", "n2")
-    assert drops.cut("n2", "n1")
-    assert not drops.cut("n1", "n3")
-    assert not Drops(isolate(NODES), share=0.5).cut("n1", "n2")
+    assert drops.disconnects("n1", "n2")
+    assert drops.disconnects("n2", "n1")
+    assert not drops.disconnects("n1", "n3")
+    assert not Drops(isolate(NODES), share=0.5).disconnects("n1", "n2")
 
 
 def test_chain_is_installed_first_and_atomically() -> None:

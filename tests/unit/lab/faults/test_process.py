@@ -60,9 +60,9 @@ def sleepers(tmp_path: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
 def test_send_signal_returns_pids_and_timestamps(sleepers: list[subprocess.Popen[bytes]], signal: str) -> None:
     began = time.time()
     result = PROCESSES.send_signal(LocalLab(), "n1", signal)  # type: ignore[arg-type]
-    assert {pid for pid, _ in result.hit} == {process.pid for process in sleepers}
-    assert all(start > 0 for _, start in result.hit)
-    assert began <= result.sent <= result.over <= time.time()
+    assert {pid for pid, _ in result.processes} == {process.pid for process in sleepers}
+    assert all(start > 0 for _, start in result.processes)
+    assert began <= result.sent <= result.confirmed <= time.time()
     if signal == "STOP":
         assert {pid for pid, _ in PROCESSES.find(LocalLab(), "n1")} == {process.pid for process in sleepers}  # type: ignore[arg-type]
         PROCESSES.resume(LocalLab(), "n1")  # type: ignore[arg-type]
@@ -82,8 +82,8 @@ def test_slow_exit_is_confirmed_later_than_the_signal_was_sent(tmp_path: Path) -
     finally:
         slow.kill()
         slow.communicate()
-    assert [pid for pid, _ in result.hit] == [slow.pid]
-    assert 0.4 < result.over - result.sent < 5
+    assert [pid for pid, _ in result.processes] == [slow.pid]
+    assert 0.4 < result.confirmed - result.sent < 5
 
 
 def test_no_matching_process_raises_not_injected() -> None:

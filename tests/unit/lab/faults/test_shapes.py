@@ -13,7 +13,7 @@ from quorate.lab.faults import partitions
 from quorate.lab.faults.partitions import SHAPES, Shape
 
 clusters = st.integers(2, 7).map(lambda count: [f"n{number}" for number in range(1, count + 1)])
-SYMMETRIC = (partitions.ISOLATE, partitions.HALVES, partitions.BRIDGE, partitions.SHATTER)
+SYMMETRIC = (partitions.ISOLATE, partitions.HALVES, partitions.BRIDGE, partitions.TOTAL)
 
 
 def reaches(nodes: list[str], cut: frozenset[partitions.Pair], one: str, other: str) -> bool:
@@ -59,7 +59,7 @@ def test_halves_are_two_components_and_at_most_one_is_a_majority(nodes: list[str
 
 @given(nodes=clusters)
 def test_inbound_and_outbound_are_one_way_and_add_up_to_isolate(nodes: list[str]) -> None:
-    inbound, outbound = partitions.deaf(nodes), partitions.mute(nodes)
+    inbound, outbound = partitions.inbound(nodes), partitions.outbound(nodes)
     assert {destination for _, destination in inbound} == {nodes[0]} == {source for source, _ in outbound}
     assert not inbound & outbound
     assert inbound | outbound == partitions.isolate(nodes)
@@ -75,4 +75,4 @@ def test_every_node_reaches_the_bridge(nodes: list[str]) -> None:
 
 @given(nodes=clusters)
 def test_total_partition_blocks_every_pair(nodes: list[str]) -> None:
-    assert partitions.SHATTER.cut(nodes) == frozenset(permutations(nodes, 2))
+    assert partitions.TOTAL.cut(nodes) == frozenset(permutations(nodes, 2))

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from quorate.lab.logs.events import COROSYNC, PACEMAKER, Event, merge, read_events, read_stamp
+from quorate.lab.logs.events import COROSYNC, PACEMAKER, Event, merge, parse_timestamp, read_events
 
 NODES = ("n1", "n2", "n3")
 
@@ -31,19 +31,19 @@ def brief(events: list[Event]) -> list[tuple[str, str, str]]:
 
 
 def test_timestamp_has_milliseconds_and_the_year_of_the_run() -> None:
-    assert read_stamp("Nov 22 16:03:25.084", SINCE) == pytest.approx(at("Nov 22 16:03:25") + 0.084)
-    assert read_stamp("Nov  2 16:03:25", SINCE) == at("Nov 02 16:03:25")
+    assert parse_timestamp("Nov 22 16:03:25.084", SINCE) == pytest.approx(at("Nov 22 16:03:25") + 0.084)
+    assert parse_timestamp("Nov  2 16:03:25", SINCE) == at("Nov 02 16:03:25")
 
 
 def test_timestamps_across_new_year() -> None:
     began = at("Dec 31 23:59:50")
-    assert read_stamp("Dec 31 23:59:59.500", began) == pytest.approx(began + 9.5)
-    assert read_stamp("Jan  1 00:00:10.000", began) == pytest.approx(began + 20)
-    assert read_stamp("Dec 31 23:59:50", at("Jan 01 00:00:05", 2027)) == began
+    assert parse_timestamp("Dec 31 23:59:59.500", began) == pytest.approx(began + 9.5)
+    assert parse_timestamp("Jan  1 00:00:10.000", began) == pytest.approx(began + 20)
+    assert parse_timestamp("Dec 31 23:59:50", at("Jan 01 00:00:05", 2027)) == began
 
 
 def test_timestamp_on_a_leap_day() -> None:
-    assert read_stamp("Feb 29 12:00:00", at("Mar 01 12:00:00", 2028)) == at("Feb 29 12:00:00", 2028)
+    assert parse_timestamp("Feb 29 12:00:00", at("Mar 01 12:00:00", 2028)) == at("Feb 29 12:00:00", 2028)
 
 
 # -- operations ------------------------------------------------------------------------------------------------------

@@ -267,7 +267,7 @@ def test_database_creation_is_retried_until_galera_is_ready(errors: list[str], m
         assert left == []
         return
     with pytest.raises(Failed, match=message) as failed:
-        provision._make_databases(Fake(), "n1", patience=0.6)  # type: ignore[arg-type]
+        provision._make_databases(Fake(), "n1", timeout=0.6)  # type: ignore[arg-type]
     assert "sesame" not in str(failed.value)
 
 
