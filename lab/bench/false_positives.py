@@ -31,7 +31,7 @@ from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile
-from quorate.lab.workloads.probes import PROBES
+from quorate.lab.workloads.ping import PROBES
 from quorate.lib.errors import Failed
 
 CLIENT_TIMEOUT = 60.0

@@ -24,8 +24,8 @@ from quorate.lab.chaos.scenario import MIRRORED, Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, run_checker, worst
-from quorate.lab.checkers.finding import MIN_SUCCESSES
 from quorate.lab.checkers.recovery import Fencing, Recovery
+from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health, provision, state
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.base import NotInjected

@@ -9,7 +9,7 @@ from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID
 from quorate.lab.faults.base import Fault
 from quorate.lab.workloads.base import LoadProfile
-from quorate.lab.workloads.probes import PING_SERVICES
+from quorate.lab.workloads.ping import PING_SERVICES
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-bank")
 MIRRORED = "queue-mirrored"

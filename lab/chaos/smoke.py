@@ -14,7 +14,7 @@ from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads.base import LoadProfile
-from quorate.lab.workloads.probes import PING_SERVICES
+from quorate.lab.workloads.ping import PING_SERVICES
 
 _FIRST_NODE = (1,)
 """The worst case, because the database's load balancer prefers this node."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, quote
-from quorate.lab.checkers.finding import low_traffic_reason
+from quorate.lab.checkers.violations import low_traffic_reason
 from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
 
 PERCENTILES = (50, 95, 99)

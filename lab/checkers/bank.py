@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW, Violations, conclude, low_traffic_reason, nodes_to_read
 from quorate.lab.checkers.subset import Move, explain
+from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW, Violations, conclude, low_traffic_reason, nodes_to_read
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 
 

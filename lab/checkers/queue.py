@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW, Violations, conclude, index_by_value, low_traffic_reason
+from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import (
+from quorate.lab.checkers.violations import (
     LATE_EFFECT_WINDOW,
     Violations,
     conclude,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import (
+from quorate.lab.checkers.violations import (
     LATE_EFFECT_WINDOW,
     Violations,
     conclude,

@@ -7,7 +7,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import Verdict
-from quorate.lab.checkers.finding import Violations, conclude, index_by_value, low_traffic_reason, no_success_reason
+from quorate.lab.checkers.violations import Violations, conclude, index_by_value, low_traffic_reason, no_success_reason
 from quorate.lab.history import FAIL, OK, History, Op
 
 VALIDATED, GONE = "valid", "gone"

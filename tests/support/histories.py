@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from quorate.lab.checkers.finding import MIN_SUCCESSES
+from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.history import EVENT, FAIL, FAULT, INFO, INJECTED, OK, RECOVERED, History, Mark, Op
 
 NODES = ("n1", "n2", "n3")

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from quorate.lab.checkers import subset
 from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
-from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW
 from quorate.lab.checkers.subset import MAX_MOVES, explain
+from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from tests.support.histories import LOAD, NODES, HistoryBuilder
 from tests.unit.lab.checkers.test_checkers import kinds
 

@@ -11,12 +11,12 @@ from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import INVALID, MAX_QUOTED, UNKNOWN, VALID, Checker, Verdict, quote, run_checker, worst
 from quorate.lab.checkers.catalogue import CatalogueChecker
-from quorate.lab.checkers.finding import MIN_SUCCESSES, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.checkers.tokens import TokenChecker
+from quorate.lab.checkers.violations import MIN_SUCCESSES, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.history import AUDIT, History
 from tests.support.histories import LOAD, HistoryBuilder
 

@@ -19,12 +19,12 @@ from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict
 from quorate.lab.checkers.catalogue import CatalogueChecker
-from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.checkers.tokens import TokenChecker
+from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from quorate.lab.history import AUDIT, FAIL, FAULT, INFO, OK, RECOVERED, Op
 from tests.support.histories import LOAD, NODES, HistoryBuilder
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
-from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW
 from quorate.lab.checkers.queue import QueueChecker
+from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from tests.support.histories import LOAD, HistoryBuilder
 from tests.unit.lab.checkers.test_checkers import kinds
 

@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
-from quorate.lab.checkers.finding import LATE_EFFECT_WINDOW
 from quorate.lab.checkers.register import RegisterChecker
+from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from quorate.lab.history import FAIL, INFO, OK, Op
 from tests.support.histories import LOAD, NODES, HistoryBuilder
 from tests.unit.lab.checkers.test_checkers import kinds
