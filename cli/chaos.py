@@ -136,7 +136,7 @@ def _run(
 
     interrupted = False
     with terminable(), write.ReportWriter(folder, lab) as writer:
-        outcomes = suite.run_all(runs, lab, folder, seed=seed, progress=progress, mend=rebuild_lab)
+        outcomes = suite.run_all(runs, lab, folder, seed=seed, progress=progress, recreate=rebuild_lab)
         for number, outcome in enumerate(outcomes, 1):
             chaos_report.print_outcome(console, outcome, number, len(runs))
             writer.add(outcome)

@@ -31,7 +31,7 @@ from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile
-from quorate.lab.workloads.ping import PROBES
+from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lib.errors import Failed
 
 CLIENT_TIMEOUT = 60.0
@@ -390,7 +390,9 @@ def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Record
     """Run a light client for every service. The block starts once each client has had successful requests."""
     endpoints = [Endpoint(node, lab.address(node)) for node in lab.nodes]
     clones = lab.clones()
-    workloads = [workload for workload in (probe() for probe in PROBES) if f"{workload.service}-clone" in clones]
+    workloads = [
+        workload for workload in (create() for create in PING_WORKLOADS) if f"{workload.service}-clone" in clones
+    ]
     for workload in workloads:
         workload.prepare(lab)
     with HistoryLog(folder / "history.jsonl", {"lab": lab.name}) as log:

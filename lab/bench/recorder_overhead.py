@@ -94,7 +94,7 @@ def measure(lab: Lab, workload: Workload, max_seconds: float = 120.0) -> Overhea
     cpu, ops = Counter[bool](), Counter[bool]()
     with tempfile.TemporaryDirectory() as name:
         log = SwitchableLog(Path(name) / "history.jsonl", {})
-        recorder = Recorder(log, workload, endpoints, replace(workload.pace, rate=0))
+        recorder = Recorder(log, workload, endpoints, replace(workload.profile, rate=0))
         recorder.start()
         try:
             time.sleep(_WARM_UP)

@@ -78,10 +78,10 @@ class Recorder:
     """Runs and records one workload. Call :meth:`start`, :meth:`stop` and then :meth:`run_final_reads`."""
 
     def __init__(
-        self, log: HistoryLog, workload: Workload, endpoints: Sequence[Endpoint], pace: LoadProfile | None = None
+        self, log: HistoryLog, workload: Workload, endpoints: Sequence[Endpoint], profile: LoadProfile | None = None
     ) -> None:
         self.workload = workload
-        self.pace = pace or workload.pace
+        self.profile = profile or workload.profile
         self._log = log
         self._endpoints = tuple(endpoints)
         self._calls: Iterator[Call] = workload.ops()
@@ -100,14 +100,14 @@ class Recorder:
 
     def start(self) -> None:
         self._began = time.monotonic()
-        for _ in range(self.pace.workers):
+        for _ in range(self.profile.workers):
             self._start_worker()
         self._thread(self._watchdog, self._stopped, name="watch")
 
     def slow_down(self, factor: float) -> None:
         """Multiply the request rate by *factor*. An unlimited rate stays unlimited."""
         with self._lock:
-            self.pace = replace(self.pace, rate=self.pace.rate * factor)
+            self.profile = replace(self.profile, rate=self.profile.rate * factor)
             self._began, self._ticks = time.monotonic(), itertools.count(1)
 
     def halt(self) -> None:
@@ -118,11 +118,11 @@ class Recorder:
     def stop(self) -> None:
         """Stop starting operations and wait for those in flight, at most until their deadline."""
         self.halt()
-        deadline = time.monotonic() + self.pace.deadline + _ABANDON_DELAY + 1.0
+        deadline = time.monotonic() + self.profile.deadline + _ABANDON_DELAY + 1.0
         while self._running and time.monotonic() < deadline:
             time.sleep(0.02)
         self._stopped.set()
-        self._enforce_deadlines(time.monotonic() + self.pace.deadline + _ABANDON_DELAY)
+        self._enforce_deadlines(time.monotonic() + self.profile.deadline + _ABANDON_DELAY)
 
     @property
     def ok_count(self) -> int:
@@ -222,7 +222,7 @@ class Recorder:
 
     def _invoke(self, running: _Running) -> _Result:
         """Try the nodes in turn until one accepts the call."""
-        call, deadline = running.call, running.since + self.pace.deadline
+        call, deadline = running.call, running.since + self.profile.deadline
         refusals = []
         for endpoint in self._order(running.turn, call):
             remaining = deadline - time.monotonic()
@@ -246,7 +246,7 @@ class Recorder:
         return f"{self._timeout_text()}: {message}"[:200] if running.interrupted else message[:200]
 
     def _timeout_text(self) -> str:
-        return f"no answer within {self.pace.deadline:g} s"
+        return f"no answer within {self.profile.deadline:g} s"
 
     def _outcome_after_error(self, call: Call) -> str:
         """Return ``fail`` for a call without side effects, and ``info`` for one that may have taken effect."""
@@ -292,9 +292,9 @@ class Recorder:
 
     def _wait_turn(self) -> bool:
         """Wait until the next operation is due. Return False if the recorder is stopping."""
-        if self.pace.rate:
+        if self.profile.rate:
             with self._lock:
-                due = self._began + next(self._ticks) / self.pace.rate
+                due = self._began + next(self._ticks) / self.profile.rate
                 behind = time.monotonic() - due
                 if behind > _MAX_BACKLOG:
                     self._began += behind
@@ -336,7 +336,7 @@ class Recorder:
     def _enforce_deadlines(self, now: float) -> None:
         """Interrupt the operations that are overdue at *now*, and abandon those that stay blocked."""
         for running in list(self._running):
-            overdue = now - running.since - self.pace.deadline
+            overdue = now - running.since - self.profile.deadline
             if overdue > _INTERRUPT_DELAY and not running.interrupted:
                 with running.lock:
                     running.interrupted = True

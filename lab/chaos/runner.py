@@ -100,14 +100,14 @@ class _Run:
     injection_started: bool = False
     injection_confirmed: bool = False
 
-    def go(self, loads: Sequence[Workload]) -> None:
+    def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
         endpoints = [Endpoint(node, self.lab.address(node)) for node in self.lab.nodes]
         with self.progress.step("preparing tables, queues and users"):
             for workload in loads:
                 workload.prepare(self.lab)
         self.recorders = [
-            Recorder(self.log, workload, endpoints, self.scenario.paces.get(workload.name)) for workload in loads
+            Recorder(self.log, workload, endpoints, self.scenario.profiles.get(workload.name)) for workload in loads
         ]
         failure: Failed | None = None
         try:
@@ -159,7 +159,7 @@ class _Run:
             )
 
     def _warm_up(self) -> None:
-        needed = [(recorder, required_successes(recorder.pace)) for recorder in self.recorders]
+        needed = [(recorder, required_successes(recorder.profile)) for recorder in self.recorders]
         started = time.monotonic()
         while cold := [recorder for recorder, count in needed if recorder.ok_count < count]:
             waited = time.monotonic() - started
@@ -182,7 +182,7 @@ class _Run:
             return False
         self.halvings += 1
         for recorder in self.recorders:
-            if recorder.pace.rate > 1:
+            if recorder.profile.rate > 1:
                 recorder.slow_down(0.5)
         self.progress.detail(f"halving the request rates: {reason}")
         return True
@@ -242,14 +242,14 @@ class _Run:
             return False
 
 
-def required_successes(pace: LoadProfile) -> int:
+def required_successes(profile: LoadProfile) -> int:
     """Return how many operations of a workload must succeed before the fault.
 
     Slow workloads need fewer: twenty logins at one per 1.5 s would add half a minute to every run.
     """
     return (
-        max(_MIN_SUCCESSES_FLOOR, min(MIN_SUCCESSES, round(pace.rate * _WARM_UP_TARGET)))
-        if pace.rate
+        max(_MIN_SUCCESSES_FLOOR, min(MIN_SUCCESSES, round(profile.rate * _WARM_UP_TARGET)))
+        if profile.rate
         else MIN_SUCCESSES
     )
 
@@ -289,7 +289,8 @@ def _run(
         "fault": scenario.fault.name,
         "workloads": list(scenario.workloads),
         "min_successes": {
-            workload.name: required_successes(scenario.paces.get(workload.name) or workload.pace) for workload in loads
+            workload.name: required_successes(scenario.profiles.get(workload.name) or workload.profile)
+            for workload in loads
         },
         "nodes": list(lab.nodes),
         "lab": lab.name,
@@ -298,7 +299,7 @@ def _run(
     path = folder / "history.jsonl"
     with interrupts() as caught, HistoryLog(path, header) as log:
         try:
-            _Run(lab, scenario, seed, log, progress, caught, cib).go(loads)
+            _Run(lab, scenario, seed, log, progress, caught, cib).execute(loads)
         except Interrupted as signal:
             error = f"interrupted by {signal}"
         except (Failed, OSError, docker.errors.DockerException) as failure:

@@ -24,7 +24,7 @@ class Scenario:
         hold: Seconds until the fault is healed; 0 for an instantaneous fault such as a kill.
         recovery: Seconds after healing within which the cluster must be healthy.
         expect: The expected verdict. Any other is reported as a failure.
-        paces: Load profiles by workload name, overriding the workloads' defaults.
+        profiles: Load profiles by workload name, overriding the workloads' defaults.
         steady_load: Seconds of load between warm-up and fault, and again after the recovery.
         audit: Whether to audit the cluster after the recovery.
         uninterrupted: Workloads in which no request that starts after the injection may fail.
@@ -38,7 +38,7 @@ class Scenario:
     hold: float = 0.0
     recovery: float = 180.0
     expect: str = VALID
-    paces: Mapping[str, LoadProfile] = field(default_factory=dict)
+    profiles: Mapping[str, LoadProfile] = field(default_factory=dict)
     steady_load: float = 5.0
     audit: bool = True
     uninterrupted: tuple[str, ...] = ()

@@ -25,7 +25,7 @@ _PROFILES = dict.fromkeys(PING_SERVICES, LoadProfile(rate=5.0))
 
 def _scenario(name: str, fault: Fault) -> Scenario:
     return Scenario(
-        f"smoke-{name}", fault.description, fault, tuple(_PROFILES), recovery=300.0, paces=_PROFILES, steady_load=1.0
+        f"smoke-{name}", fault.description, fault, tuple(_PROFILES), recovery=300.0, profiles=_PROFILES, steady_load=1.0
     )
 
 

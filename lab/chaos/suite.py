@@ -40,11 +40,11 @@ def run_all(
     *,
     seed: int | None = None,
     progress: Progress | None = None,
-    mend: Callable[[], None] | None = None,
+    recreate: Callable[[], None] | None = None,
 ) -> Iterator[Outcome]:
     """Run *scenarios*, each in its own subdirectory of *folder*, and yield the outcomes. Stop after an interrupt.
 
-    Before each scenario, failed operations are cleaned up. If the lab stays unhealthy or fails its audits, *mend*
+    Before each scenario, failed operations are cleaned up. If the lab stays unhealthy or fails its audits, *recreate*
     rebuilds it and the outcome records why. After the last scenario the lab only has to be healthy: audit findings are
     left in place for inspection.
 
@@ -54,7 +54,7 @@ def run_all(
     unsupported = skipped(scenarios, lab)
     if len(scenarios) == 1 and unsupported:
         raise Problem("; ".join(f"scenario {name}: {reason}" for name, reason in unsupported.items()))
-    restorer = LabRestorer(lab, mend, progress)
+    restorer = LabRestorer(lab, recreate, progress)
     cib_before, skip_audit, reason_prefix = "", False, ""
     for scenario in scenarios:
         if scenario.name in unsupported:

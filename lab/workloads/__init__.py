@@ -8,7 +8,7 @@ from quorate.lab.workloads.base import Workload
 from quorate.lab.workloads.dashboard import Dashboard
 from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
-from quorate.lab.workloads.ping import PROBES
+from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
 from quorate.lab.workloads.sql_bank import SqlBank
 from quorate.lab.workloads.sql_register import SqlRegister
@@ -24,7 +24,7 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     SqlSet,
     SqlBank,
     SqlRegister,
-    *PROBES,
+    *PING_WORKLOADS,
 )
 
 

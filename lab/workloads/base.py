@@ -115,7 +115,7 @@ class Workload(Protocol):
     def pure(self) -> frozenset[str]: ...
 
     @property
-    def pace(self) -> LoadProfile:
+    def profile(self) -> LoadProfile:
         """The load profile, unless the scenario overrides it."""
 
     def prepare(self, lab: Lab) -> None:

@@ -38,7 +38,7 @@ class Dashboard:
     description = "log in, open a protected page and log out"
     service = "dashboard"
     pure = frozenset({"login"})
-    pace = LoadProfile(rate=0.7, workers=3)
+    profile = LoadProfile(rate=0.7, workers=3)
 
     def __init__(self) -> None:
         self._password = ""

@@ -35,7 +35,7 @@ class Keystone:
     # A token that the client never received has no effect.
     pure = frozenset({"issue", "validate"})
     # Password hashing makes each token cost about 0.3 s of CPU time.
-    pace = LoadProfile(rate=3, workers=4)
+    profile = LoadProfile(rate=3, workers=4)
 
     def __init__(self) -> None:
         self._random = random.Random()

@@ -35,7 +35,7 @@ QUEUE = "ping"
 class Ping:
     """Operation: ``ping`` N. *prepare* creates what the clients need and returns a session factory."""
 
-    pace = LoadProfile(rate=RATE)
+    profile = LoadProfile(rate=RATE)
 
     def __init__(
         self, service: str, description: str, pure: bool, prepare: Callable[[Lab], Callable[[], Session]]
@@ -163,7 +163,7 @@ def _database(lab: Lab) -> Callable[[], Session]:
     return lambda: DatabaseSession(password)
 
 
-PROBES: tuple[Callable[[], Workload], ...] = (
+PING_WORKLOADS: tuple[Callable[[], Workload], ...] = (
     partial(Ping, "keystone", "validate a token, which reads the database", pure=True, prepare=_keystone),
     partial(Ping, "nova-api", "list key pairs, which uses keystone and the database", pure=True, prepare=_nova_api),
     partial(Ping, "dashboard", "fetch the login page", pure=True, prepare=_dashboard),
@@ -171,5 +171,5 @@ PROBES: tuple[Callable[[], Workload], ...] = (
     partial(Ping, "galera", "insert and commit a row", pure=False, prepare=_database),
     partial(Ping, "ndb-sql", "insert and commit a row", pure=False, prepare=_database),
 )
-PING_SERVICES = {ping.name: ping.service for ping in (create() for create in PROBES)}
+PING_SERVICES = {ping.name: ping.service for ping in (create() for create in PING_WORKLOADS)}
 """Workload name to the service that it needs."""

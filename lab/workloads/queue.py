@@ -44,7 +44,7 @@ class Queue:
     # A failed consumer has no effect, because unacknowledged messages are requeued. If it may have acknowledged them,
     # it raises Uncertain.
     pure = frozenset({"consume", "drain"})
-    pace = LoadProfile(rate=20)
+    profile = LoadProfile(rate=20)
 
     def __init__(self, name: str, kind: str, description: str) -> None:
         self.name = name

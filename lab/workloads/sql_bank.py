@@ -43,7 +43,7 @@ class SqlBank:
     description = f"transfer money between {ACCOUNTS} accounts on all nodes; every read must sum to {TOTAL}"
     service = "galera"
     pure = frozenset({"read"})
-    pace = LoadProfile(rate=15)
+    profile = LoadProfile(rate=15)
 
     def __init__(self) -> None:
         self._random = random.Random()

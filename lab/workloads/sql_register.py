@@ -31,7 +31,7 @@ class SqlRegister:
     description = "write registers on one node and read them on another; no read may be stale"
     service = "galera"
     pure = frozenset({"read"})
-    pace = LoadProfile(rate=15)
+    profile = LoadProfile(rate=15)
 
     def __init__(self) -> None:
         self._random = random.Random()

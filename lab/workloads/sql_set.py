@@ -29,7 +29,7 @@ class SqlSet:
     description = "insert unique rows on all nodes; every acknowledged row must end up on every node"
     service = "galera"
     pure = frozenset({"read"})
-    pace = LoadProfile(rate=30)
+    profile = LoadProfile(rate=30)
 
     def __init__(self) -> None:
         self._password = ""

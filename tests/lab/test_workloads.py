@@ -39,10 +39,10 @@ def places(lab: Lab) -> list[Endpoint]:
     return [Endpoint(node, lab.address(node)) for node in lab.nodes]
 
 
-def pace(load: Workload) -> LoadProfile:
+def profile(load: Workload) -> LoadProfile:
     """A quarter of its own: all at once are more than any run has, and what they do is asked here, not how fast."""
     return replace(
-        load.pace, rate=1 if load.name.startswith("ping-") else min(load.pace.rate, max(1, load.pace.rate / 4))
+        load.profile, rate=1 if load.name.startswith("ping-") else min(load.profile.rate, max(1, load.profile.rate / 4))
     )
 
 
@@ -53,7 +53,7 @@ def test_every_workload_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
         load.prepare(lab)
     path = tmp_path / "history.jsonl"
     with HistoryLog(path, {"workloads": NAMES, "nodes": list(lab.nodes)}) as log:
-        recorders = [Recorder(log, load, places(lab), pace(load)) for load in loads]
+        recorders = [Recorder(log, load, places(lab), profile(load)) for load in loads]
         for recorder in recorders:
             recorder.start()
         time.sleep(15)

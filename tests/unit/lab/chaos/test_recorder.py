@@ -30,9 +30,9 @@ class FakeWorkload:
     service = "keystone"
     pure = frozenset({"read"})
 
-    def __init__(self, handler: Handler, pace: LoadProfile, calls: Iterator[Call] | None = None) -> None:
+    def __init__(self, handler: Handler, profile: LoadProfile, calls: Iterator[Call] | None = None) -> None:
         self.handler = handler
-        self.pace = pace
+        self.profile = profile
         self.calls = calls or (Call("write", number) for number in itertools.count())
         self.finals: list[Call] = []
         self.received: list[Op] = []
@@ -216,7 +216,7 @@ def test_overdue_call_is_interrupted_and_its_worker_is_reused(tmp_path: Path) ->
     assert len(late) >= 3
     assert all(0.4 <= op.seconds <= 2.5 and op.node == "a" for op in late)
     assert {op.error for op in late} == {"no answer within 0.4 s: ConnectionResetError: reset"}
-    assert load.opened == load.pace.workers
+    assert load.opened == load.profile.workers
 
 
 def test_blocked_worker_is_abandoned_and_replaced(tmp_path: Path) -> None:
@@ -231,7 +231,7 @@ def test_blocked_worker_is_abandoned_and_replaced(tmp_path: Path) -> None:
     assert all(0.4 <= op.seconds <= 3.0 and op.node == "a" for op in late)
     assert {op.error for op in late} == {"no answer within 0.4 s"}
     assert max(op.ended for op in history.ops if op.outcome == OK) > min(op.ended for op in late)
-    assert load.opened > load.pace.workers
+    assert load.opened > load.profile.workers
     release.set()
     deadline = time.monotonic() + 5
     while load.closed < load.opened and time.monotonic() < deadline:

@@ -251,7 +251,7 @@ def test_lab_is_recreated_between_scenarios_and_the_reason_is_recorded(suite_lab
             scenarios(corrupting, FakeFault("b"), FakeFault("c")),
             suite_lab,
             tmp_path,
-            mend=suite_lab.recreate,
+            recreate=suite_lab.recreate,
             progress=progress,
         )
     )
@@ -268,20 +268,20 @@ def test_lab_is_recreated_between_scenarios_and_the_reason_is_recorded(suite_lab
 def test_a_run_without_audits_is_audited_before_the_next(suite_lab: Any, tmp_path: Path) -> None:
     """The run was aborted before its audits."""
     aborted = FakeFault("a", {"found": (DIFFERS,)}, audits=None)
-    outcomes = list(suite.run_all(scenarios(aborted, FakeFault("b")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    outcomes = list(suite.run_all(scenarios(aborted, FakeFault("b")), suite_lab, tmp_path, recreate=suite_lab.recreate))
     assert outcomes[1].lab_rebuilt_reason == "after a: galera data: table a differs"
 
 
 def test_damaged_lab_is_recreated_before_the_first_scenario(suite_lab: Any, tmp_path: Path) -> None:
     suite_lab.found = (DIFFERS,)
-    (outcome,) = suite.run_all(scenarios(FakeFault("a")), suite_lab, tmp_path, mend=suite_lab.recreate)
+    (outcome,) = suite.run_all(scenarios(FakeFault("a")), suite_lab, tmp_path, recreate=suite_lab.recreate)
     assert outcome.lab_rebuilt_reason == "galera data: table a differs"
     assert suite_lab.calls == ["cleanup", "recreated", "a", "cleanup"]
 
 
 def test_interrupt_ends_the_suite_without_waiting_for_recovery(suite_lab: Any, tmp_path: Path) -> None:
     broken = FakeFault("a", {"problems": ("no quorum",)}, interrupted=True)
-    outcomes = list(suite.run_all(scenarios(broken, FakeFault("b")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    outcomes = list(suite.run_all(scenarios(broken, FakeFault("b")), suite_lab, tmp_path, recreate=suite_lab.recreate))
     assert [outcome.interrupted for outcome in outcomes] == [True]
     assert suite_lab.calls == ["cleanup", "a"]
 
@@ -289,16 +289,18 @@ def test_interrupt_ends_the_suite_without_waiting_for_recovery(suite_lab: Any, t
 def test_unavailable_scenario_is_skipped_in_a_suite_but_rejected_alone(suite_lab: Any, tmp_path: Path) -> None:
     impossible = FakeFault("a", reason="there is no disk")
     with pytest.raises(Problem, match="scenario a: there is no disk"):
-        list(suite.run_all(scenarios(impossible), suite_lab, tmp_path, mend=suite_lab.recreate))
+        list(suite.run_all(scenarios(impossible), suite_lab, tmp_path, recreate=suite_lab.recreate))
     assert suite_lab.calls == []
-    outcomes = list(suite.run_all(scenarios(impossible, FakeFault("b")), suite_lab, tmp_path, mend=suite_lab.recreate))
+    outcomes = list(
+        suite.run_all(scenarios(impossible, FakeFault("b")), suite_lab, tmp_path, recreate=suite_lab.recreate)
+    )
     assert [outcome.scenario.name for outcome in outcomes] == ["b"]
 
 
 def test_locked_lab_is_not_touched(suite_lab: Any, tmp_path: Path) -> None:
     suite_lab.found = (DIFFERS,)
     with state.exclusive_lock(suite_lab.name), pytest.raises(Failed, match="is in use by another command"):
-        list(suite.run_all(scenarios(FakeFault("a")), suite_lab, tmp_path, mend=suite_lab.recreate))
+        list(suite.run_all(scenarios(FakeFault("a")), suite_lab, tmp_path, recreate=suite_lab.recreate))
     assert suite_lab.calls == []
 
 
@@ -310,7 +312,7 @@ def test_a_signal_while_logs_are_collected_ends_the_suite(
     def collect_evidence(*arguments: object) -> None:
         signal.raise_signal(signal.SIGTERM)
 
-    monkeypatch.setattr(run._Run, "go", lambda *arguments: None)
+    monkeypatch.setattr(run._Run, "execute", lambda *arguments: None)
     monkeypatch.setattr(run, "_collect_evidence", collect_evidence)
     monkeypatch.setattr(run.collect, "log_offsets", lambda target: {})
     monkeypatch.setattr(health, "wait_serving", lambda *arguments: None)

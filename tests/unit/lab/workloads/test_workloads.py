@@ -51,7 +51,7 @@ def test_make_creates_a_new_instance_of_each_workload() -> None:
         assert load is not workloads.make(name)
         assert load.description
         assert load.service in {service.name for service in SERVICES}
-        assert 0 < load.pace.deadline <= 10
+        assert 0 < load.profile.deadline <= 10
         assert isinstance(load.open(), Interruptible)
 
 
