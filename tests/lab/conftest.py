@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab import layout
-from quorate.lab.cluster import bringup, health
+from quorate.lab.cluster import bringup, health, sentinels
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
 from quorate.lab.images import layers
@@ -52,6 +52,14 @@ def lab(shared_lab: Lab) -> Lab:
     shared_lab.wait_healthy(180)
     health.wait_serving(shared_lab)
     return shared_lab
+
+
+@pytest.fixture(scope="module")
+def polling(shared_lab: Lab) -> Iterator[None]:
+    """Run a module without the sentinel, so that only Pacemaker's monitors detect failures."""
+    health.wait_serving(shared_lab)
+    with sentinels.polling(shared_lab):
+        yield
 
 
 @pytest.fixture

@@ -18,6 +18,8 @@ from tests.support.lab.by_hand import NODE, act, fails_while_held, maintained, p
 from tests.support.lab.queues import fill, mirrors
 from tests.support.lab.release import needs_mirrors
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 NAMES = tuple(agent.name for agent in AGENTS)
 # Those that this lab can run: MySQL Cluster has a lab of its own.
 INSTALLED = tuple(name for name in NAMES if not name.startswith("ndb-"))
@@ -47,6 +49,7 @@ def test_the_old_form_fits_the_document_type(shared_lab: Lab, name: str) -> None
 
 
 @pytest.mark.parametrize("name", INSTALLED)
+@pytest.mark.core
 def test_ocf_tester_passes(maintenance: Lab, name: str) -> None:
     pass_the_tester(maintenance, name)
 
@@ -119,6 +122,7 @@ def test_without_its_database_an_api_is_degraded_and_left_alone(lab: Lab, name: 
     assert act(lab, name, "monitor", depth=10).rc == SUCCESS
 
 
+@pytest.mark.core
 def test_bad_input_is_one_sentence_and_changes_nothing(shared_lab: Lab) -> None:
     lab = shared_lab
     for name, given, rc, words in (
@@ -184,6 +188,7 @@ def test_credentials_that_everybody_can_read_are_refused(shared_lab: Lab) -> Non
     assert act(shared_lab, "keystone", "validate-all").rc == SUCCESS
 
 
+@pytest.mark.core
 def test_a_node_without_the_service_answers_a_probe_and_a_stop(shared_lab: Lab) -> None:
     """As on a node that was never meant to run it: no program, no configuration, no such instance."""
     env = {"OCF_ROOT": "/usr/lib/ocf", "OCF_RESOURCE_INSTANCE": "elsewhere", "OCF_RESKEY_CRM_meta_interval": "0"}
@@ -195,6 +200,7 @@ def test_a_node_without_the_service_answers_a_probe_and_a_stop(shared_lab: Lab) 
             assert (result.rc, result.err) == (rc, ""), (name, action)
 
 
+@pytest.mark.core
 def test_no_secret_in_a_process_list_a_log_or_the_cib(lab: Lab) -> None:
     secrets = [secret for secret in lab.secrets.values() if len(secret) > 8]
     assert secrets

@@ -33,6 +33,7 @@ def cli(*arguments: str) -> Result:
     return CliRunner().invoke(quorate_command, ["lab", *arguments])
 
 
+@pytest.mark.core
 def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
     health = lab.health()
     assert health.quorate
@@ -40,6 +41,7 @@ def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
     assert lab.health_problems() == ()
 
 
+@pytest.mark.core
 def test_up_again_changes_nothing(lab: Lab) -> None:
     before = {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)}
     text = state.topology_file(lab.name).read_text()
@@ -67,6 +69,7 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
     assert looked == b""
 
 
+@pytest.mark.core
 def test_secrets_are_closed_on_the_nodes_and_absent_from_the_engine(lab: Lab) -> None:
     for file in config.node_files(lab.layout, lab.secrets, lab.topology.nodes[0]):
         if file.mode & 0o004 == 0:
@@ -169,6 +172,7 @@ def test_fencing_reboots_really_and_the_node_comes_back(lab: Lab) -> None:
     assert left == "/root/of-every-life\n"
 
 
+@pytest.mark.core
 def test_a_frozen_node_is_fenced(lab: Lab) -> None:
     victim = lab.container("n2")
     before = victim.attrs["State"]["StartedAt"]
@@ -193,6 +197,7 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
 # -- what it tells ---------------------------------------------------------------------------------------------
 
 
+@pytest.mark.core
 def test_status_is_readable_for_programs(lab: Lab) -> None:
     import json
 
@@ -217,6 +222,7 @@ def test_the_command_line_runs_commands(lab: Lab) -> None:
     assert "pacemaker" in cli("logs", "n1", "-n", "5").output
 
 
+@pytest.mark.core
 def test_a_collection_has_everything_but_secrets(lab: Lab, tmp_path: Path) -> None:
     target = collect.collect(lab, tmp_path / "report.tar.gz")
     with tarfile.open(target) as archive:

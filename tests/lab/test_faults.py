@@ -20,6 +20,8 @@ from quorate.lab.faults.partitions import BRIDGE
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Processes, Signal
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 DISTRIBUTION = Port("tcp", 25672)
 REACHES = """
 import socket, sys

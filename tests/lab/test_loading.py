@@ -21,6 +21,8 @@ from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
+pytestmark = pytest.mark.core
+
 NAME = "loading"
 SUBNET = "172.30.79.0/24"
 

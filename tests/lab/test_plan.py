@@ -33,6 +33,8 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.plan_adapter import LabCluster
 from quorate.lab.logs import files
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 PACEMAKER = "/var/log/pacemaker/pacemaker.log"
 RESULT = re.compile(r"Result of (start|stop|promote|demote|reload-agent) operation for (\S+) on (\S+): (?:ok|OK)")
 DEADLINE = 60.0

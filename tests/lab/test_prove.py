@@ -17,6 +17,8 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
 from tests.support.lab.tables import kill_service
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 MONITOR = 10_000
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
 
@@ -130,6 +132,7 @@ def proven(lab: Lab, *events: Event) -> Result:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.core
 def test_failures_are_recovered_in_their_place(lab: Lab) -> None:
     """A keystone and a broker, on two nodes: two proven cases, both at once."""
     keystone = proven(lab, Failure("keystone", "n1", MONITOR))

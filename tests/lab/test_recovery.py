@@ -53,6 +53,7 @@ def await_new_instances(lab: Lab, before: dict[tuple[str, str], str], services: 
 
 
 @needs_mirrors
+@pytest.mark.core
 def test_the_policy_mirrors_queues_on_all_nodes(lab: Lab, messages: int) -> None:
     there, _ = mirrors(lab, "n2", QUEUE)
     assert there == 2
@@ -87,6 +88,7 @@ def test_writers_wait_less_for_a_killed_member_than_galera_s_own_patience(lab: L
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.core
 def test_a_total_outage_of_database_and_broker_loses_nothing(lab: Lab, messages: int) -> None:
     """Every database and every broker is killed at once; all come back alone, as one cluster each, with the data."""
     password = prepare_database(lab)

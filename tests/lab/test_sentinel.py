@@ -57,7 +57,7 @@ class Noted:
 
 
 @pytest.fixture(scope="module")
-def watched(shared_lab: Lab) -> Iterator[Lab]:
+def watched(shared_lab: Lab, polling: None) -> Iterator[Lab]:
     """The lab with the sentinel; afterwards it is as it was, and no service was restarted for either."""
     lab = shared_lab
     lab.wait_healthy(180)
@@ -86,6 +86,7 @@ def ready(watched: Lab) -> Lab:
     return watched
 
 
+@pytest.mark.core
 def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
     for node in ready.nodes:
         seen = sentinels.status(ready, node)
@@ -102,6 +103,7 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 
 
 @pytest.mark.parametrize(("name", "turn"), [(name, turn) for turn, name in enumerate(NAMES)])
+@pytest.mark.core
 def test_a_killed_service_is_recovered_at_once(ready: Lab, name: str, turn: int) -> None:
     node = ready.nodes[turn % len(ready.nodes)]
     seen = detection_time.measure_detection(ready, target(name), node)

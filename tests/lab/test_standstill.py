@@ -12,6 +12,8 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from tests.support.lab.queues import fill, left, one_broker_cluster
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 RESOURCE = "rabbitmq-clone"
 QUEUE = "outlives-a-change"
 MESSAGES = 50

@@ -12,6 +12,8 @@ from tests.support.lab.by_hand import pid_of
 from tests.support.lab.queues import add, fill, left, one_broker_cluster
 from tests.support.lab.release import needs_mirrors
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 CLONE = "rabbitmq-clone"
 BANS = f"//rsc_location[starts-with(@id, 'cli-ban-{CLONE}')]"
 QUEUE = "led-by-the-last"

@@ -22,7 +22,7 @@ from quorate.lab.history import FAULT, HARNESS_ERROR, OK, HistoryLog, read_histo
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from tests.support.lab.release import HAS_MIRRORS
 
-pytestmark = pytest.mark.usefixtures("alone")
+pytestmark = [pytest.mark.usefixtures("alone"), pytest.mark.usefixtures("polling")]
 # MySQL Cluster is in Galera's place where it is, and its probe uses the same tables.
 ABSENT = {"ping-ndb-sql"} if HAS_MIRRORS else {"ping-ndb-sql", MIRRORED}
 NAMES = [name for kind in workloads.WORKLOADS if (name := kind().name) not in ABSENT]

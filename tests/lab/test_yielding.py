@@ -5,11 +5,15 @@ from __future__ import annotations
 import json
 import time
 
+import pytest
+
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.lab.by_hand import act, pid_of, reason
 from tests.support.lab.queues import add, fill, left, members, mirrors, one_broker_cluster
 from tests.support.lab.release import COPIED, HAS_MIRRORS
+
+pytestmark = pytest.mark.usefixtures("polling")
 
 NODE = "n3"
 # Seconds: the others take a silent broker for lost after at most 18.75 (net_ticktime 15).

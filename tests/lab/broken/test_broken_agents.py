@@ -26,6 +26,8 @@ from quorate.lab.workloads.queue import delete_old_queues
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import without_data
 
+pytestmark = pytest.mark.usefixtures("polling")
+
 HERE = Path(__file__).parent
 AGENTS = "/usr/lib/ocf/resource.d/quorate"
 
