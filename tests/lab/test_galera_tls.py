@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from quorate.lab.cluster import health
-from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.archive import File
 from quorate.lab.faults import operations
 from tests.support.lab import certificates
 from tests.support.lab.certificates import FOLDER

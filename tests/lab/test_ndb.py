@@ -15,10 +15,10 @@ from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import bringup, health, ndb
-from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.cluster.provision import DATABASES
 from quorate.lab.docker import engine
+from quorate.lab.docker.archive import File
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lib.admin.ndb_schema import durable
 from quorate.lib.admin.ndb_schema.convert import Conversion, convert

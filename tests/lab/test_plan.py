@@ -28,9 +28,9 @@ from quorate.cib.scheduler.runner import parse
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.cluster import state as record
-from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.plan_adapter import LabCluster
+from quorate.lab.docker.archive import File
 from quorate.lab.logs import files
 
 pytestmark = pytest.mark.usefixtures("polling")

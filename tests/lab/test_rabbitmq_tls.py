@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.cluster import health
-from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.archive import File
 from quorate.lib.rc import DEGRADED, SUCCESS
 from tests.support.lab.by_hand import NODE, act, reason
 from tests.support.lab.tables import kill

@@ -23,9 +23,9 @@ from quorate.cib.plan.plan import make_plan
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import services
 from quorate.lab.cluster import health
-from quorate.lab.cluster.config import File
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.plan_adapter import LabCluster
+from quorate.lab.docker.archive import File
 from quorate.lab.faults.process import Processes
 from tests.support.lab.release import HAS_MIRRORS
 from tests.support.lab.tables import kill

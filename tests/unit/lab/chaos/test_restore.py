@@ -165,7 +165,7 @@ def test_lab_that_fails_an_audit_is_recreated(lab: Any) -> None:
 
 
 def test_findings_of_a_new_lab_do_not_trigger_another_rebuild(lab: Any) -> None:
-    stray = Finding("processes", INVALID, "a process of nobody")
+    stray = Finding("processes", INVALID, "stray process")
 
     def recreate() -> None:
         lab.calls.append("recreated")
@@ -173,7 +173,7 @@ def test_findings_of_a_new_lab_do_not_trigger_another_rebuild(lab: Any) -> None:
 
     lab.found = (stray, DIFFERS)
     restorer = restore.LabRestorer(lab, recreate)
-    assert restorer.restore() == "processes: a process of nobody; galera data: table a differs"
+    assert restorer.restore() == "processes: stray process; galera data: table a differs"
     assert restorer.restore() == ""
     lab.found = (stray, DIFFERS)
     assert restorer.restore() == "galera data: table a differs"
