@@ -1,1 +1,1 @@
-"""The agents, one module each."""
+"""The OCF resource agents. :mod:`quorate.agents.registry` lists them."""

@@ -1,8 +1,11 @@
-"""The sentinel: notices the failure of a service on its node when it happens, and tells Pacemaker."""
+"""The ``sentinel`` agent. It runs the daemon (:mod:`quorate.lib.sentinel`) that detects failures between monitors."""
 
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.parameters import (
+    check_timeout_parameter,
+)
 from quorate.lib.ocf.daemon import Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.log import NAMES
@@ -13,71 +16,69 @@ from quorate.lib.system.deadline import Deadline
 
 
 def parse_watch(text: str) -> dict[str, str]:
-    """``{resource: pid file}`` of ``haproxy=/run/haproxy.pid …``. Raises OcfError(ERR_CONFIGURED)."""
+    """Parse ``haproxy=/run/haproxy.pid ...`` into ``{resource: pid file}``. Raises OcfError(ERR_CONFIGURED)."""
     watch: dict[str, str] = {}
-    for word in text.split():
-        resource, _, path = word.partition("=")
+    for entry in text.split():
+        resource, _, path = entry.partition("=")
         if not is_valid_name(resource) or not path.startswith("/"):
-            raise OcfError(ERR_CONFIGURED, f"parameter watch must hold RESOURCE=/PID/FILE pairs, not '{word}'")
+            raise OcfError(ERR_CONFIGURED, f"Parameter watch must contain RESOURCE=/PID/FILE pairs, not '{entry}'")
         if resource in watch:
-            raise OcfError(ERR_CONFIGURED, f"parameter watch names {resource} twice")
+            raise OcfError(ERR_CONFIGURED, f"Parameter watch lists {resource} twice")
         watch[resource] = path
     return watch
 
 
 def parse_ports(text: str) -> list[int]:
-    """The ports of ``25672 4567``; none of ``0``. Raises OcfError(ERR_CONFIGURED)."""
-    words = text.split()
-    # A rule of the packet filter takes no more.
-    if len(words) > 15 or not all(word.isdecimal() and len(word) <= 5 and int(word) < 65536 for word in words):
-        raise OcfError(ERR_CONFIGURED, f"parameter isolated_ports must hold up to 15 ports, not '{text}'")
-    return [port for port in map(int, words) if port]
+    """Parse a list of ports such as ``25672 4369``, ignoring ``0``. Raises OcfError(ERR_CONFIGURED)."""
+    entries = text.split()
+    # The iptables multiport match accepts at most 15 ports.
+    if len(entries) > 15 or not all(entry.isdecimal() and len(entry) <= 5 and int(entry) < 65536 for entry in entries):
+        raise OcfError(ERR_CONFIGURED, f"Parameter isolated_ports must contain up to 15 ports, not '{text}'")
+    return [port for port in map(int, entries) if port]
 
 
 class Sentinel(Daemon):
     name = "sentinel"
-    shortdesc = "Notices failures of the services on its node at once and tells Pacemaker"
+    shortdesc = "Detects service failures between monitors and reports them to Pacemaker"
     longdesc = (
-        "Runs a daemon that watches the main processes of this provider's services and asks each service about once a "
-        "second what its shallow monitor asks. A process that ends, or a service that keeps failing, is reported to "
-        "Pacemaker at once (crm_resource --fail) instead of being found at the next monitor. It only makes recovery "
-        "faster: nothing may be ordered after it or placed with it, and while it is away everything works by polling "
-        "as before. When the cluster has lost a node, the others close their TCP connections to it at once, instead of "
-        "waiting for its answers. Run it as an anonymous clone, one instance on every node. 'quorate-sentinel status' "
-        "on a node says what is watched."
+        "Runs a daemon that watches the main process of each ocf:quorate resource on its node, and runs its depth-0 "
+        "health check about once a second. A process exit or repeated check failures are reported to Pacemaker at "
+        "once (crm_resource --fail). When a node leaves the cluster, the daemon also closes the TCP connections to "
+        "it, so that services do not wait for a timeout. The sentinel only speeds up recovery: without it, recurring "
+        "monitors still detect failures. Run it as an anonymous clone on every node, with no order or colocation "
+        "constraints. 'quorate-sentinel status' lists the watched resources."
     )
     parameters = (
         Parameter(
             "peers",
             default="",
             fill="peers",
-            shortdesc="Nodes of the cluster",
-            longdesc="The nodes that connections are closed to when the cluster has lost them, as 'name=address', "
-            "separated by blanks. The names are those that Pacemaker uses. Without any, none are closed.",
+            shortdesc="Cluster nodes",
+            longdesc="Pacemaker node names and addresses, as name=address pairs separated by spaces. When one of these "
+            "nodes leaves the cluster, TCP connections to it are closed. If empty, no connections are closed.",
         ),
         Parameter(
             "isolated_ports",
             default="25672 4369",
-            shortdesc="Ports that lost nodes are kept out of",
-            longdesc="TCP ports, separated by blanks, that this node and one that the cluster has lost do not talk to "
-            "each other on until that one is in the cluster again, or for a minute (packet filter rules). By "
-            "default those of RabbitMQ's brokers: one that cannot reach the lost node would try for 7 s, and pause if "
-            "it heard that another one can. '0' is none.",
+            shortdesc="Ports to block for lost nodes",
+            longdesc="TCP ports, separated by spaces, on which iptables rejects traffic to and from a lost node until "
+            "it rejoins, for at most a minute. The default is RabbitMQ's distribution and epmd ports: a broker would "
+            "otherwise try to reach the node for 7 s, and pause if it detected a partial partition. 0 disables this.",
         ),
         Parameter(
             "watch",
             default="",
-            shortdesc="Resources of other providers",
-            longdesc="Resources of other providers whose main process is watched too, as 'RESOURCE=PIDFILE' separated "
-            "by blanks: 'haproxy=/run/haproxy.pid'. RESOURCE is the id of the primitive, not of a clone around it. Of "
-            "these only the end of the process is noticed.",
+            shortdesc="Additional resources to watch",
+            longdesc="Resources that do not use an ocf:quorate agent, as RESOURCE=PIDFILE pairs separated by spaces, "
+            "for example 'haproxy=/run/haproxy.pid'. RESOURCE is the id of the primitive, not of its clone. Only a "
+            "process exit is detected for these.",
         ),
         Parameter(
             "metrics_port",
             "integer",
             "0",
-            shortdesc="Port of the metrics",
-            longdesc="The TCP port on 127.0.0.1 at which Prometheus can read /metrics; 0 is none.",
+            shortdesc="Metrics port",
+            longdesc="The TCP port on 127.0.0.1 that serves /metrics for Prometheus. 0 disables it.",
             unique_group="metrics",
             minimum=0,
             maximum=65535,
@@ -86,28 +87,18 @@ class Sentinel(Daemon):
             "binary",
             default="/usr/sbin/quorate-sentinel",
             shortdesc="Daemon program",
-            longdesc="The program of the daemon.",
+            longdesc="The path of the quorate-sentinel executable.",
         ),
-        Parameter(
-            "check_timeout",
-            "time",
-            "5s",
-            shortdesc="Monitor's patience",
-            longdesc="How long the monitor waits for the daemon's answer before it calls the daemon hung.",
-            minimum=1,
-            maximum=300,
-            reloadable=True,
-        ),
+        check_timeout_parameter(),
         Parameter(
             "log",
             default="",
             shortdesc="Log file",
-            longdesc="The file that the daemon logs to, beside syslog, if it exists; by default the cluster's own log "
-            "file.",
+            longdesc="An existing file that the daemon logs to in addition to syslog. The default is Pacemaker's log.",
         ),
     )
-    # A start or a stop that takes longer is worse than no sentinel: a transition waits for it. A process that no signal
-    # ends is no reason to cut the node's power: the next start deals with it.
+    # The timeouts are short because these actions hold up a transition. A failed stop must not fence the node: the
+    # next start terminates any leftover process.
     actions = (
         Action("start", 20),
         Action("stop", 20, on_fail="ignore"),
@@ -116,7 +107,7 @@ class Sentinel(Daemon):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
-    # A start is cheap, so it may be tried often; a daemon that never stays up still gets a minute's rest.
+    # Restarts are cheap, so allow many. A daemon that keeps crashing is retried after a minute.
     meta = (("failure-timeout", "60s"), ("migration-threshold", "10"))
     watched = False
 
@@ -127,25 +118,25 @@ class Sentinel(Daemon):
         parse_ports(self.params.text("isolated_ports"))
 
     def command(self) -> Command:
-        p = self.params
-        argv = [p.text("binary"), "daemon", "--instance", self.context.instance]
-        peers, ports = parse_peers(p.text("peers")), parse_ports(p.text("isolated_ports"))
+        params = self.params
+        argv = [params.text("binary"), "daemon", "--instance", self.context.instance]
+        peers, ports = parse_peers(params.text("peers")), parse_ports(params.text("isolated_ports"))
         for node, address in peers.items():
             argv += ["--peer", f"{node}={address}"]
         if peers and ports:
             argv += ["--isolated", ",".join(map(str, ports))]
-        for resource, path in parse_watch(p.text("watch")).items():
+        for resource, path in parse_watch(params.text("watch")).items():
             argv += ["--watch", f"{resource}={path}"]
-        if p.number("metrics_port"):
-            argv += ["--metrics", p.text("metrics_port")]
-        # The daemon logs as the agents do; Pacemaker tells only its agents where.
+        if params.number("metrics_port"):
+            argv += ["--metrics", params.text("metrics_port")]
+        # Pacemaker passes its log file only to agents, so forward it to the daemon.
         environ = self.log.environ
-        log = p.text("log") or next((environ[name] for name in NAMES if environ.get(name)), "")
+        log = params.text("log") or next((environ[name] for name in NAMES if environ.get(name)), "")
         return Command(argv, env={NAMES[0]: log} if log else {})
 
     def check_health(self, deadline: Deadline) -> None:
-        with Connection(self.host, SOCKET, deadline) as exchange:
-            exchange.send(b"ping\n")
-            answer = exchange.receive(64)
-        if answer != b"pong\n":
-            raise HealthCheckError(f"{SOCKET} answers, but not as the sentinel does")
+        with Connection(self.host, SOCKET, deadline) as connection:
+            connection.send(b"ping\n")
+            reply = connection.receive(64)
+        if reply != b"pong\n":
+            raise HealthCheckError(f"Unexpected reply to ping on {SOCKET}")

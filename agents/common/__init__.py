@@ -1,0 +1,1 @@
+"""Parameters, node state and recovery logic that several agents share."""

@@ -10,50 +10,50 @@ if TYPE_CHECKING:
 
     from quorate.lib.system.host import Host
 
-# Seconds without a look after which an absence is no longer known to have lasted: starts follow each other faster.
-INTERRUPTED = 300.0
+# The timers restart after this many seconds without a check, because a peer may have returned unnoticed.
+MAX_CHECK_GAP = 300.0
 
 
 class AbsentPeers:
-    """The absent peers of the agent's *instance*, which waits for each *patience* seconds (0: for ever)."""
+    """One timer per absent peer, kept in ``/run/quorate/RESOURCE.absent``. *timeout* is in seconds; 0 never expires."""
 
-    __slots__ = ("_host", "_path", "_patience")
+    __slots__ = ("_host", "_path", "_timeout")
 
-    def __init__(self, host: Host, instance: str, patience: float) -> None:
+    def __init__(self, host: Host, instance: str, timeout: float) -> None:
         self._host = host
         self._path = f"{RUN_DIR}/{instance}.absent"
-        self._patience = patience
+        self._timeout = timeout
 
     def timed_out(self, silent: Iterable[str]) -> frozenset[str]:
-        """Those of the *silent* nodes that have been out of Pacemaker's cluster for as long as they are waited for."""
+        """Call :meth:`update` for the *silent* nodes (no published state) that are also not cluster members."""
         names = set(silent)
-        return self.waited_for(names - self._host.attributes.members() if names else names)
+        return self.update(names - self._host.attributes.members() if names else names)
 
-    def waited_for(self, absent: Iterable[str], doubtful: Iterable[str] = ()) -> frozenset[str]:
-        """Those of the *absent* nodes that have been so for long enough; remembered from start to start.
+    def update(self, absent: Iterable[str], starting: Iterable[str] = ()) -> frozenset[str]:
+        """Update the timers, and return the *absent* nodes whose timeout has expired.
 
-        Who is *doubtful* has said something, and may come to nothing: if it was absent before, it still counts as such.
+        The timer of a *starting* node keeps running, because its start may fail. All other timers are cleared.
         """
-        # As it is written: what was looked at just now is not in the future.
+        # Round as the file does, so that the previous check never appears to be in the future.
         now = round(self._host.clock.monotonic(), 3)
-        begun, last = self._read()
-        if not last <= now <= last + INTERRUPTED:
-            begun = {}
-        away = set(absent)
-        since = {name: begun.get(name, now) for name in sorted(away | (begun.keys() & set(doubtful)))}
-        if since or begun:
+        recorded, last_check = self._read()
+        if not last_check <= now <= last_check + MAX_CHECK_GAP:
+            recorded = {}
+        absent_now = set(absent)
+        since = {name: recorded.get(name, now) for name in sorted(absent_now | (recorded.keys() & set(starting)))}
+        if since or recorded:
             lines = [f"{now:.3f}", *(f"{name} {time:.3f}" for name, time in since.items())]
             self._host.files.write(self._path, "\n".join(lines).encode())
-        return frozenset(name for name in away if self._patience and now - since[name] >= self._patience)
+        return frozenset(name for name in absent_now if self._timeout and now - since[name] >= self._timeout)
 
     def _read(self) -> tuple[dict[str, float], float]:
-        """Since when each has been absent, and when that was last looked at (s, monotonic)."""
+        """Return ``{node: absent since}`` and the time of the last check, in monotonic seconds."""
         try:
-            last, *lines = self._host.files.read(self._path).decode().splitlines()
-            return {name: float(time) for name, time in (line.split() for line in lines)}, float(last)
+            last_check, *lines = self._host.files.read(self._path).decode().splitlines()
+            return {name: float(time) for name, time in (line.split() for line in lines)}, float(last_check)
         except (OSError, ValueError):
             return {}, 0.0
 
     def reset(self) -> None:
-        """The service runs: whoever is away now is waited for anew after the next outage."""
+        """Clear all timers. Call this once the service is running."""
         self._host.files.remove(self._path)

@@ -15,6 +15,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.agents.common import timeline as timelines
+from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.timeline import Survey, Timeline
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
@@ -195,6 +196,12 @@ class RecoveryState:
     def needs_operator(self, cause: str) -> OcfError:
         """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""
         return OcfError(ERR_GENERIC, f"{cause}. Run: {COMMAND} {self._resource}")
+
+    def timeout_error(self, decision: Decision, seconds: float, obstacle: str = "") -> OcfError:
+        """Return the error for a start that gives up after *seconds*. *obstacle* replaces the decision's reason."""
+        if decision.action is Step.WAIT and decision.unproven:
+            return self.needs_operator(decision.reason)
+        return OcfError(ERR_GENERIC, f"Could not join or bootstrap in {seconds:.0f} s: {obstacle or decision.reason}")
 
     def _approvals(self, operation: Operation) -> list[Approval]:
         valid = []

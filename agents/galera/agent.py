@@ -1,54 +1,57 @@
-"""MariaDB with Galera: every node a writable master of one replicated database."""
+"""The ``galera`` agent: its declaration and OCF actions."""
 
 from __future__ import annotations
 
-from quorate.agents.common.absent_peers import AbsentPeers
 from quorate.agents.common.clustered import (
+    DATABASE_ABSENT_NODE_TIMEOUT,
     PEERS,
     Clustered,
-    absent_node_timeout_parameter,
     disconnection_timeout_parameter,
 )
-from quorate.agents.galera import suspect_timeout
-from quorate.agents.galera.datadir import Data
-from quorate.agents.galera.election import GONE, NO_UUID, OUT, RUN, Position, stranded
+from quorate.agents.common.parameters import (
+    MYSQL_OPTIONS,
+    MYSQL_SOCKET,
+    MYSQL_USER,
+    check_timeout_parameter,
+    log_parameter,
+    port_parameter,
+)
+from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing
+from quorate.agents.galera.state import RUN, GaleraStore, NodeState
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import HealthCheckError, accepts, refuses
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import Process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.common.recovery import RecoveryState
+    from quorate.agents.galera.datadir import Datadir
+    from quorate.agents.galera.start import Start
 
-STATUS = (
-    "SHOW GLOBAL STATUS WHERE Variable_name IN"
-    " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid')"
-)
-PEER_TIMEOUT = 1.0
 # MariaDB holds write locks on these files in its data directory.
 LOCK_FILES = ("aria_log_control", "ibdata1")
 
 
 class Galera(Clustered):
+    """MariaDB Galera Cluster, writable on every node. Methods import what a depth-0 monitor does not need."""
+
     name = "galera"
     shortdesc = "Manages a MariaDB Galera cluster, active on every node"
     longdesc = (
-        "Runs MariaDB with Galera replication on every node, as a plain (not promotable) clone. The first node to "
-        "start a new primary component is elected by the position that its data directory holds: every node publishes "
-        "its own, and only the best of all bootstraps; the others join it. A node never bootstraps while another one "
-        "runs or bootstraps, nor while one that may have more data has not said what it holds, unless an operator "
-        "confirms it with quorate-recover. The data directory is never deleted. The monitor asks "
-        "the server for its Galera state over the local socket, as a database user that the server knows by its "
-        "system user: no password is needed, and none is kept."
+        "Runs MariaDB with Galera replication as an anonymous (not promotable) clone. If no primary component exists, "
+        "every node publishes its UUID and seqno, the most advanced node bootstraps, and the others join it. A node "
+        "never bootstraps while another is running or bootstrapping. It also waits for any absent node that may have "
+        "newer data, unless an operator overrides this with quorate-recover. The agent never deletes the data "
+        "directory. The monitor queries the wsrep status over the local socket with unix_socket authentication, so "
+        "no password is stored."
     )
     parameters = (
         PEERS,
         Parameter("binary", default="/usr/sbin/mariadbd", shortdesc="Server program", longdesc="The MariaDB server."),
-        Parameter("user", default="mysql", shortdesc="User", longdesc="The system user that the server runs as."),
+        MYSQL_USER,
         Parameter(
             "datadir",
             default="/var/lib/mysql",
@@ -56,85 +59,47 @@ class Galera(Clustered):
             unique_group="datadir",
             longdesc="The data directory. It must have been initialised (mariadb-install-db).",
         ),
-        Parameter(
-            "socket",
-            default="/run/mysqld/mysqld.sock",
-            shortdesc="UNIX socket",
-            longdesc="The server's UNIX socket, which the monitor uses.",
-        ),
+        MYSQL_SOCKET,
         Parameter(
             "pid_file",
             default="/run/mysqld/mysqld.pid",
-            shortdesc="Server's own pid file",
-            longdesc="Where the server writes its pid; the agent keeps its own record.",
+            shortdesc="Server pid file",
+            longdesc="The server's --pid-file. The agent tracks the process in a separate file.",
         ),
-        Parameter(
-            "port",
-            "integer",
-            "3306",
-            shortdesc="Client port",
-            longdesc="The TCP port for clients.",
-            unique_group="address",
-            minimum=1,
-            maximum=65535,
-        ),
-        Parameter(
-            "group_port",
-            "integer",
-            "4567",
-            shortdesc="Group communication port",
-            minimum=1,
-            maximum=65535,
-            longdesc="The TCP port of Galera's group communication, the same on all nodes.",
-        ),
+        port_parameter("port", 3306, "Client port", "The TCP port for clients."),
+        port_parameter("group_port", 4567, "Group communication port", "Galera's TCP port, the same on all nodes."),
         Parameter(
             "monitor_user",
             default="root",
-            shortdesc="Database user of the monitor",
-            longdesc="A database user that is identified by unix_socket as root.",
+            shortdesc="Database user for monitoring",
+            longdesc="A database account that the system user root can use with unix_socket authentication.",
         ),
-        Parameter(
-            "options",
-            default="",
-            shortdesc="More server options",
-            longdesc="Options that are added to the server's command line, separated by blanks. No secrets: a command "
-            "line is public.",
-        ),
-        Parameter(
-            "check_timeout",
-            "time",
-            "5s",
-            shortdesc="Monitor's patience",
-            minimum=1,
-            maximum=300,
-            longdesc="How long the monitor waits for the answer before it calls the server hung.",
-            reloadable=True,
-        ),
+        MYSQL_OPTIONS,
+        check_timeout_parameter(),
         disconnection_timeout_parameter(
             "non_primary_timeout",
-            "Patience with a non-primary component",
-            "A node outside the primary component is reported as degraded for this long, so that the members "
-            "can find each other again, and as failed after it.",
-        ),
-        suspect_timeout.SILENCE,
-        absent_node_timeout_parameter(
-            "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
-            "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
-            "start without it after this time, which can lose acknowledged writes.",
-            default="0",
+            "Time allowed outside the primary component",
+            "A non-primary node is reported as degraded for this long, so that it can reconnect, and then as failed.",
         ),
         Parameter(
-            "log",
-            default="/var/log/mysql/error.log",
-            shortdesc="Log file",
-            longdesc="The server's error log, quoted when a start fails.",
+            "suspect_timeout",
+            "time",
+            "2s",
+            shortdesc="Galera's evs.suspect_timeout",
+            minimum=0,
+            maximum=60,
+            longdesc="How long the cluster waits for an unresponsive member before dropping it. Commits block during "
+            "this time. A member that was only slow rejoins automatically. With 0, the server's own configuration "
+            "(5 s by default) applies from its next start.",
             reloadable=True,
         ),
+        DATABASE_ABSENT_NODE_TIMEOUT,
+        log_parameter("/var/log/mysql/error.log", "The server's error log"),
     )
     actions = (
         Action("start", 300),
         Action("stop", 120),
-        # As often beside a sentinel: a node that left the primary component tells its peers by its monitor.
+        # Keep this interval with a sentinel too: only the monitor publishes that a node is non-primary.
         Action("monitor", 20, interval=10, depth=0, watched_interval=10),
         Action("monitor", 25, interval=60, depth=10),
         Action("notify", 20),
@@ -142,44 +107,52 @@ class Galera(Clustered):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
-    # A start that waits for its peers in vain ends as a failure, to make room for theirs: a few of these are part of a
-    # recovery, and no reason to keep a member away.
+    # A start fails deliberately when Pacemaker must first recover a peer. Such failures must not ban the node.
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
     supervisors = ("mysqld_safe", "mariadbd-safe")
     probes_tcp_port = False
 
-    # --- validation
+    def store(self) -> GaleraStore:
+        return GaleraStore(self.context, self.params, self.node, self.peers)
+
+    def client(self) -> GaleraClient:
+        return GaleraClient(self.host, self.params.text("socket"), self.params.text("monitor_user"))
+
+    def datadir(self) -> Datadir:
+        from quorate.agents.galera.datadir import Datadir
+
+        return Datadir(self.host.files, self.params.text("datadir"), self.params.text("user"))
 
     def validate(self) -> None:
         super().validate()
-        datadir = self.params.text("datadir")
-        # A state transfer empties the directory first, and may have been interrupted just then.
-        if not self.data().initialised and not self.data().joining:
-            raise OcfError(ERR_ARGS, f"{datadir} holds no initialised database on this host (parameter datadir)")
+        datadir = self.datadir()
+        # An interrupted SST can leave the directory empty.
+        if not datadir.initialised and not datadir.joining:
+            raise OcfError(ERR_ARGS, f"No database in {datadir.path}: run mariadb-install-db or fix parameter datadir")
 
-    # --- the server
+    # --- start
 
     def command(self) -> Command:
         return self.server_command()
 
     def server_command(self, *extra: str) -> Command:
-        """How the server is started, with the *extra* options that say whom it joins."""
-        p = self.params
+        """Return the server's command line, with the *extra* bootstrap or join options."""
+        params = self.params
         peers = self.peers()
         node = self.node()
         argv = [
-            p.text("binary"),
-            f"--user={p.text('user')}",
-            f"--datadir={p.text('datadir')}",
-            f"--socket={p.text('socket')}",
-            f"--pid-file={p.text('pid_file')}",
-            f"--port={p.number('port')}",
+            params.text("binary"),
+            f"--user={params.text('user')}",
+            f"--datadir={params.text('datadir')}",
+            f"--socket={params.text('socket')}",
+            f"--pid-file={params.text('pid_file')}",
+            f"--port={params.number('port')}",
             f"--wsrep-node-name={node}",
-            f"--wsrep-node-address={peers[node]}:{p.number('group_port')}" if node in peers else "",
-            *p.text("options").split(),
+            f"--wsrep-node-address={peers[node]}:{params.number('group_port')}" if node in peers else "",
+            *params.text("options").split(),
             *extra,
         ]
-        return Command([word for word in argv if word], user=p.text("user"), log=p.text("log"))
+        return Command([arg for arg in argv if arg], user=params.text("user"), log=params.text("log"))
 
     def prepare(self) -> None:
         for name in ("socket", "pid_file"):
@@ -201,103 +174,74 @@ class Galera(Clustered):
         paths = [f"{self.params.text('datadir')}/{name}" for name in LOCK_FILES]
         return self.servers_on_data() or write_lock_holders(self.host, paths)
 
-    def launch(self) -> None:
+    def start_procedure(self) -> Start:
         from quorate.agents.galera.start import Start
 
-        Start(self).run()
+        return Start(self.context, self.params, self.deadline, self.store(), self.datadir(), self.client(), server=self)
 
-    def data(self) -> Data:
-        p = self.params
-        return Data(self.host.files, p.text("datadir"), p.text("user"))
-
-    def absent(self) -> AbsentPeers:
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
-
-    def recovery(self) -> RecoveryState:
-        from quorate.agents.common.recovery import RecoveryState
-
-        return RecoveryState(self.host, self.context.instance, self.node(), self.peers(), self.params.text("datadir"))
-
-    def found_stopped(self) -> None:
-        self.recovery().publish()
-
-    # --- what is published
-
-    def publish_position(self, position: Position) -> None:
-        self.publish(position.encode())
-
-    def said(self) -> dict[str, Position]:
-        """What the nodes say; 'run' of those whose group port does not answer is 'gone'."""
-        peers = self.peers()
-        said: dict[str, Position] = {}
-        for node, text in self.published_states().items():
-            position = Position.decode(text)
-            if position is None or node not in peers:
-                continue
-            if position.phase == RUN and not accepts(
-                self.host, (peers[node], self.params.number("group_port")), PEER_TIMEOUT
-            ):
-                position = Position(GONE, position.uuid)
-            said[node] = position
-        return said
+    def launch(self) -> None:
+        self.start_procedure().run()
 
     def on_running(self) -> None:
         try:
-            uuid = self.status(self.check_deadline()).get("wsrep_cluster_state_uuid", NO_UUID)
+            uuid = self.client().cluster_uuid(self.check_deadline())
         except HealthCheckError as error:
             raise OcfError(ERR_GENERIC, error.detail) from None
-        self.absent().reset()
-        self.data().found_running(uuid)
-        self.recovery().publish()
-        self.publish_position(Position(RUN, uuid))
+        store = self.store()
+        store.absent().reset()
+        self.datadir().mark_running(uuid)
+        store.recovery().publish()
+        store.publish(NodeState(RUN, uuid).encode())
         self.reload()
 
     def reload(self) -> None:
-        """How long this server waits for a silent member. One that cannot be told serves all the same."""
-        if not self.may_change("set evs.suspect_timeout"):
-            return
-        if refused := self.tell(suspect_timeout.statements(self.params), self.check_deadline()):
-            self.log.warning(f"{self.context.action}: the server keeps its own patience with silent members: {refused}")
-
-    def tell(self, ways: tuple[str, ...], deadline: Deadline) -> str:
-        """Give the running server one of the statements, the first that it takes; why it took none, else empty."""
-        refused = ""
-        for statement in ways:
+        """Apply ``suspect_timeout``. A failure is only logged, because the server still works."""
+        if self.may_change("set evs.suspect_timeout") and (seconds := self.params.seconds("suspect_timeout")):
             try:
-                self.query(statement, deadline)
-                return ""
+                self.client().set_suspect_timeout(seconds, self.check_deadline())
             except HealthCheckError as error:
-                refused = refused or str(error)
-        return refused
+                self.log.warning(f"{self.context.action}: cannot set evs.suspect_timeout: {error}")
 
-    # --- servers that leave
+    # --- stop and notify
 
     def before_stop(self) -> None:
-        self.best_effort("saving the last primary view", self.data().keep_view, 0.1)
+        self.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
         super().before_stop()
 
     def after_stop(self, *, was_running: bool) -> None:
-        # After a start that came to nothing the last server's file is there too, and says nothing of now.
+        # If no server was running, any gvwstate.dat is left over from an earlier crash.
         if was_running:
-            from quorate.agents.galera.eviction import Departure
+            from quorate.agents.galera.stop import report_crash
 
-            Departure(self).note()
+            report_crash(self.store(), self.datadir(), self.log)
 
     def notify(self, event: str, nodes: tuple[str, ...]) -> None:
-        from quorate.agents.galera.eviction import Departure
+        from quorate.agents.galera.stop import Evictor
 
+        evictor = Evictor(self.context, self.store(), self.datadir(), self.client())
         if event == "post-stop":
-            Departure(self).outlive(nodes)
+            evictor.after_peers_stopped(nodes)
         elif event == "pre-start":
-            Departure(self).forgive()
+            evictor.before_peer_starts()
 
-    # --- the monitor
+    # --- monitor
+
+    def found_stopped(self) -> None:
+        self.store().recovery().publish()
+
+    def check_health(self, deadline: Deadline) -> None:
+        try:
+            uuid = self.client().require_serving(deadline)
+        except NotReady as error:
+            self.store().mark_connected(NodeState(RUN, error.uuid).encode())
+            raise
+        self.store().mark_connected(NodeState(RUN, uuid).encode())
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        """Only whether the server answers: what a state outside the component means is the monitor's to decide."""
+        """Report only an unresponsive server. The monitor handles one that is non-primary or not ready."""
         self._healthy = False
         try:
-            self.ask(deadline)
+            self.client().require_serving(deadline)
         except NotServing:
             return ""
         except HealthCheckError as error:
@@ -306,114 +250,22 @@ class Galera(Clustered):
         return ""
 
     def deep_check(self) -> None:
-        from quorate.agents.galera.monitor import inspect
+        from quorate.agents.galera.monitor import deep_check
 
-        inspect(self)
-
-    def query(self, statement: str, deadline: Deadline) -> list[list[str]]:
-        """The rows that this node's server answers the monitor's user. Raises ProbeError."""
-        return mysql.query(self.host, self.params.text("socket"), self.params.text("monitor_user"), statement, deadline)
-
-    def status(self, deadline: Deadline) -> dict[str, str]:
-        return {row[0]: row[1] for row in self.query(STATUS, deadline)}
-
-    def ask(self, deadline: Deadline) -> dict[str, str]:
-        """The server's status if it serves as a member. Raises ProbeError."""
-        status = self.status(deadline)
-        component = status.get("wsrep_cluster_status", "")
-        if component != "Primary":
-            raise (Gone if component == "Disconnected" else NotPrimary)(
-                f"the node is outside the primary component ({component or 'wsrep is off'})",
-                status.get("wsrep_cluster_state_uuid", NO_UUID),
-            )
-        if status.get("wsrep_ready") != "ON":
-            state = status.get("wsrep_local_state_comment", "unknown")
-            raise NotReady(
-                f"the server does not take queries yet (Galera state {state})",
-                status.get("wsrep_cluster_state_uuid", NO_UUID),
-            )
-        return status
-
-    def has_left(self) -> bool:
-        """Whether the server runs on its own, for good: a member does when it has not got all that it has missed."""
-        try:
-            self.ask(self.check_deadline())
-        except Gone:
-            return True
-        except HealthCheckError:
-            pass
-        return False
-
-    def check_health(self, deadline: Deadline) -> None:
-        try:
-            uuid = self.ask(deadline).get("wsrep_cluster_state_uuid", NO_UUID)
-        except NotReady as error:
-            self.mark_connected(Position(RUN, error.uuid).encode())
-            raise
-        self.mark_connected(Position(RUN, uuid).encode())
+        deep_check(self.client(), self.store(), self.log, self.check_deadline())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         if self.context.action == "start":
             return super().diagnose(error)
         if isinstance(error, NotPrimary):
-            return self._left_outside(error)
-        if isinstance(error, NotReady) or (
-            isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
-        ):
+            from quorate.agents.galera.monitor import diagnose_non_primary
+
+            timeout = self.params.seconds("non_primary_timeout")
+            return diagnose_non_primary(error, self.store(), self.datadir(), self.log, timeout)
+        overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
+        if overloaded or isinstance(error, NotReady):
             return OcfError(DEGRADED, error.detail)
-        transfer = [p for p in self.service_processes(self.pid_record()) if p.comm.startswith("wsrep_sst")]
-        if error.refused and transfer:
-            return OcfError(DEGRADED, "a state transfer is in progress")
+        processes = self.service_processes(self.pid_record())
+        if error.refused and any(process.comm.startswith("wsrep_sst") for process in processes):
+            return OcfError(DEGRADED, "State snapshot transfer (SST) in progress")
         return super().diagnose(error)
-
-    def _left_outside(self, error: NotPrimary) -> OcfError:
-        """Say so to the peers, and wait for the members to find each other; not while a peer waits for our data."""
-        for_seconds = self.track_disconnection()
-        try:
-            self.publish_position(Position(OUT, error.uuid))
-            said = self.said()
-        except OcfError as away:
-            self.log.warning(f"{self.context.action}: {away.reason}")
-            said = {}
-        if stranded(self.node(), said):
-            return OcfError(ERR_GENERIC, f"{error.detail}, and a peer waits for what this node's data directory holds")
-        if isinstance(error, Gone):
-            if self.data().crowded:
-                # A server that is started on a full disk leaves files behind beside which none starts any more.
-                return OcfError(DEGRADED, f"{error.detail}, and its disk is full")
-            return OcfError(ERR_GENERIC, f"{error.detail}: it has left its cluster, and does not come back by itself")
-        if self._bereft(said):
-            return OcfError(ERR_GENERIC, f"{error.detail}, and the servers of all its peers are dead")
-        if for_seconds < self.params.seconds("non_primary_timeout"):
-            return OcfError(DEGRADED, f"{error.detail} for {for_seconds:.0f} s")
-        return super().diagnose(error)
-
-    def _bereft(self, said: dict[str, Position]) -> bool:
-        """Whether all the others ran when they were last heard of, and died: started anew they cannot join this server,
-        and without them it never gets back inside. A peer that is only cut off does not refuse a connection."""
-        others = {name: address for name, address in self.peers().items() if name != self.node()}
-        port = self.params.number("group_port")
-        return bool(others) and all(
-            name in said and said[name].phase == GONE and refuses(self.host, (address, port), PEER_TIMEOUT)
-            for name, address in others.items()
-        )
-
-
-class NotServing(HealthCheckError):
-    """The server answers, but serves nobody; *uuid* is that of the cluster whose data it has."""
-
-    def __init__(self, seen: str, uuid: str) -> None:
-        super().__init__(seen)
-        self.uuid = uuid
-
-
-class NotPrimary(NotServing):
-    """It is outside the primary component."""
-
-
-class Gone(NotPrimary):
-    """It has left its cluster for good, as one does that cannot write what the others have committed."""
-
-
-class NotReady(NotServing):
-    """It is within the primary component, but not ready yet."""

@@ -1,32 +1,29 @@
-"""What a data directory says of itself: Galera's own files in it, and the agent's notes beside it.
+"""Read and prepare Galera's state files in a datadir, and keep the agent's persistent markers in step with them.
 
-``grastate.dat`` has the position of data whose server ended in good order. ``gvwstate.dat`` is there while a server
-runs and after a crash, and has the members of its last primary component. Galera writes both, and documents them. The
-notes are beside the directory, because a state transfer empties it.
+``grastate.dat`` holds the position after a clean shutdown. ``gvwstate.dat`` lists the members of the last primary
+component. It exists while the server is running and after a crash.
 """
 
 from __future__ import annotations
 
-from quorate.agents.galera.election import NO_UUID
+from quorate.agents.galera.state import NO_UUID, DatadirMarkers, read_text
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
 
-# Enough of a UUID to tell the members of one component: an attribute of the cluster need not be longer than it must.
+# Length of the UUID prefix that identifies a member in a node attribute.
 ID_LENGTH = 13
-
-
-# What a server needs to come up: its space for temporary tables, which it gives back when it ends, and a little more.
-ROOM = 16 * 1024 * 1024
-# The beginning of the log in which a server notes transactions between its engines.
+# A starting server needs space for its temporary tablespace (ibtmp1, freed on shutdown), plus a margin.
+MIN_FREE_BYTES = 16 * 1024 * 1024
+# The transaction coordinator log, and the first bytes of a valid one.
 TC_LOG, TC_LOG_MAGIC = "tc.log", b"\xfe\x23\x05\x74"
 # Directories that mariadb-install-db, or the file system, creates in a datadir.
 SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
 
 
-class Saved:
-    """``grastate.dat``. *uuid* is :data:`NO_UUID` while a change of tables is under way, and in an incomplete copy."""
+class Grastate:
+    """The content of ``grastate.dat``. *uuid* is :data:`NO_UUID` during a DDL statement or an SST."""
 
     __slots__ = ("safe", "seqno", "uuid")
 
@@ -36,67 +33,66 @@ class Saved:
         self.safe = safe
 
 
-class Data:
-    """The files of the data directory *path*, which belongs to *user*."""
-
-    __slots__ = ("_files", "_path", "_user")
+class Datadir:
+    """The data directory at *path*, owned by system user *user*. Methods that write raise OSError."""
 
     def __init__(self, files: Files, path: str, user: str) -> None:
+        self.path = path.rstrip("/")
         self._files = files
-        self._path = path.rstrip("/")
         self._user = user
+        self._markers = DatadirMarkers(files, self.path)
 
-    def saved(self) -> Saved | None:
+    def grastate(self) -> Grastate | None:
         """Parse ``grastate.dat``. Return None if it is missing or damaged, which says nothing about the data."""
-        fields = dict(_pairs(self._read("/grastate.dat") or ""))
+        fields = dict(_pairs(read_text(self._files, f"{self.path}/grastate.dat")))
         position = parse_position(fields.get("uuid", ""), fields.get("seqno", ""))
         # The flag is the last line: without it, the seqno may have lost digits.
         safe = fields.get("safe_to_bootstrap")
-        return Saved(*position, safe == "1") if position and safe in ("0", "1") else None
+        return Grastate(*position, safe == "1") if position and safe in ("0", "1") else None
 
-    def _write_saved(self, saved: Saved) -> None:
+    def _write_grastate(self, grastate: Grastate) -> None:
         text = (
-            f"# GALERA saved state\nversion: 2.1\nuuid:    {saved.uuid}\nseqno:   {saved.seqno}\n"
-            f"safe_to_bootstrap: {saved.safe:d}\n"
+            f"# GALERA saved state\nversion: 2.1\nuuid:    {grastate.uuid}\nseqno:   {grastate.seqno}\n"
+            f"safe_to_bootstrap: {grastate.safe:d}\n"
         )
-        self._files.write(f"{self._path}/grastate.dat", text.encode(), 0o640, user=self._user)
+        self._files.write(f"{self.path}/grastate.dat", text.encode(), 0o640, user=self._user)
 
-    def bless(self, uuid: str, seqno: int) -> None:
+    def prepare_bootstrap(self, uuid: str, seqno: int) -> None:
         """Prepare the files for a bootstrap from *uuid*:*seqno*.
 
         Galera refuses to bootstrap without ``safe_to_bootstrap``, and creates a new cluster if the file has no UUID.
         """
         # MariaDB resets InnoDB's copy of the position during a bootstrap.
-        self._files.write(f"{self._path}.position", f"{uuid} {seqno}\n".encode())
-        saved = self.saved()
-        self._write_saved(Saved(uuid, saved.seqno if saved and saved.uuid == uuid else -1, safe=True))
-        self._files.remove(f"{self._path}.joining")
+        self._markers.write("position", f"{uuid} {seqno}\n")
+        grastate = self.grastate()
+        self._write_grastate(Grastate(uuid, grastate.seqno if grastate and grastate.uuid == uuid else -1, safe=True))
+        self._markers.remove("joining")
         self.forget_view()
 
-    def blessed(self) -> tuple[str, int] | None:
+    def pending_bootstrap(self) -> tuple[str, int] | None:
         """Return the position of a bootstrap that was prepared but not seen to finish."""
-        text = self._read(".position") or ""
+        text = self._markers.read("position")
         uuid, _, seqno = text.strip().partition(" ")
         return parse_position(uuid, seqno) if text.endswith("\n") else None
 
     def clear_safe_to_bootstrap(self) -> None:
         """Record that another node has a later primary component."""
-        saved = self.saved()
-        if saved and saved.safe:
-            self._write_saved(Saved(saved.uuid, saved.seqno))
+        grastate = self.grastate()
+        if grastate and grastate.safe:
+            self._write_grastate(Grastate(grastate.uuid, grastate.seqno))
 
     @property
     def initialised(self) -> bool:
         """Whether the system database exists."""
-        return self._files.exists(f"{self._path}/mysql")
+        return self._files.exists(f"{self.path}/mysql")
 
     def has_user_data(self) -> bool:
         """Return whether there is any database that ``mariadb-install-db`` did not create. Raises OSError."""
-        for name in self._files.listdir(self._path):
+        for name in self._files.listdir(self.path):
             if name in SYSTEM_DIRECTORIES or name.startswith("."):
                 continue
             try:
-                entries = self._files.listdir(f"{self._path}/{name}")
+                entries = self._files.listdir(f"{self.path}/{name}")
             except NotADirectoryError:
                 continue
             except OSError:
@@ -107,31 +103,29 @@ class Data:
 
     def last_cluster(self) -> str:
         """Return the UUID of the cluster that this node last joined or ran in, or :data:`NO_UUID`."""
-        for note in (".joining", ".cluster"):
-            if is_uuid(uuid := (self._read(note) or "").strip()):
-                return uuid
-        return NO_UUID
+        recorded = self._markers.read("joining").strip(), self._markers.read("cluster").strip()
+        return next(filter(is_uuid, recorded), NO_UUID)
 
     def discard(self, uuid: str) -> None:
         """Mark the data, which belongs to cluster *uuid*, as an incomplete copy that the next SST may overwrite."""
         self.begin_join(uuid)
-        self._write_saved(Saved())
+        self._write_grastate(Grastate())
         # Its write sets must never be served to another node by IST.
-        self._files.remove(f"{self._path}/galera.cache")
+        self._files.remove(f"{self.path}/galera.cache")
 
-    # --- a full disk
+    # --- full disk
 
     @property
-    def crowded(self) -> bool:
-        """Whether the disk has no room for a server that is started."""
-        return self._files.free(self._path) + self._files.size(f"{self._path}/ibtmp1") < ROOM
+    def disk_full(self) -> bool:
+        """Whether there is too little free space to start a server."""
+        return self._files.free(self.path) + self._files.size(f"{self.path}/ibtmp1") < MIN_FREE_BYTES
 
-    def set_torn_log_aside(self) -> str:
-        """Where the log is now that a server could not begin for want of room; empty when there is no such log.
+    def move_truncated_tc_log(self) -> str:
+        """Rename a ``tc.log`` that a full disk left without a header. Return the new path, or "" if there is none.
 
-        It holds no transaction, and no server comes up beside it. An older one that was set aside is replaced.
+        Such a file holds no transactions, but prevents the server from starting. An earlier renamed copy is replaced.
         """
-        path = f"{self._path}/{TC_LOG}"
+        path = f"{self.path}/{TC_LOG}"
         try:
             if self._files.head(path, len(TC_LOG_MAGIC)) == TC_LOG_MAGIC:
                 return ""
@@ -140,71 +134,66 @@ class Data:
         self._files.rename(path, f"{path}.set-aside")
         return f"{path}.set-aside"
 
-    # --- who was in the last primary component
+    # --- the last primary view
 
     def view(self) -> tuple[str, ...]:
-        """Who was in the server's last primary component, itself first; empty when that is not known."""
+        """Return the shortened member UUIDs of the last primary component, our own first. Empty if unknown."""
         if self.joining:
-            # Those that are sent a copy are members as well, and may have been the only ones that were left.
+            # A joiner is a member before it has the data, so its view proves nothing.
             return ()
-        name = "/gvwstate.dat" if self._files.exists(f"{self._path}/gvwstate.dat") else ".view"
-        own, members = _component(self._read(name) or "")
-        # The rest of an id changes with each start of its server, which writes its former view down again.
-        mine, known = own[:ID_LENGTH], {member[:ID_LENGTH] for member in members}
-        return (mine, *sorted(known - {mine})) if mine else ()
+        exists = self._files.exists(f"{self.path}/gvwstate.dat")
+        own, members = _parse_gvwstate(self._gvwstate() if exists else self._markers.read("view"))
+        # Only the prefix is stable: each restart changes the rest of the UUID and rewrites the old view.
+        own_id, ids = own[:ID_LENGTH], {member[:ID_LENGTH] for member in members}
+        return (own_id, *sorted(ids - {own_id})) if own_id else ()
 
     def member(self) -> str:
-        """The id by which the peers knew the last server, if it left without a word: else it takes the file away."""
-        return _component(self._read("/gvwstate.dat") or "")[0]
+        """Return the server's member UUID. It is empty after a clean shutdown, which deletes ``gvwstate.dat``."""
+        return _parse_gvwstate(self._gvwstate())[0]
 
     def members(self) -> tuple[str, ...]:
-        """The ids of those in the running server's primary component."""
-        return _component(self._read("/gvwstate.dat") or "")[1]
+        """Return the member UUIDs of the running server's primary component."""
+        return _parse_gvwstate(self._gvwstate())[1]
 
-    def keep_view(self) -> None:
-        """For a server outside the primary component that is about to end in good order, and to take its file away."""
-        if text := self._read("/gvwstate.dat"):
-            self._files.write(f"{self._path}.view", text.encode())
+    def save_view(self) -> None:
+        """Copy ``gvwstate.dat``, because a clean shutdown deletes it even on a non-primary node."""
+        if text := self._gvwstate():
+            self._markers.write("view", text)
 
     def forget_view(self) -> None:
-        """There is a later component: others run. Nor may this server found one by itself with those of its last."""
-        self._files.remove(f"{self._path}/gvwstate.dat")
-        self._files.remove(f"{self._path}.view")
+        """Delete the view once a later primary component exists. This also keeps ``pc.recovery`` from restoring it."""
+        self._files.remove(f"{self.path}/gvwstate.dat")
+        self._markers.remove("view")
 
-    # --- a join under way
+    def _gvwstate(self) -> str:
+        return read_text(self._files, f"{self.path}/gvwstate.dat")
+
+    # --- joining
 
     @property
     def joining(self) -> bool:
-        """Whether the data may be an incomplete copy of a peer's."""
-        return self._files.exists(f"{self._path}.joining")
+        """Whether a join has not finished, so that the data may be an incomplete SST."""
+        return self._markers.exists("joining")
 
     def begin_join(self, uuid: str) -> None:
         """Prepare the files for joining cluster *uuid*."""
         self.forget_view()
         self.clear_safe_to_bootstrap()
-        if self.saved() is None:
+        if self.grastate() is None:
             # Galera aborts on some damaged files. Without one, it requests an SST.
-            self._files.remove(f"{self._path}/grastate.dat")
-        self._files.write(f"{self._path}.joining", uuid.encode())
-        self._files.remove(f"{self._path}.position")
+            self._files.remove(f"{self.path}/grastate.dat")
+        self._markers.write("joining", uuid)
+        self._markers.remove("position")
 
-    def found_running(self, uuid: str) -> None:
+    def mark_running(self, uuid: str) -> None:
         """Record that the server is a member of cluster *uuid*."""
-        for note in ("joining", "position", "view"):
-            self._files.remove(f"{self._path}.{note}")
+        self._markers.remove("joining", "position", "view")
         if self.last_cluster() != uuid:
             try:
-                self._files.write(f"{self._path}.cluster", uuid.encode())
+                self._markers.write("cluster", uuid)
             except OSError:
                 # Without the record, unreadable data needs the operator's approval before an SST.
-                self._files.remove(f"{self._path}.cluster")
-
-    def _read(self, name: str) -> str | None:
-        """Return the content of a state file, or None if it is missing or unreadable."""
-        try:
-            return self._files.read(f"{self._path}{name}").decode("utf-8", "replace")
-        except OSError:
-            return None
+                self._markers.remove("cluster")
 
 
 def is_uuid(text: str) -> bool:
@@ -217,7 +206,7 @@ def parse_position(uuid: str, seqno: str) -> tuple[str, int] | None:
     return (uuid, int(seqno)) if is_uuid(uuid) and (numbered or seqno == "-1") else None
 
 
-def _component(text: str) -> tuple[str, tuple[str, ...]]:
+def _parse_gvwstate(text: str) -> tuple[str, tuple[str, ...]]:
     """Return the server's own id and all members' ids from ``gvwstate.dat``; both are empty if it is damaged.
 
     A file that lost a member would prove, wrongly, that this member has nothing newer. The ids are also passed to
@@ -226,19 +215,19 @@ def _component(text: str) -> tuple[str, tuple[str, ...]]:
     lines = text.splitlines()
     if len(lines) < 6 or lines[-1] != "#vwend":
         return "", ()
-    found = _pairs(text)
-    if [key for key, _ in found] != ["my_uuid", "view_id", "bootstrap", *["member"] * (len(lines) - 5)]:
+    pairs = _pairs(text)
+    if [key for key, _ in pairs] != ["my_uuid", "view_id", "bootstrap", *["member"] * (len(lines) - 5)]:
         return "", ()
-    own, members = found[0][1], tuple(value for _, value in found[3:])
+    own, members = pairs[0][1], tuple(value for _, value in pairs[3:])
     return (own, members) if own in members and all(map(is_uuid, members)) else ("", ())
 
 
 def _pairs(text: str) -> list[tuple[str, str]]:
-    """Key and first word of the value of each line ``key: value``."""
-    found = []
+    """Return the key and the first token of the value for each ``key: value`` line."""
+    pairs = []
     for line in text.splitlines():
         key, _, value = line.partition(":")
-        words = value.split()
-        if words:
-            found.append((key, words[0]))
-    return found
+        tokens = value.split()
+        if tokens:
+            pairs.append((key, tokens[0]))
+    return pairs

@@ -1,69 +1,102 @@
-"""What a Galera server that serves lacks all the same: the monitor of level 10.
-
-A restart mends none of it, and some of it an operator has chosen. So each is degraded, with a reason of its own.
-"""
+"""Monitor logic beyond the basic status query: diagnosis of a non-primary node, and the depth-10 check."""
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
+from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, UNREACHABLE, WAIT, GaleraStore, NodeState
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from quorate.agents.galera.datadir import Datadir
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.system.deadline import Deadline
 
-    from quorate.agents.galera.agent import Galera
-
-_COUNTERS = ("wsrep_local_state_comment", "wsrep_flow_control_paused_ns", "wsrep_flow_control_sent")
-QUESTION = (
+DEEP_QUERY = (
     "SELECT LOWER(variable_name), variable_value FROM information_schema.global_status"
-    f" WHERE variable_name IN ({', '.join(repr(name) for name in _COUNTERS)})"
+    " WHERE variable_name IN ('wsrep_local_state_comment', 'wsrep_flow_control_paused_ns', 'wsrep_flow_control_sent')"
     " UNION SELECT 'read_only', @@GLOBAL.read_only UNION SELECT 'wsrep_desync', @@GLOBAL.wsrep_desync"
 )
-# A share of the time in which nobody could write, from which on it is worth a word.
-MUCH = 0.1
-DONOR = "Donor/Desynced"
+DEGRADING_SETTINGS = {
+    "read_only": "read_only is ON: the server rejects writes",
+    "wsrep_desync": "wsrep_desync is ON: the server may lag behind the cluster",
+}
+# Flow control is reported if it paused replication for this fraction of the time since the last check.
+FLOW_CONTROL_THRESHOLD = 0.1
 
 
-def inspect(agent: Galera) -> None:
-    """Raises OcfError(DEGRADED) with what was found."""
+def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir, log: Log, timeout: float) -> OcfError:
+    """Publish that this node is non-primary, and return the monitor's result.
+
+    That is DEGRADED for up to *timeout* seconds while the component can still recover, and otherwise ERR_GENERIC.
+    """
+    elapsed = store.track_disconnection()
     try:
-        rows = agent.query(QUESTION, agent.check_deadline())
+        store.publish(NodeState(NON_PRIMARY, error.uuid).encode())
+        states = store.node_states()
+    except OcfError as attrd_error:
+        log.warning(f"monitor: {attrd_error.reason}")
+        states = {}
+    if blocks_election(store.node(), states):
+        return OcfError(ERR_GENERIC, f"{error.detail} and must stop: a peer needs its position to bootstrap")
+    if isinstance(error, Disconnected):
+        if datadir.disk_full:
+            # A restart on a full disk leaves truncated files that prevent later starts.
+            return OcfError(DEGRADED, f"{error.detail} and its disk is full: free some space")
+        return OcfError(ERR_GENERIC, f"{error.detail} and cannot rejoin without a restart")
+    if _all_peers_crashed(store, states):
+        return OcfError(ERR_GENERIC, f"{error.detail} and all its peers have crashed")
+    if elapsed < timeout:
+        return OcfError(DEGRADED, f"{error.detail} for {elapsed:.0f} s")
+    return OcfError(ERR_GENERIC, error.detail)
+
+
+def blocks_election(me: str, states: dict[str, NodeState]) -> bool:
+    """Return whether a starting peer is waiting for the position of *me*, which is running non-primary.
+
+    The primary component cannot recover by itself then, because that peer was a member and is stopped.
+    """
+    phases = [state.phase for name, state in states.items() if name != me]
+    return WAIT in phases and not any(phase in (RUN, BOOT) for phase in phases)
+
+
+def _all_peers_crashed(store: GaleraStore, states: dict[str, NodeState]) -> bool:
+    """Detect a deadlock: restarted peers cannot join a non-primary server, and it cannot become primary alone."""
+    others = [name for name in store.peers() if name != store.node()]
+    return bool(others) and all(
+        name in states and states[name].phase == UNREACHABLE and store.group_port_refuses(name) for name in others
+    )
+
+
+def deep_check(client: GaleraClient, store: GaleraStore, log: Log, deadline: Deadline) -> None:
+    """Raise OcfError(DEGRADED) for problems that a restart would not fix.
+
+    These are a failing status query, ``read_only``, ``wsrep_desync``, and flow control caused by this node.
+    """
+    try:
+        variables = client.variables(DEEP_QUERY, deadline)
     except HealthCheckError as error:
-        raise OcfError(DEGRADED, f"the server does not tell its state: {error.detail}") from None
-    said = {row[0]: row[1] for row in rows}
-    problems = chosen(said)
-    if not problems and said.get("wsrep_local_state_comment") == DONOR:
-        agent.log.info("monitor: the server gives a joining member its data, and may lag behind meanwhile")
-    problems += _held_up(agent, said)
+        raise OcfError(DEGRADED, f"Cannot query the wsrep status: {error.detail}") from None
+    problems = [text for name, text in DEGRADING_SETTINGS.items() if variables.get(name, "") not in ("", "0", "OFF")]
+    if not problems and variables.get("wsrep_local_state_comment") == "Donor/Desynced":
+        log.info("monitor: this node is a state transfer donor and may lag behind the cluster")
+    problems += _flow_control_problems(store, variables)
     if problems:
         raise OcfError(DEGRADED, "; ".join(problems))
 
 
-def chosen(said: Mapping[str, str]) -> list[str]:
-    """What somebody has set."""
-    off = ("", "0", "OFF")
-    found = []
-    if said.get("read_only", "") not in off:
-        found.append("the server takes no writes (read_only)")
-    if said.get("wsrep_desync", "") not in off:
-        found.append("the server may lag behind the others (wsrep_desync)")
-    return found
-
-
-def _held_up(agent: Galera, said: Mapping[str, str]) -> list[str]:
-    """Whether all writers have waited for this server since the last look. Another one tells so itself."""
-    files, path, now = agent.host.files, f"{RUN_DIR}/{agent.context.instance}.flow", agent.host.clock.time()
+def _flow_control_problems(store: GaleraStore, variables: dict[str, str]) -> list[str]:
+    """Report pauses only if this node sent flow control messages. A slow peer reports its own."""
     try:
-        paused, sent = int(said["wsrep_flow_control_paused_ns"]), int(said["wsrep_flow_control_sent"])
-        before = files.read(path).split() if files.exists(path) else []
-        files.write(path, f"{now:.3f} {paused} {sent}".encode())
-        since, paused_then, sent_then = float(before[0]), int(before[1]), int(before[2])
-    except (OSError, LookupError, ValueError):
-        # The first look, or nothing that we have written down.
+        counters = int(variables["wsrep_flow_control_paused_ns"]), int(variables["wsrep_flow_control_sent"])
+    except (KeyError, ValueError):
         return []
-    waited = (paused - paused_then) / 1e9
-    if sent <= sent_then or now - since < 1 or waited < MUCH * (now - since):
+    increase = store.update_flow_control(*counters)
+    if increase is None:
         return []
-    return [f"all writers have waited for this server for {waited:.0f} of {now - since:.0f} s (flow control)"]
+    elapsed, paused_ns, sent = increase
+    paused = paused_ns / 1e9
+    if sent <= 0 or elapsed < 1 or paused < FLOW_CONTROL_THRESHOLD * elapsed:
+        return []
+    return [f"Flow control from this node paused replication for {paused:.0f} of the last {elapsed:.0f} s"]

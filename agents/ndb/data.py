@@ -1,24 +1,31 @@
-"""The data node of a MySQL Cluster: holds the rows, in memory and on disk."""
+"""The ``ndb-data`` agent: its declaration and OCF actions. Data nodes store the rows, in memory and on disk."""
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS, Clustered, absent_node_timeout_parameter
+from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS
+from quorate.agents.common.parameters import (
+    MYSQL_USER,
+    check_timeout_parameter,
+    port_parameter,
+)
 from quorate.agents.ndb import config
-from quorate.agents.ndb.base import CERTIFICATES, MANAGEMENT_PORT, PREFIX, USER, NdbNode, Unmanaged
-from quorate.agents.ndb.mgm_client import AWAY, STARTED, State
+from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
+from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementUnavailable
+from quorate.agents.ndb.state import DataNodeStore
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
+from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.agents.common.absent_peers import AbsentPeers
-    from quorate.agents.common.recovery import RecoveryState
+# Seconds between status requests. A management node that had just started saw no data nodes for 0.35 s.
+STATUS_RETRY_INTERVAL = 0.5
+# Fraction of the stop timeout for a graceful stop. The rest is for signals.
+GRACEFUL_STOP_SHARE = 0.5
 
-# Just after its own start a management node has not heard of anybody: 0.35 s were seen.
-SECOND_LOOK = 0.5
+
+class StillStarting(HealthCheckError):
+    """The data node is connected to a management node, but has not completed its start phases."""
 
 
 class NdbData(NdbNode):
@@ -26,66 +33,51 @@ class NdbData(NdbNode):
     starts_after = ("ndb-mgmd",)
     shortdesc = "Manages the data node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
-        "Runs ndbmtd on every node, as a plain clone. A node whose peers serve joins them, however long it takes to "
-        "be brought up to date within the start's timeout. After a total outage the nodes say what their directories "
-        "hold, and start together; without a node that stays away they start as soon as their system files prove that "
-        "it holds nothing newer, and otherwise when an operator "
-        "confirms it with quorate-recover; always with quorum. A directory without data joins, or forms a new "
-        "cluster when all are without. Nothing is ever deleted, and --initial is never given. The monitor asks the "
-        "management nodes, and takes their being away for no failure."
+        "Runs ndbmtd as an anonymous clone. A node joins running peers, and must catch up within the start timeout. "
+        "After a total outage, the nodes publish their last global checkpoint and start together, provided that "
+        "Pacemaker has quorum. They start without an absent node only if their system files prove that it has no "
+        "newer data, or an operator confirms it with quorate-recover. A new cluster is created only if all nodes are "
+        "empty. The agent never deletes data and never passes --initial. The monitor queries the management nodes, "
+        "and reports degraded, not failed, if none responds."
     )
     parameters = (
         PEERS,
         Parameter(
             "binary",
-            default=f"{PREFIX}/ndbmtd",
+            default=f"{BIN_DIR}/ndbmtd",
             shortdesc="Data node program",
-            longdesc="The data node program; /usr/sbin/ndbmtd with MySQL's own packages. When it is changed, the data "
-            "nodes start again one after the other.",
+            longdesc="The data node program; /usr/sbin/ndbmtd with MySQL's own packages. A change causes a rolling "
+            "restart.",
             reloadable=True,
         ),
-        USER,
+        MYSQL_USER,
         MANAGEMENT_PORT,
-        Parameter(
-            "port",
-            "integer",
-            str(config.DATA_PORT),
-            shortdesc="Port of the data nodes",
-            unique_group="address",
-            minimum=1,
-            maximum=65535,
-            longdesc="The TCP port that the data nodes listen on, as parameter data_port of the agent ndb-mgmd says.",
-        ),
+        port_parameter("port", config.DATA_PORT, "Data node port", "Must match parameter data_port of ndb-mgmd."),
         Parameter(
             "datadir",
-            default=config.DATA_FOLDER,
+            default=config.DATA_DIR,
             shortdesc="Data directory",
             unique_group="datadir",
-            longdesc="The data node's folder, as parameter data_datadir of the agent ndb-mgmd says.",
+            longdesc="The data node's DataDir. Must match parameter data_datadir of ndb-mgmd.",
         ),
         Parameter(
             "replicas",
             "integer",
             "0",
-            shortdesc="Copies of each row",
+            shortdesc="Number of replicas",
             minimum=0,
-            maximum=config.MOST_REPLICAS,
-            longdesc="How many data nodes hold each row, as for the agent ndb-mgmd.",
+            maximum=config.MAX_REPLICAS,
+            longdesc="How many data nodes store each row. Must match parameter replicas of ndb-mgmd.",
         ),
-        absent_node_timeout_parameter(
-            "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
-            "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
-            "start without it after this time, which can lose acknowledged writes.",
-            default="0",
-        ),
+        DATABASE_ABSENT_NODE_TIMEOUT,
         CERTIFICATES,
         Parameter(
             "certificate_days",
             "integer",
             "14",
-            shortdesc="Days before a certificate's end",
-            longdesc="So many days before one of this machine's certificates for the cluster expires the monitor at "
-            "check level 10 begins to say so. With an expired one a node that has failed cannot come back.",
+            shortdesc="Certificate expiry warning in days",
+            longdesc="The depth-10 monitor reports degraded if an NDB certificate on this host expires within this "
+            "many days. A node with an expired certificate cannot restart.",
             minimum=1,
             maximum=3650,
             reloadable=True,
@@ -93,21 +85,12 @@ class NdbData(NdbNode):
         Parameter(
             "options",
             default="",
-            shortdesc="More options",
-            longdesc="Options that are added to the program's command line, separated by blanks. No secrets: a command "
-            "line is public. When they are changed, the data nodes start again one after the other.",
+            shortdesc="Additional options",
+            longdesc="Command-line options for the data node, separated by spaces. Do not put secrets here: every "
+            "local user can read a command line. A change causes a rolling restart.",
             reloadable=True,
         ),
-        Parameter(
-            "check_timeout",
-            "time",
-            "5s",
-            shortdesc="Monitor's patience",
-            minimum=1,
-            maximum=300,
-            longdesc="How long the monitor waits until a management node sees the data node, before it is failed.",
-            reloadable=True,
-        ),
+        check_timeout_parameter(longdesc="The monitor fails if no management node sees the data node for this long."),
     )
     actions = (
         Action("start", 600),
@@ -118,47 +101,47 @@ class NdbData(NdbNode):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
-    # A start that waits for its peers in vain ends as a failure, to make room for theirs: a few of these are part of a
-    # recovery, and no reason to keep a node away.
+    # A start fails deliberately when Pacemaker must first recover a peer. Such failures must not ban the node.
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
-    first = config.DATA
-    kind = "ndb-data-node"
+    first_node_id = config.FIRST_DATA_ID
+    certificate_name = "ndb-data-node"
     programs = ("ndbd", "ndbmtd")
     probes_tcp_port = False
 
-    # --- validation
+    def store(self) -> DataNodeStore:
+        return DataNodeStore(self.context, self.params, self.node, self.peers)
 
     def validate(self) -> None:
         super().validate()
         self.groups()
 
     def groups(self) -> tuple[tuple[str, ...], ...]:
-        """The nodes that hold the same rows, group by group. Raises OcfError(ERR_CONFIGURED)."""
+        """Return the node names in each node group. Raises OcfError(ERR_CONFIGURED)."""
         try:
             return config.groups(self.peers(), self.params.number("replicas"))
         except ValueError as error:
             raise OcfError(ERR_CONFIGURED, str(error)) from None
 
-    # --- the data node
+    # --- start
 
     def command(self) -> Command:
         return self.node_command(())
 
     def node_command(self, without: tuple[str, ...]) -> Command:
-        """How the data node is started; it does not wait for the nodes in *without*."""
-        p = self.params
+        """Return the data node's command line, with ``--nowait-nodes`` for the nodes named in *without*."""
+        params = self.params
         peers = list(self.peers())
-        ids = ",".join(str(config.node_id(self.first, peers, node)) for node in without)
+        ids = ",".join(str(config.node_id(self.first_node_id, peers, node)) for node in without)
         argv = [
-            p.text("binary"),
+            params.text("binary"),
             "--foreground",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",
             f"--nowait-nodes={ids}" if ids else "",
             *self.tls_options(),
-            *p.text("options").split(),
+            *params.text("options").split(),
         ]
-        return Command([word for word in argv if word], user=p.text("user"), cwd=p.text("datadir"))
+        return Command([arg for arg in argv if arg], user=params.text("user"), cwd=params.text("datadir"))
 
     def prepare(self) -> None:
         self.host.files.make_dir(self.params.text("datadir"), 0o750, self.params.text("user"))
@@ -169,91 +152,69 @@ class NdbData(NdbNode):
     def launch(self) -> None:
         from quorate.agents.ndb.start import Start
 
+        store = self.store()
         try:
-            Start(self).run()
+            Start(self.context, self.params, self.deadline, store, self.management_client(), data_node=self).run()
         except Exception:
-            # Its peers shall not wait for a node that Pacemaker starts again only when their own starts have ended.
-            self.clear_node_state()
+            # Peers must not wait for this node: Pacemaker retries it only after their starts have returned.
+            store.clear()
             raise
 
-    def absent(self) -> AbsentPeers:
-        from quorate.agents.common.absent_peers import AbsentPeers
-
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
-
-    def recovery(self) -> RecoveryState:
-        from quorate.agents.common.recovery import RecoveryState
-
-        return RecoveryState(self.host, self.context.instance, self.node(), self.peers(), self.params.text("datadir"))
-
-    def found_stopped(self) -> None:
-        self.recovery().publish()
-
-    # --- what is published
-
     def on_running(self) -> None:
-        from quorate.agents.ndb.start import found_running
+        self.store().publish_running()
 
-        found_running(self)
-
-    # --- the stop
+    # --- stop
 
     def before_stop(self) -> None:
-        # The word goes first: data nodes that stop at the same time must know it of each other.
-        Clustered.before_stop(self)
-        from quorate.agents.ndb.stop import leave
+        # Clear the state first, so that data nodes that stop together do not count on each other.
+        self.store().clear()
+        from quorate.agents.ndb.stop import stop_gracefully
 
-        leave(self)
+        deadline = self.deadline.share(GRACEFUL_STOP_SHARE)
+        try:
+            if record := self.pid_record():
+                stop_gracefully(self.context, self.management_client(), self.own_id(), record, deadline)
+        except Exception as error:
+            # A stop must also work with invalid parameters or without management nodes.
+            self.log.info(f"stop: graceful stop failed; using signals instead: {error}")
 
-    # --- the monitor
+    # --- monitor
 
-    def state(self, deadline: Deadline) -> State:
-        """What the management nodes say of this node: the best that any of them does. Raises Unmanaged."""
-        own = self.own_id()
-        state = State("UNKNOWN")
-        for states in self.opinions("NDB", deadline):
-            state = states.get(own, state)
-            # One that is cut off, or has only just started, says of everybody that it has no contact.
-            if state.status not in AWAY:
-                break
-        return state
+    def found_stopped(self) -> None:
+        self.store().recovery().publish()
 
     def check_health(self, deadline: Deadline) -> None:
+        own_id, client = self.own_id(), self.management_client()
         while True:
-            state = self.state(deadline)
-            if state.status == STARTED:
+            node = client.data_node_status(own_id, deadline)
+            if node.status == STARTED:
                 return
-            if state.status not in AWAY:
-                raise Starting(f"the data node is not up yet ({state})", state)
-            unseen = Unseen(f"no management node sees the data node ({state})", state)
+            if node.status not in NOT_CONNECTED:
+                raise StillStarting(f"Data node has not finished starting ({node})")
+            not_connected = HealthCheckError(f"Data node is not connected to any management node ({node})")
             if self.context.action == "start":
-                raise unseen
-            left = deadline.remaining()
-            # To the end: a management node that knows nobody yet is silent about this one, in a short look as well.
-            self.host.clock.sleep(max(0.0, min(left, SECOND_LOOK)))
-            if left <= SECOND_LOOK:
-                raise unseen
+                raise not_connected
+            remaining = deadline.remaining()
+            # Use up even a short deadline, so that the sentinel treats this as a timeout and not as a definite failure.
+            self.host.clock.sleep(max(0.0, min(remaining, STATUS_RETRY_INTERVAL)))
+            if remaining <= STATUS_RETRY_INTERVAL:
+                raise not_connected
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # The cluster serves without management nodes, and a start takes its time: a restart would only begin it anew.
-        if self.context.action != "start" and isinstance(error, (Starting, Unmanaged)):
+        # A restart would not help: the cluster works without management nodes, and a slow start would only begin again.
+        if self.context.action != "start" and isinstance(error, (StillStarting, ManagementUnavailable)):
             return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)
 
     def deep_check(self) -> None:
-        from quorate.agents.ndb import certificates, rolling_restart
+        from quorate.agents.ndb.monitor import check_certificates, check_restart_due
 
-        rolling_restart.inspect(self)
-        certificates.inspect(self)
-
-
-class Unseen(HealthCheckError):
-    """No management node has contact with the data node; *state* is what they say."""
-
-    def __init__(self, seen: str, state: State) -> None:
-        super().__init__(seen)
-        self.state = state
-
-
-class Starting(Unseen):
-    """The data node is in its start phases."""
+        try:
+            client = self.management_client()
+            restart_due = check_restart_due(client, self.store(), self.params, self.log, self.check_deadline())
+        except (HealthCheckError, OcfError) as error:
+            self.log.info(f"monitor: cannot check for configuration changes: {error}")
+            restart_due = False
+        if restart_due and self.may_change("restart the data node for its new configuration"):
+            raise OcfError(ERR_GENERIC, "Rolling restart: this data node must restart to apply a configuration change")
+        check_certificates(self.context, self.params, self.deadline)

@@ -1,10 +1,16 @@
-"""The management node of a MySQL Cluster: holds the configuration, and decides between halves."""
+"""The ``ndb-mgmd`` agent. A management node distributes the configuration and arbitrates network partitions."""
 
 from __future__ import annotations
 
 from quorate.agents.common.clustered import PEERS
-from quorate.agents.ndb import config, mgm_client
-from quorate.agents.ndb.base import CERTIFICATES, PREFIX, USER, NdbNode
+from quorate.agents.common.parameters import (
+    MYSQL_USER,
+    check_timeout_parameter,
+    log_parameter,
+    port_parameter,
+)
+from quorate.agents.ndb import client, config
+from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, NdbNode
 from quorate.agents.ndb.config import Settings
 from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
@@ -16,63 +22,52 @@ DEFAULTS = Settings()
 
 
 def _size(name: str, default: str, shortdesc: str, longdesc: str) -> Parameter:
-    return Parameter(name, default=default, shortdesc=shortdesc, longdesc=f"{longdesc} As NDB reads sizes: 512M, 4G.")
+    return Parameter(name, default=default, shortdesc=shortdesc, longdesc=f"{longdesc} For example 512M or 4G.")
 
 
 class NdbMgmd(NdbNode):
     name = "ndb-mgmd"
     shortdesc = "Manages the management node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
-        "Runs ndb_mgmd on every node, as a plain clone, and writes the cluster's configuration (config.ini) from its "
-        "own parameters: one management, one data and one SQL node on each of the peers, whose node ids follow from "
-        "their order. The same parameters give the same file everywhere, so nothing has to be agreed on. "
-        "Any one management node is enough, and the cluster serves without all of them; they are needed to start its "
-        "nodes, and are asked first which half of a cluster may go on. When a parameter of the cluster changes, the "
-        "management nodes restart with the new configuration, and then the data nodes, one after the other "
-        "(agent ndb-data). The monitor asks in the management protocol."
+        "Runs ndb_mgmd as an anonymous clone, and generates config.ini from the resource's parameters. Each peer gets "
+        "one management node, one data node and one SQL node, with node ids in the order of the peers. One management "
+        "node is needed to start other nodes and is the preferred arbitrator, but a running cluster keeps working "
+        "without any. A parameter change restarts the management nodes, after which ndb-data performs a rolling "
+        "restart of the data nodes. The monitor sends a status request over the management protocol."
     )
     parameters = (
         PEERS,
         Parameter(
             "binary",
-            default=f"{PREFIX}/ndb_mgmd",
+            default=f"{BIN_DIR}/ndb_mgmd",
             shortdesc="Management server",
             longdesc="The management server; /usr/sbin/ndb_mgmd with MySQL's own packages.",
         ),
-        USER,
-        Parameter(
-            "port",
-            "integer",
-            str(DEFAULTS.port),
-            shortdesc="Management port",
-            unique_group="address",
-            minimum=1,
-            maximum=65535,
-            longdesc="The TCP port that the management nodes listen on, the same on all nodes.",
-        ),
+        MYSQL_USER,
+        port_parameter("port", DEFAULTS.port, "Management port", "The TCP port of ndb_mgmd, the same on all nodes."),
         Parameter(
             "datadir",
-            default=DEFAULTS.management_folder,
-            shortdesc="Folder",
+            default=DEFAULTS.management_dir,
+            shortdesc="Data directory",
             unique_group="datadir",
-            longdesc="Where the management node keeps its configuration and its own files.",
+            longdesc="The management node's DataDir, where config.ini is written.",
         ),
         Parameter(
             "replicas",
             "integer",
             str(DEFAULTS.replicas),
-            shortdesc="Copies of each row",
+            shortdesc="Number of replicas",
             minimum=0,
-            maximum=config.MOST_REPLICAS,
-            longdesc="How many data nodes hold each row (NoOfReplicas); 0 is all of them, up to four. It cannot be "
-            "changed once there are data.",
+            maximum=config.MAX_REPLICAS,
+            longdesc="How many data nodes store each row (NoOfReplicas). 0 selects the highest possible number, up "
+            "to four. It cannot be changed once the cluster has data.",
         ),
-        _size("data_memory", DEFAULTS.data_memory, "Memory for data", "What each data node has for rows and indexes."),
+        _size("data_memory", DEFAULTS.data_memory, "Data memory", "DataMemory per data node, for rows and indexes."),
         _size(
             "transaction_memory",
             DEFAULTS.transaction_memory,
-            "Memory for transactions",
-            "What each data node has for running transactions and for changes of tables.",
+            "Transaction memory",
+            "TransactionMemory per data node, for open transactions and schema changes.",
         ),
         Parameter(
             "redo_files",
@@ -81,8 +76,8 @@ class NdbMgmd(NdbNode):
             shortdesc="Redo log files",
             minimum=3,
             maximum=1000,
-            longdesc="Size of each data node's redo log, in steps of 64 MB on disk (NoOfFragmentLogFiles). It cannot "
-            "be changed once there are data, but by starting each data node with --initial, in turn and by hand.",
+            longdesc="Size of each data node's redo log, in units of 64 MB (NoOfFragmentLogFiles). Changing it later "
+            "requires a manual rolling restart of the data nodes with --initial.",
         ),
         Parameter(
             "gcp_interval",
@@ -91,10 +86,10 @@ class NdbMgmd(NdbNode):
             shortdesc="Time between global checkpoints",
             minimum=0,
             maximum=32,
-            longdesc="A commit is in the memory of all data nodes when it is acknowledged, and on their disks with the "
-            "next global checkpoint: when all of them lose power at once, the commits of this time are lost. Durable "
-            "commits (quorate ndb durable) are not, and wait for three of these: say 50ms for them. It costs a write "
-            "to disk as often.",
+            longdesc="TimeBetweenGlobalCheckpoints. An acknowledged commit reaches the disks only with the next "
+            "global checkpoint, so a power loss on all nodes loses the commits of this interval. Durable commits "
+            "(quorate ndb durable) prevent that by waiting for three checkpoints: use about 50ms with them. Each "
+            "checkpoint costs a disk write.",
         ),
         Parameter(
             "heartbeat_interval",
@@ -103,37 +98,30 @@ class NdbMgmd(NdbNode):
             shortdesc="Time between heartbeats",
             minimum=0,
             maximum=60,
-            longdesc="A node that is silent for four of these is given up; one whose connection breaks, at once.",
+            longdesc="HeartbeatIntervalDbDb and HeartbeatIntervalDbApi. A node is declared dead after four intervals "
+            "without a heartbeat, or at once if its connection closes.",
         ),
         Parameter(
             "arbitration_timeout",
             "time",
             f"{DEFAULTS.arbitration_timeout}ms",
-            shortdesc="Patience with the arbitrator",
+            shortdesc="Arbitration timeout",
             minimum=0,
             maximum=60,
-            longdesc="How long data nodes that may be half of a cluster wait to be told that they may go on.",
+            longdesc="How long data nodes wait for the arbitrator after a network partition (ArbitrationTimeout).",
         ),
-        Parameter(
-            "data_port",
-            "integer",
-            str(DEFAULTS.data_port),
-            shortdesc="Port of the data nodes",
-            minimum=1,
-            maximum=65535,
-            longdesc="The TCP port that the data nodes listen on, the same on all nodes.",
-        ),
+        port_parameter("data_port", DEFAULTS.data_port, "Data node port", "The TCP port (ServerPort) of data nodes."),
         Parameter(
             "data_datadir",
-            default=DEFAULTS.data_folder,
-            shortdesc="Folder of the data nodes",
-            longdesc="The data nodes' folder, the same as parameter datadir of the agent ndb-data.",
+            default=DEFAULTS.data_dir,
+            shortdesc="Data node directory",
+            longdesc="The data nodes' DataDir. Must match parameter datadir of the ndb-data resource.",
         ),
         Parameter(
             "options",
             default="",
-            shortdesc="More settings of the data nodes",
-            longdesc="Lines for all data nodes, as 'Name=Value' separated by blanks: 'NumCPUs=4 ODirect=1'.",
+            shortdesc="Additional data node settings",
+            longdesc="Settings for [ndbd default], separated by spaces, for example 'NumCPUs=4 ODirect=1'.",
         ),
         Parameter(
             "api_hosts",
@@ -148,29 +136,15 @@ class NdbMgmd(NdbNode):
             "tls",
             "select",
             DEFAULTS.tls,
-            choices=config.TLS,
+            choices=config.TLS_MODES,
             shortdesc="Encryption within the cluster",
             longdesc="allow: connections to management nodes are encrypted where both ends have a certificate. "
-            "prefer: management and data nodes start only with one. require: every connection is encrypted. From allow "
-            "to require go by way of prefer, and restart the SQL nodes in between: each step restarts the data nodes "
-            "one after the other, and one that requires TLS is alone among others that have read no certificate yet.",
+            "prefer: management and data nodes need a certificate to start. require: every connection is encrypted. "
+            "To move from allow to require, set prefer first and restart the SQL nodes. Each change causes a rolling "
+            "restart, and a data node that requires TLS cannot connect to nodes that have not loaded a certificate.",
         ),
-        Parameter(
-            "log",
-            default=DEFAULTS.log,
-            shortdesc="Cluster log",
-            longdesc="The file that the management node writes the cluster's log to, quoted when a start fails.",
-        ),
-        Parameter(
-            "check_timeout",
-            "time",
-            "5s",
-            shortdesc="Monitor's patience",
-            minimum=1,
-            maximum=300,
-            longdesc="How long the monitor waits for the answer before it calls the management node hung.",
-            reloadable=True,
-        ),
+        log_parameter(DEFAULTS.log, "The NDB cluster log", reloadable=False),
+        check_timeout_parameter(),
     )
     actions = (
         Action("start", 60),
@@ -180,8 +154,8 @@ class NdbMgmd(NdbNode):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
-    first = config.MANAGEMENT
-    kind = "ndb-mgm-server"
+    first_node_id = config.FIRST_MANAGEMENT_ID
+    certificate_name = "ndb-mgm-server"
     programs = ("ndb_mgmd",)
     management_parameter = "port"
 
@@ -190,27 +164,27 @@ class NdbMgmd(NdbNode):
         self.configuration()
 
     def configuration(self) -> str:
-        """The text of config.ini. Raises OcfError(ERR_CONFIGURED)."""
-        p = self.params
+        """Return the content of config.ini. Raises OcfError(ERR_CONFIGURED)."""
+        params = self.params
         settings = Settings(
-            replicas=p.number("replicas"),
-            data_memory=p.text("data_memory"),
-            transaction_memory=p.text("transaction_memory"),
-            redo_files=p.number("redo_files"),
-            gcp_interval=round(p.seconds("gcp_interval") * 1000),
-            heartbeat_interval=round(p.seconds("heartbeat_interval") * 1000),
-            arbitration_timeout=round(p.seconds("arbitration_timeout") * 1000),
-            port=p.number("port"),
-            data_port=p.number("data_port"),
-            management_folder=p.text("datadir"),
-            data_folder=p.text("data_datadir"),
-            log=p.text("log"),
-            options=p.text("options").split(),
-            tls=p.text("tls"),
-            api_hosts=p.text("api_hosts").split(),
+            replicas=params.number("replicas"),
+            data_memory=params.text("data_memory"),
+            transaction_memory=params.text("transaction_memory"),
+            redo_files=params.number("redo_files"),
+            gcp_interval=round(params.seconds("gcp_interval") * 1000),
+            heartbeat_interval=round(params.seconds("heartbeat_interval") * 1000),
+            arbitration_timeout=round(params.seconds("arbitration_timeout") * 1000),
+            port=params.number("port"),
+            data_port=params.number("data_port"),
+            management_dir=params.text("datadir"),
+            data_dir=params.text("data_datadir"),
+            log=params.text("log"),
+            options=params.text("options").split(),
+            tls=params.text("tls"),
+            api_hosts=params.text("api_hosts").split(),
         )
         try:
-            return config.config(self.peers(), settings)
+            return config.render(self.peers(), settings)
         except ValueError as error:
             raise OcfError(ERR_CONFIGURED, str(error)) from None
 
@@ -218,33 +192,33 @@ class NdbMgmd(NdbNode):
         return f"{self.params.text('datadir')}/config.ini"
 
     def command(self) -> Command:
-        p = self.params
+        params = self.params
         argv = [
-            p.text("binary"),
+            params.text("binary"),
             "--nodaemon",
             f"--config-file={self.config_path()}",
-            # Every start reads the file: nothing older can win over it, and no other management node must be there.
+            # Without the cache, an old configuration cannot override the file, and no other ndb_mgmd has to be up.
             "--config-cache=0",
             f"--ndb-nodeid={self.own_id()}",
             f"--bind-address={self.address()}",
             *self.tls_options(),
         ]
-        return Command(argv, user=p.text("user"), cwd=p.text("datadir"), log=p.text("log"))
+        return Command(argv, user=params.text("user"), cwd=params.text("datadir"), log=params.text("log"))
 
     def prepare(self) -> None:
-        p = self.params
-        for folder in (p.text("datadir"), p.text("log").rpartition("/")[0]):
-            self.host.files.make_dir(folder, 0o750, p.text("user"))
-        self.host.files.write(self.config_path(), self.configuration().encode(), 0o640, user=p.text("user"))
+        params = self.params
+        for directory in (params.text("datadir"), params.text("log").rpartition("/")[0]):
+            self.host.files.make_dir(directory, 0o750, params.text("user"))
+        self.host.files.write(self.config_path(), self.configuration().encode(), 0o640, user=params.text("user"))
 
     def listens_on(self) -> tuple[str, int]:
         return (self.address(), self.params.number("port"))
 
     def check_health(self, deadline: Deadline) -> None:
-        mgm_client.status(self.host, self.listens_on(), "MGM", deadline, self.certificate())
+        client.status(self.host, self.listens_on(), "MGM", deadline, self.certificate())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # A restart would give neither side a better certificate.
+        # A restart does not fix a certificate.
         if isinstance(error, TlsVerificationError) and self.context.action != "start":
             return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)

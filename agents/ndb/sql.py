@@ -1,22 +1,31 @@
-"""The SQL node of a MySQL Cluster: what the services connect to."""
+"""The ``ndb-sql`` agent. An SQL node is the MySQL server that clients connect to."""
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS
+from quorate.agents.common.clustered import PEERS, disconnection_timeout_parameter
+from quorate.agents.common.parameters import (
+    MYSQL_OPTIONS,
+    MYSQL_SOCKET,
+    MYSQL_USER,
+    check_timeout_parameter,
+    log_parameter,
+    port_parameter,
+)
 from quorate.agents.ndb import config
-from quorate.agents.ndb.base import CERTIFICATES, MANAGEMENT_PORT, PREFIX, USER, NdbNode
-from quorate.agents.ndb.mgm_client import STARTED
-from quorate.lib.ocf.daemon import RUN_DIR, Command
+from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
+from quorate.agents.ndb.client import STARTED
+from quorate.agents.ndb.state import SqlNodeStore
+from quorate.lib.ocf.daemon import Command
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
-STATUS = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
-# The server knows its users, and not the monitor's, or asks it for a password: a restart would change neither.
-REFUSED = (1045, 1698)
-# Seconds in which a starting server lets nobody in because it has not found the data nodes, or not its tables there.
+STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
+# MySQL error codes for a rejected login, which a restart would not fix.
+ACCESS_DENIED = (1045, 1698)
+# Seconds that a starting server waits for the data nodes, and for schema synchronisation, before accepting clients.
 WAIT_CONNECTED, WAIT_SETUP = 10, 20
 
 
@@ -25,94 +34,54 @@ class NdbSql(NdbNode):
     starts_after = ("ndb-data",)
     shortdesc = "Manages the SQL node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
-        "Runs mysqld with the storage engine ndbcluster on every node, as a plain clone: each serves the same tables, "
-        "for reading and writing. The monitor asks the server over its local socket how many data nodes it reaches, "
-        "as a database user that needs no password there. A server that reaches none while the cluster is down is "
-        "degraded, since it finds the data nodes again by itself; one that stays without them while they serve is "
-        "failed."
+        "Runs mysqld with the ndbcluster storage engine as an anonymous clone. Every instance can read and write the "
+        "same tables. The monitor queries the number of ready data nodes over the local socket, without a password. "
+        "A server that reaches none is degraded while the data nodes are down, because it reconnects automatically. "
+        "It fails if it stays disconnected while they are running."
     )
     parameters = (
         PEERS,
         Parameter(
             "binary",
-            default=f"{PREFIX}/mysqld",
+            default=f"{BIN_DIR}/mysqld",
             shortdesc="Server program",
             longdesc="A MySQL server with the storage engine ndbcluster; /usr/sbin/mysqld with MySQL's own packages.",
         ),
-        USER,
+        MYSQL_USER,
         Parameter(
             "datadir",
             default="/var/lib/mysql-cluster/sql",
             shortdesc="Data directory",
             unique_group="datadir",
-            longdesc="The server's own directory. It must have been initialised (mysqld --initialize-insecure).",
+            longdesc="The SQL node's data directory. It must have been initialised (mysqld --initialize-insecure).",
         ),
-        Parameter(
-            "socket",
-            default="/run/mysqld/mysqld.sock",
-            shortdesc="UNIX socket",
-            longdesc="The server's UNIX socket, which the monitor uses.",
-        ),
-        Parameter(
-            "port",
-            "integer",
-            "3306",
-            shortdesc="Client port",
-            longdesc="The TCP port for clients.",
-            unique_group="address",
-            minimum=1,
-            maximum=65535,
-        ),
+        MYSQL_SOCKET,
+        port_parameter("port", 3306, "Client port", "The TCP port for clients."),
         Parameter(
             "bind",
             default="",
-            shortdesc="Address for clients",
-            longdesc="The addresses that clients connect to, separated by commas; left out, this node's of the peers. "
-            "'*' is every one.",
+            shortdesc="Listen address",
+            longdesc="Addresses to listen on, separated by commas, or '*' for all. The default is this node's address "
+            "in peers.",
         ),
         MANAGEMENT_PORT,
         Parameter(
             "monitor_user",
             default="root",
-            shortdesc="Database user of the monitor",
-            longdesc="A database user that may log in over the socket without a password; best one that is identified "
-            "by auth_socket (for any other name than root: AS 'root'), so that it is nobody but root.",
+            shortdesc="Database user for monitoring",
+            longdesc="A database account that can log in over the socket without a password. Restrict it to the "
+            "system user root: IDENTIFIED WITH auth_socket AS 'root'.",
         ),
         CERTIFICATES,
-        Parameter(
-            "options",
-            default="",
-            shortdesc="More server options",
-            longdesc="Options that are added to the server's command line, separated by blanks. No secrets: a command "
-            "line is public.",
-        ),
-        Parameter(
+        MYSQL_OPTIONS,
+        disconnection_timeout_parameter(
             "disconnected_timeout",
-            "time",
-            "30s",
-            shortdesc="Patience with a server without data nodes",
-            minimum=0,
-            maximum=3600,
-            longdesc="A server that reaches no data node while some serve is degraded for this long, since it connects "
-            "again by itself, and failed after it.",
-            reloadable=True,
+            "Time allowed without data nodes",
+            "A server that reaches none of the running data nodes is reported as degraded for this long, so that it "
+            "can reconnect, and then as failed.",
         ),
-        Parameter(
-            "check_timeout",
-            "time",
-            "5s",
-            shortdesc="Monitor's patience",
-            minimum=1,
-            maximum=300,
-            longdesc="How long the monitor waits for the answer before it calls the server hung.",
-            reloadable=True,
-        ),
-        Parameter(
-            "log",
-            default="/var/log/mysql/ndb-sql.log",
-            shortdesc="Log file",
-            longdesc="The server's error log, quoted when a start fails.",
-        ),
+        check_timeout_parameter(),
+        log_parameter("/var/log/mysql/ndb-sql.log", "The server's error log", reloadable=False),
     )
     actions = (
         Action("start", 300),
@@ -122,8 +91,8 @@ class NdbSql(NdbNode):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
-    first = config.SQL
-    kind = "ndb-api"
+    first_node_id = config.FIRST_SQL_ID
+    certificate_name = "ndb-api"
     programs = ("mysqld",)
     lock_files = ("ibdata1",)
     supervisors = ("mysqld_safe",)
@@ -134,36 +103,34 @@ class NdbSql(NdbNode):
         datadir = self.params.text("datadir")
         if not self.host.files.exists(f"{datadir}/mysql.ibd"):
             raise OcfError(
-                ERR_ARGS,
-                f"{datadir} holds no initialised database on this host (parameter datadir): "
-                "mysqld --initialize-insecure makes one",
+                ERR_ARGS, f"No database in {datadir}: run mysqld --initialize-insecure or fix parameter datadir"
             )
 
     def command(self) -> Command:
-        p = self.params
+        params = self.params
         argv = [
-            p.text("binary"),
-            # Nothing of this machine's own MySQL or MariaDB: two servers would share a folder or a port.
+            params.text("binary"),
+            # Ignore the option files of any other MySQL or MariaDB on this host, whose paths and ports would clash.
             "--no-defaults",
-            f"--user={p.text('user')}",
-            f"--datadir={p.text('datadir')}",
-            f"--socket={p.text('socket')}",
-            f"--pid-file={p.text('datadir')}/mysqld.pid",
-            f"--port={p.number('port')}",
-            f"--bind-address={p.text('bind') or self.address()}",
-            f"--log-error={p.text('log')}",
+            f"--user={params.text('user')}",
+            f"--datadir={params.text('datadir')}",
+            f"--socket={params.text('socket')}",
+            f"--pid-file={params.text('datadir')}/mysqld.pid",
+            f"--port={params.number('port')}",
+            f"--bind-address={params.text('bind') or self.address()}",
+            f"--log-error={params.text('log')}",
             "--mysqlx=OFF",
             "--ndbcluster",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",
             *self.tls_options(),
-            # The server's own patience is 4 minutes, in which Pacemaker would start no data node either.
+            # The defaults add up to 4 minutes, during which Pacemaker could not start the data nodes either.
             f"--ndb-wait-connected={WAIT_CONNECTED}",
             f"--ndb-wait-setup={WAIT_SETUP}",
             "--default-storage-engine=ndbcluster",
-            *p.text("options").split(),
+            *params.text("options").split(),
         ]
-        return Command(argv, user=p.text("user"), log=p.text("log"))
+        return Command(argv, user=params.text("user"), log=params.text("log"))
 
     def prepare(self) -> None:
         for name in ("socket", "log"):
@@ -174,21 +141,21 @@ class NdbSql(NdbNode):
         return ("127.0.0.1" if bind == "*" else bind or self.address(), self.params.number("port"))
 
     def check_health(self, deadline: Deadline) -> None:
-        p = self.params
-        rows = mysql.query(self.host, p.text("socket"), p.text("monitor_user"), STATUS, deadline)
+        params = self.params
+        rows = mysql.query(self.host, params.text("socket"), params.text("monitor_user"), STATUS_QUERY, deadline)
         if not rows:
-            raise HealthCheckError("the server runs without the storage engine ndbcluster")
+            raise HealthCheckError("The ndbcluster storage engine is not enabled in mysqld")
         if rows[0][-1] == "0":
-            raise Alone("the server reaches no data node")
-        if self.context.action == "monitor" and self.host.files.exists(self._alone_path()):
-            self.host.files.remove(self._alone_path())
+            raise NoDataNodes("SQL node is not connected to any data node")
+        if self.context.action == "monitor":
+            SqlNodeStore(self.context).reset_no_data_nodes()
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        """Only whether the server answers: what it means that it reaches no data node is the monitor's to decide."""
+        """Report only an unresponsive server. The monitor handles one that has lost its data nodes."""
         self._healthy = False
         try:
             self.check_health(deadline)
-        except Alone:
+        except NoDataNodes:
             return ""
         except HealthCheckError as error:
             return "" if self.diagnose(error).rc == DEGRADED else error.detail
@@ -196,43 +163,28 @@ class NdbSql(NdbNode):
         return ""
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        if isinstance(error, Alone):
-            return self._without_data(error)
-        if isinstance(error, mysql.SqlError) and error.code in (*mysql.TOO_MANY_CONNECTIONS, *REFUSED):
+        if isinstance(error, NoDataNodes):
+            return self._diagnose_no_data_nodes(error)
+        if isinstance(error, mysql.SqlError) and error.code in (*mysql.TOO_MANY_CONNECTIONS, *ACCESS_DENIED):
             return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)
 
-    def _without_data(self, error: HealthCheckError) -> OcfError:
-        """Whether a restart can help: it cannot while the cluster is down, and need not as long as the server tries."""
+    def _diagnose_no_data_nodes(self, error: HealthCheckError) -> OcfError:
+        """Return DEGRADED unless a restart can help: data nodes are running, and the server has not reconnected."""
         try:
-            states = self.states("NDB", self.check_deadline())
-        except HealthCheckError as away:
-            return OcfError(DEGRADED, f"{error.detail}, and {away.detail}")
-        if not any(state.status == STARTED for state in states.values()):
-            self.host.files.remove(self._alone_path())
+            statuses = self.management_client().data_node_statuses(self.check_deadline())
+        except HealthCheckError as management_error:
+            return OcfError(DEGRADED, f"{error.detail}. {management_error.detail}")
+        store = SqlNodeStore(self.context)
+        if not any(node.status == STARTED for node in statuses.values()):
+            store.reset_no_data_nodes()
             return OcfError(DEGRADED, f"{error.detail}: none has started")
-        now = self.host.clock.monotonic()
-        for_seconds = now - self._alone_since(now)
-        if for_seconds < self.params.seconds("disconnected_timeout"):
-            return OcfError(
-                ERR_GENERIC if self.context.action == "start" else DEGRADED, f"{error.detail} for {for_seconds:.0f} s"
-            )
-        return OcfError(ERR_GENERIC, f"{error.detail} for {for_seconds:.0f} s, while the cluster serves")
-
-    def _alone_path(self) -> str:
-        return f"{RUN_DIR}/{self.context.instance}.alone"
-
-    def _alone_since(self, now: float) -> float:
-        """When (on the monotonic clock) the server was first seen without data nodes that serve."""
-        try:
-            since = float(self.host.files.read(self._alone_path()))
-        except (OSError, ValueError):
-            since = now + 1
-        if since > now:
-            since = now
-            self.host.files.write(self._alone_path(), b"%.3f\n" % now)
-        return since
+        elapsed = store.track_no_data_nodes()
+        if elapsed < self.params.seconds("disconnected_timeout"):
+            rc = ERR_GENERIC if self.context.action == "start" else DEGRADED
+            return OcfError(rc, f"{error.detail} after {elapsed:.0f} s")
+        return OcfError(ERR_GENERIC, f"{error.detail} after {elapsed:.0f} s, although data nodes are running")
 
 
-class Alone(HealthCheckError):
-    """The server answers, and reaches no data node."""
+class NoDataNodes(HealthCheckError):
+    """The server responds, but is not connected to any data node."""

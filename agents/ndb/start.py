@@ -1,147 +1,172 @@
-"""How a data node is brought up: into the cluster that serves, or together with the others after a total outage."""
+"""Start a data node: join the running cluster, or restart it together with the other nodes after a total outage."""
 
 from __future__ import annotations
 
+from typing import Protocol
+
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
+from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
-from quorate.agents.ndb import config, rolling_restart, sysfile
-from quorate.agents.ndb.base import Unmanaged
-from quorate.agents.ndb.election import EMPTY, GONE, RUN, UNREADABLE, WAIT, Decision, Word, decide, forsaken, obstructed
-from quorate.agents.ndb.mgm_client import AWAY, STARTED, State
+from quorate.agents.ndb import config, sysfile
+from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementClient, ManagementUnavailable, NodeStatus
+from quorate.agents.ndb.election import decide, launch_is_obsolete, peer_needs_recovery, peers_not_starting
+from quorate.agents.ndb.monitor import current_config_digest
+from quorate.agents.ndb.state import EMPTY, RUN, UNREACHABLE, UNREADABLE, WAIT, DataNodeStore, NodeState
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.daemon import Command
+from quorate.lib.ocf.params import Params
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.agents.ndb.data import NdbData
+# All times are in seconds. Each poll runs several Pacemaker commands.
+POLL_INTERVAL = 0.5
+# Wait for peers that are not being started. The start then fails, so that Pacemaker can start all nodes together.
+PEER_START_TIMEOUT = 15.0
+# No absent node times out this early in a start, because it may be starting just after this one.
+MIN_ABSENT_WAIT = 8.0
+# After this start phase, NDB has all the nodes that it needs.
+LAST_WAITING_PHASE = 1
 
-# Between two looks at what the others say. Each look starts a few of Pacemaker's commands.
-POLL = 0.5
-# Seconds to wait for a node that nobody starts while this start is under way: it ends, and all start together.
-HOPE = 15.0
-# Seconds of a start in which nobody is given up: one that comes back now may only be a moment behind.
-HEARING = 8.0
-# In later start phases NDB has everybody that it needs.
-GATHERING = 1
+
+class DataNode(Protocol):
+    """The identity and process control that a start needs. See :class:`quorate.lib.ocf.daemon.Daemon`."""
+
+    def own_id(self) -> int: ...
+    def groups(self) -> tuple[tuple[str, ...], ...]: ...
+    def node_command(self, without: tuple[str, ...]) -> Command: ...
+    def spawn(self, command: Command) -> None: ...
+    def check_deadline(self) -> Deadline: ...
+    def startup_problem(self) -> str: ...
+    def announce_running(self) -> None: ...
+    def abort_start(self) -> None: ...
+    def log_tail(self) -> str: ...
 
 
 class Start:
-    """One start of *agent*'s data node; its deadline is the action's."""
+    """One start action, which must finish before *deadline*."""
 
-    def __init__(self, agent: NdbData) -> None:
-        self._agent = agent
-        self._host = agent.host
-        self._log = agent.log
-        self._deadline = agent.deadline
-        self._me = agent.node()
-        self._peers = tuple(agent.peers())
-        self._word = Word(WAIT)
-        self._began = agent.host.clock.monotonic()
-        self._states: dict[int, State] = {}
-        self._absent = agent.absent()
-        self._recovery = agent.recovery()
+    def __init__(
+        self,
+        context: Context,
+        params: Params,
+        deadline: Deadline,
+        store: DataNodeStore,
+        client: ManagementClient,
+        data_node: DataNode,
+    ) -> None:
+        self._host = context.host
+        self._log = context.log
+        self._params = params
+        self._deadline = deadline
+        self._store = store
+        self._client = client
+        self._data_node = data_node
+        self._me = store.node()
+        self._peers = tuple(store.peers())
+        self._names = config.names_by_id(config.FIRST_DATA_ID, self._peers)
+        self._own = NodeState(WAIT)
+        self._started_at = context.host.clock.monotonic()
+        # The management nodes' last report, by node id. Empty if none responded.
+        self._statuses: dict[int, NodeStatus] = {}
+        self._absent = store.absent()
+        self._recovery = store.recovery()
 
     def run(self) -> None:
-        """Join or begin as the published words of all say; returns when the data node has started."""
+        """Join or bootstrap. Return once the data node is started, or raise OcfError or OSError."""
         clock = self._host.clock
-        self._speak()
-        before = ""
-        hopeful = clock.monotonic()
+        self._publish_position()
+        last_logged = ""
+        last_progress_at = clock.monotonic()
         while True:
-            said = self._said()
-            decision = self._decide(said)
+            states = self._read_states()
+            decision = self._decide(states)
             now = clock.monotonic()
-            if decision.action != "wait" or not (decision.unproven or forsaken(self._me, self._peers, said)):
-                hopeful = now
-            # Without a management node to ask, those that serve look like dead ones.
-            hope = DEAD_PEER_TIMEOUT if self._states and obstructed(self._me, said) else HOPE
-            if now - hopeful > hope:
-                raise self._timeout(decision, f"nothing to join or start for {hope:.0f} s")
-            if repr(decision) != before:
+            if decision.action is not Step.WAIT or not (
+                decision.unproven or peers_not_starting(self._me, self._peers, states)
+            ):
+                last_progress_at = now
+            # If no management node responds, running peers also appear unreachable.
+            timeout = (
+                DEAD_PEER_TIMEOUT if self._statuses and peer_needs_recovery(self._me, states) else PEER_START_TIMEOUT
+            )
+            if now - last_progress_at > timeout:
+                raise self._recovery.timeout_error(decision, timeout)
+            if str(decision) != last_logged:
                 self._log.info(f"start: {decision}")
-                before = repr(decision)
-            if decision.action == "refuse":
-                raise self._recovery.needs_operator(decision.why)
-            if decision.action != "wait":
-                self._choose_timeline(decision, said)
-                if self._come_up(decision):
+                last_logged = str(decision)
+            if decision.action is Step.REFUSE:
+                raise self._recovery.needs_operator(decision.reason)
+            if decision.action is not Step.WAIT:
+                self._choose_timeline(decision, states)
+                if self._launch(decision):
                     return
-                hopeful = clock.monotonic()
-            if self._deadline.remaining() < 2 * POLL:
-                raise self._timeout(decision, f"waited {self._deadline.length:.0f} s to join or start")
-            clock.sleep(POLL)
+                last_progress_at = clock.monotonic()
+            if self._deadline.remaining() < 2 * POLL_INTERVAL:
+                raise self._recovery.timeout_error(decision, self._deadline.length)
+            clock.sleep(POLL_INTERVAL)
 
-    def _timeout(self, decision: Decision, summary: str) -> OcfError:
-        if decision.action == "wait" and decision.unproven:
-            return self._recovery.needs_operator(decision.why)
-        return OcfError(ERR_GENERIC, f"{summary}: {decision.why}")
+    # --- election
 
-    # --- what is said
-
-    def _speak(self) -> None:
-        """Publish what this node's directory holds, now that nothing changes it."""
-        agent = self._agent
-        names = config.names(agent.first, self._peers)
-        own = agent.own_id()
-        folder = agent.params.text("datadir")
-        strangers = sysfile.strangers(self._host.files, folder, own)
-        if strangers:
-            # Taken for an empty directory, it would let a new cluster begin beside the data of the old one.
+    def _publish_position(self) -> None:
+        """Read the stopped node's system files, move its data aside if the operator approved that, and publish."""
+        names, own_id = self._names, self._data_node.own_id()
+        directory = self._params.text("datadir")
+        if foreign := sysfile.foreign_file_systems(self._host.files, directory, own_id):
+            # Treating the directory as empty could create a new cluster beside the old data.
             raise OcfError(
                 ERR_ARGS,
-                f"{folder} holds {strangers[0]}, and this is data node {own}: its place among the peers has changed",
+                f"{directory} contains {foreign[0]}, but this is data node {own_id}: restore the order of peers",
             )
-        take = round(self._host.clock.time() * 1000)
+        attempt = round(self._host.clock.time() * 1000)
         try:
-            system = sysfile.read(self._host.files, folder, own)
+            system = sysfile.read(self._host.files, directory, own_id)
         except (ValueError, OSError) as error:
-            self._log.warning(f"start: {error}: nothing can be known of nodes that stay away")
-            self._word = Word(WAIT, UNREADABLE, take=take)
+            self._log.warning(f"start: cannot determine this node's last global checkpoint: {error}")
+            self._own = NodeState(WAIT, UNREADABLE, attempt=attempt)
         else:
-            down = {names[node]: system.last[node] for node in system.down if node in names and node != own}
-            self._word = Word(WAIT, system.last.get(own, 0), down, take=take)
-            away = f", made without {', '.join(sorted(down))}" if down else ""
-            self._log.info(f"start: this node's data go to checkpoint {self._word.newest}{away}")
-        if self._word.newest != EMPTY and self._recovery.discard_approved(_data_state(self._word)):
-            path = f"{folder}/ndb_{own}_fs"
-            self._host.files.rename(path, f"{path}.discarded-{take}")
-            self._log.warning(f"start: moved the data to {path}.discarded-{take}, as the operator confirmed")
-            self._word = Word(WAIT, EMPTY, take=take)
-        self._recovery.publish(_data_state(self._word))
-        agent.publish(self._word.encode())
+            down = {names[node]: system.last[node] for node in system.down if node in names and node != own_id}
+            self._own = NodeState(WAIT, system.last.get(own_id, 0), down, attempt=attempt)
+            suffix = f", completed without {', '.join(sorted(down))}" if down else ""
+            self._log.info(f"start: this node's data is at global checkpoint {self._own.gci}{suffix}")
+        if self._own.gci != EMPTY and self._recovery.discard_approved(_data_state(self._own)):
+            path = f"{directory}/ndb_{own_id}_fs"
+            self._host.files.rename(path, f"{path}.discarded-{attempt}")
+            self._log.warning(f"start: moved the data to {path}.discarded-{attempt}, as the operator confirmed")
+            self._own = NodeState(WAIT, EMPTY, attempt=attempt)
+        self._recovery.publish(_data_state(self._own))
+        self._store.publish(self._own.encode())
 
-    def _said(self) -> dict[str, Word]:
-        """What the nodes say, and which of them the management nodes see started.
+    def _read_states(self) -> dict[str, NodeState]:
+        """Refresh the management nodes' report, and return the published states corrected by it.
 
-        Not this node's own word until it has come back: attrd orders all writes alike on all nodes, but answers before
-        they are there. Once ours is seen, so is everything written before it.
+        This node is omitted until attrd shows its current attempt. attrd applies writes asynchronously, in the same
+        order on all nodes, so once ours is visible, so is every earlier one.
         """
-        said: dict[str, Word] = {}
-        for node, text in self._agent.published_states().items():
-            word = Word.decode(text)
-            if word is not None and node in self._peers and (node != self._me or word.take == self._word.take):
-                said[node] = word
+        states = self._store.node_states()
+        if self._me in states and states[self._me].attempt != self._own.attempt:
+            del states[self._me]
         try:
-            self._states = self._agent.states("NDB", Deadline(self._host.clock, self._deadline.at_most(3.0)))
-        except Unmanaged:
-            # No data node can start either: this machine's own management node may be on its way.
-            self._states = {}
-        for number, node in enumerate(self._peers, self._agent.first):
+            self._statuses = self._client.data_node_statuses(Deadline(self._host.clock, self._deadline.at_most(3.0)))
+        except ManagementUnavailable:
+            # Keep waiting: the local management node may still be starting.
+            self._statuses = {}
+        for node_id, node in self._names.items():
             if node == self._me:
                 continue
-            if number in self._states and self._states[number].status == STARTED:
-                said[node] = Word(RUN)
-            elif node in said and said[node].phase == RUN:
-                said[node] = Word(GONE)
-        return said
+            if node_id in self._statuses and self._statuses[node_id].status == STARTED:
+                states[node] = NodeState(RUN)
+            elif node in states and states[node].phase == RUN:
+                states[node] = NodeState(UNREACHABLE)
+        return states
 
-    def _survey(self, states: dict[str, Word]) -> Survey:
-        return self._recovery.survey({node: state.newest for node, state in states.items() if state.newest > EMPTY})
+    def _survey(self, states: dict[str, NodeState]) -> Survey:
+        return self._recovery.survey({node: state.gci for node, state in states.items() if state.gci > EMPTY})
 
-    def _choose_timeline(self, decision: Decision, states: dict[str, Word]) -> None:
+    def _choose_timeline(self, decision: Decision, states: dict[str, NodeState]) -> None:
         """Store the timeline that the data node is about to follow. Raises OcfError if its data has diverged."""
-        if decision.action == "join":
+        if decision.action is Step.JOIN:
             target = self._recovery.timeline_of(node for node, state in states.items() if state.phase == RUN)
         else:
             survey = self._survey(states)
@@ -155,97 +180,97 @@ class Start:
     def _adopt_cluster_timeline(self) -> None:
         """Store a fork that a peer decided on after this data node was launched. Never raises."""
         try:
-            self._said()
-            names = config.names(self._agent.first, self._peers)
-            members = [names[n] for n, state in self._states.items() if n in names and state.status not in AWAY]
+            self._read_states()
+            names = self._names
+            members = [
+                names[n] for n, state in self._statuses.items() if n in names and state.status not in NOT_CONNECTED
+            ]
             self._recovery.switch_to(self._recovery.timeline_of([self._me, *members]))
         except OcfError as error:
             self._log.warning(f"start: cannot compare timelines with the peers: {error.reason}")
 
-    def _decide(self, said: dict[str, Word]) -> Decision:
-        survey = self._survey(said)
-        timed_out = self._given_up(said)
+    def _decide(self, states: dict[str, NodeState]) -> Decision:
+        survey = self._survey(states)
+        timed_out = self._timed_out_peers(states)
         given_up = self._recovery.approved_absent(survey.position)
         # A timeout never creates a fork that too few nodes would record.
         if 2 * len(timed_out) <= len(self._peers):
             given_up |= timed_out
-        if given_up != self._word.given_up:
-            word = self._word
-            self._word = Word(WAIT, word.newest, word.down, given_up, word.take)
-            self._agent.publish(self._word.encode())
+        if given_up != self._own.given_up:
+            state = self._own
+            self._own = NodeState(WAIT, state.gci, state.down, given_up, state.attempt)
+            self._store.publish(self._own.encode())
             if given_up:
-                self._log.warning(f"start: {', '.join(sorted(given_up))} is not waited for any longer")
+                self._log.warning(f"start: no longer waiting for {', '.join(sorted(given_up))}")
         quorate = self._host.attributes.quorate()
         return decide(
             self._me,
-            self._agent.groups(),
-            said,
+            self._data_node.groups(),
+            states,
             quorate=quorate,
             diverged=survey.diverged,
             timeline_is_current=survey.is_current,
         )
 
-    def _given_up(self, said: dict[str, Word]) -> frozenset[str]:
-        """The nodes that have been silent for as long as the operator wants to wait."""
+    def _timed_out_peers(self, states: dict[str, NodeState]) -> frozenset[str]:
+        """Update the absent-node timers, and return the nodes that have exceeded ``absent_node_timeout``."""
         others = [node for node in self._peers if node != self._me]
-        silent = [node for node in others if node not in said]
-        # One whose every start fails says each time that it is about to.
-        waiting = [node for node in others if node in said and said[node].phase == WAIT]
-        waited_for = self._absent.waited_for(silent, waiting)
-        return frozenset() if self._host.clock.monotonic() - self._began < HEARING else waited_for
+        silent = [node for node in others if node not in states]
+        # A node whose starts keep failing publishes WAIT each time, which must not reset its timer.
+        waiting = [node for node in others if node in states and states[node].phase == WAIT]
+        timed_out = self._absent.update(silent, waiting)
+        return frozenset() if self._host.clock.monotonic() - self._started_at < MIN_ABSENT_WAIT else timed_out
 
-    # --- the data node
+    # --- running the data node
 
-    def _come_up(self, decision: Decision) -> bool:
-        """Start the data node as decided. False if it must be decided anew."""
-        agent, clock = self._agent, self._host.clock
-        agent.spawn(agent.node_command(decision.without))
-        hopeful = clock.monotonic()
+    def _launch(self, decision: Decision) -> bool:
+        """Start the data node. Return False, with the node stopped, if the election must be repeated."""
+        data_node, clock = self._data_node, self._host.clock
+        data_node.spawn(data_node.node_command(decision.without))
+        last_progress_at = clock.monotonic()
         while True:
-            seen = agent.startup_problem()
-            if not seen:
+            problem = data_node.startup_problem()
+            if not problem:
                 self._adopt_cluster_timeline()
-                rolling_restart.note(agent)
-                # Even if the others cannot be told, there is no reason to end a node that serves.
-                agent.announce_running()
+                self._record_configuration()
+                # This only logs an attrd error, which is no reason to stop a working node.
+                data_node.announce_running()
                 return True
             now = clock.monotonic()
             try:
-                changed = self._decide(self._said())
+                current = self._decide(self._read_states())
             except OcfError as error:
-                # Nor one that is on its way, for a command of Pacemaker's that failed once.
-                self._log.info(f"start: the others could not be heard: {error.reason}")
-                changed = decision
-            if not self._gathers() or not in_vain(decision, changed):
-                hopeful = now
-            if now - hopeful > HOPE:
-                self._log.warning(f"start: {seen}, and {changed.why}; asking the others again")
-                agent.abort_start()
-                self._speak()
+                # One failed Pacemaker command must not abort a node restart.
+                self._log.info(f"start: cannot read the peers' states: {error.reason}")
+                current = decision
+            if not self._is_waiting_for_nodes() or not launch_is_obsolete(decision, current):
+                last_progress_at = now
+            if now - last_progress_at > PEER_START_TIMEOUT:
+                self._log.warning(f"start: stopping the data node to repeat the election: {current.reason}. {problem}")
+                data_node.abort_start()
+                self._publish_position()
                 return False
             if self._deadline.passed():
-                raise OcfError(ERR_GENERIC, f"waited {self._deadline.length:.0f} s, but {seen}{agent.log_tail()}")
-            clock.sleep(POLL)
+                raise OcfError(
+                    ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {problem}{data_node.log_tail()}"
+                )
+            clock.sleep(POLL_INTERVAL)
 
-    def _gathers(self) -> bool:
-        """Whether NDB still waits for nodes."""
-        state = self._states.get(self._agent.own_id())
-        return state is None or (state.status != STARTED and state.phase <= GATHERING)
+    def _record_configuration(self) -> None:
+        try:
+            digest = current_config_digest(self._client, self._params, self._data_node.check_deadline())
+            self._store.save_config_digest(digest)
+        except (HealthCheckError, OSError) as error:
+            self._log.warning(f"start: cannot record the data node's configuration: {error}")
+            self._store.forget_config_digest()
+
+    def _is_waiting_for_nodes(self) -> bool:
+        """Return whether the data node is in a start phase in which it waits for other nodes."""
+        state = self._statuses.get(self._data_node.own_id())
+        return state is None or (state.status != STARTED and state.phase <= LAST_WAITING_PHASE)
 
 
-def _data_state(state: Word) -> DataState:
-    if state.newest > EMPTY:
-        return DataState(Condition.USABLE, position=state.newest)
-    return DataState(Condition.EMPTY if state.newest == EMPTY else Condition.UNREADABLE)
-
-
-def in_vain(begun: Decision, now: Decision) -> bool:
-    """Whether a node that *begun* so waits for others that do not come, as it is decided *now*."""
-    return now.action in ("wait", "refuse") or not set(now.without) <= set(begun.without)
-
-
-def found_running(agent: NdbData) -> None:
-    """The data node serves: the others are told, and the patience with who is away starts anew."""
-    agent.absent().reset()
-    agent.recovery().publish()
-    agent.publish(f"{RUN}:{rolling_restart.given(agent)}")
+def _data_state(state: NodeState) -> DataState:
+    if state.gci > EMPTY:
+        return DataState(Condition.USABLE, position=state.gci)
+    return DataState(Condition.EMPTY if state.gci == EMPTY else Condition.UNREADABLE)

@@ -1,13 +1,14 @@
-"""What a data node's own directory says about the cluster's last hours: NDB's system files, read only.
+"""Read a data node's system files, from which NDB restarts (``ndb_print_sys_file`` prints them).
 
-With each global checkpoint every data node writes up to which one everything can be restored, and for each data node
-whether it took part, or which checkpoint was its last. It is what NDB itself restarts from (``ndb_print_sys_file``
-prints it). Layout, in words of 32 bits: a mark of two words, the highest node id, the length, the number of separate
-checkpoints, two words about node groups, restart bits, a count of restarts, the oldest kept, the oldest and the newest
-restorable checkpoint, the number of the last local checkpoint; a bit for each node; four bits for each node (three say
-what it is, the fourth that it has a separate checkpoint); those checkpoints.
+``DBDIH/P0.sysfile`` is written at each global checkpoint. It consists of little-endian 32-bit words:
 
-A second, small file says whether this node's data suffice to start from: not while it is being brought up to date.
+* Header: magic (2 words), highest node id, length, number of per-node GCIs, node group data (2 words), restart bits,
+  restart count, oldest kept GCI, oldest and newest restorable GCI, last local checkpoint id.
+* One bit per node.
+* Four bits per node: three for its status, and one that is set if it has its own GCI.
+* Those per-node GCIs.
+
+``NDBCNTR/P0.sysfile`` records whether the node can be restored from its own files. During a node restart it cannot.
 """
 
 from __future__ import annotations
@@ -16,20 +17,17 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
 
-MARK = b"NDBSYSF2"
-HEAD = 13
-RESTART_BITS, NEWEST = 7, 11
-# Of the restart bits: the directory was begun, and the first start of its cluster has not come to its end.
-BEGUN = 1
+MAGIC = b"NDBSYSF2"
+HEADER_WORDS = 13
+RESTART_BITS, NEWEST_GCI = 7, 11
+# A restart bit: the cluster's initial start has not completed.
+INITIAL_START_ONGOING = 1
 ACTIVE, DOWN = 0, 1
-MOST_NODES = 144
+MAX_DATA_NODE_ID = 144
 
 
-class System:
-    """What one data node knows. *last* has the last global checkpoint of each data node that has any.
-
-    *down* are those that were away when the newest of them was made.
-    """
+class Sysfile:
+    """*last* maps node ids to their last GCI. *down* holds the ids that were down at the newest checkpoint."""
 
     __slots__ = ("down", "last")
 
@@ -38,88 +36,88 @@ class System:
         self.down = down
 
 
-def decode(data: bytes) -> System | None:
-    """What a system file says; None for anything that is none, or is cut off."""
-    if len(data) < 4 * HEAD or data[:8] != MARK:
+def decode(data: bytes) -> Sysfile | None:
+    """Parse ``DBDIH/P0.sysfile``. Return None if it is invalid or truncated."""
+    if len(data) < 4 * HEADER_WORDS or data[:8] != MAGIC:
         return None
     words = [int.from_bytes(data[at : at + 4], "little") for at in range(0, len(data) - 3, 4)]
-    nodes = words[2]
-    kinds = HEAD + (nodes + 31) // 32
-    separate = kinds + (nodes * 4 + 31) // 32
-    if not 0 < nodes <= MOST_NODES or len(words) < separate + words[4]:
+    max_node_id = words[2]
+    status_offset = HEADER_WORDS + (max_node_id + 31) // 32
+    gci_offset = status_offset + (max_node_id * 4 + 31) // 32
+    if not 0 < max_node_id <= MAX_DATA_NODE_ID or len(words) < gci_offset + words[4]:
         return None
-    if words[RESTART_BITS] & BEGUN:
-        return System({})
+    if words[RESTART_BITS] & INITIAL_START_ONGOING:
+        return Sysfile({})
     last: dict[int, int] = {}
     down = set()
-    for node in range(1, nodes + 1):
-        bits = words[kinds + (node - 1) // 8] >> ((node - 1) % 8 * 4) & 15
-        reached = words[NEWEST]
+    for node in range(1, max_node_id + 1):
+        bits = words[status_offset + (node - 1) // 8] >> ((node - 1) % 8 * 4) & 15
+        gci = words[NEWEST_GCI]
         if bits & 8:
-            if separate >= len(words):
+            if gci_offset >= len(words):
                 return None
-            reached = words[separate]
-            separate += 1
+            gci = words[gci_offset]
+            gci_offset += 1
         if bits & 7 in (ACTIVE, DOWN):
-            last[node] = reached
+            last[node] = gci
         if bits & 7 == DOWN:
             down.add(node)
-    return System(last, frozenset(down))
+    return Sysfile(last, frozenset(down))
 
 
-def read(files: Files, folder: str, node: int) -> System:
-    """What data node *node* keeps below its directory *folder*; no checkpoints where that holds no data to start from.
+def read(files: Files, directory: str, node: int) -> Sysfile:
+    """Return the newer of the two system files of node id *node*. It is empty if there is no data to restore.
 
-    Raises ValueError where there are data, and they cannot be read.
+    Raises ValueError or OSError if there is data, but its system files cannot be read.
     """
-    own = f"{folder}/ndb_{node}_fs"
-    found = System({})
-    unread = ""
+    file_system = f"{directory}/ndb_{node}_fs"
+    found = Sysfile({})
+    damaged_path = ""
     has_sysfile = False
     for disk in ("D1", "D2"):
-        path = f"{own}/{disk}/DBDIH/P0.sysfile"
+        path = f"{file_system}/{disk}/DBDIH/P0.sysfile"
         try:
             system = decode(files.read(path))
         except FileNotFoundError:
             continue
         has_sysfile = True
         if system is None:
-            unread = path
+            damaged_path = path
         elif system.last.get(node, 0) > found.last.get(node, 0):
             found = system
-    if not found.last and unread:
-        raise ValueError(f"{unread} cannot be read")
-    if not has_sysfile and _has_tables(files, own):
+    if not found.last and damaged_path:
+        raise ValueError(f"{damaged_path} cannot be read")
+    if not has_sysfile and _has_tables(files, file_system):
         # NDB would take this for an initial start, and erase the directory.
-        raise ValueError(f"{own} has tables but no DBDIH/P0.sysfile")
-    return found if _suffices(files, own) else System({})
+        raise ValueError(f"{file_system} has tables but no DBDIH/P0.sysfile")
+    return found if _is_restorable(files, file_system) else Sysfile({})
 
 
-def strangers(files: Files, folder: str, node: int) -> list[str]:
-    """The directories of other data nodes below *folder*, if *node* has none of its own there."""
+def foreign_file_systems(files: Files, directory: str, node: int) -> list[str]:
+    """Return the ``ndb_ID_fs`` directories of other node ids, unless *node* has its own in *directory*."""
     try:
-        found = [name for name in files.listdir(folder) if name.startswith("ndb_") and name.endswith("_fs")]
+        found = [name for name in files.listdir(directory) if name.startswith("ndb_") and name.endswith("_fs")]
     except FileNotFoundError:
         return []
     return [] if f"ndb_{node}_fs" in found else sorted(found)
 
 
-def _has_tables(files: Files, own: str) -> bool:
+def _has_tables(files: Files, file_system: str) -> bool:
     """Return whether the node's file system has a local checkpoint or a table's fragment list."""
     for directory in ("LCP/0", "LCP/1", "D1/DBDIH", "D2/DBDIH"):
         try:
-            if files.listdir(f"{own}/{directory}"):
+            if files.listdir(f"{file_system}/{directory}"):
                 return True
         except FileNotFoundError:
             continue
     return False
 
 
-def _suffices(files: Files, own: str) -> bool:
-    """Whether the node can be restored from its own data alone. Without a word about it, it can."""
+def _is_restorable(files: Files, file_system: str) -> bool:
+    """Return whether the node can be restored from its own files. If no file records this, assume that it can."""
     for disk in ("D1", "D2"):
         try:
-            data = files.read(f"{own}/{disk}/NDBCNTR/P0.sysfile")
+            data = files.read(f"{file_system}/{disk}/NDBCNTR/P0.sysfile")
         except FileNotFoundError:
             continue
         if len(data) >= 8:

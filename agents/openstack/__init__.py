@@ -1,0 +1,1 @@
+"""Agents for the stateless OpenStack services."""

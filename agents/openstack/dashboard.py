@@ -1,8 +1,13 @@
-"""The dashboard (horizon) in Apache, active on every node."""
+"""The ``dashboard`` agent: Horizon under Apache."""
 
 from __future__ import annotations
 
-from quorate.agents.common.port_block import GATE, gate_of
+from quorate.agents.common.parameters import (
+    BLOCK_PORT,
+    check_timeout_parameter,
+    log_parameter,
+    port_parameter,
+)
 from quorate.lib.ocf.daemon import BASE_PATH, Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, http_status
@@ -12,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.port_block import PortBlock
 
-# Debian's control script reads the environment from a shell file; exec keeps the pid that we wrote down.
+# Source the environment file as Debian's apache2ctl does. exec preserves the pid that the agent has recorded.
 SOURCE_AND_RUN = '. "$1" && exec "$2" -f "$3" -DFOREGROUND'
 DUMP_SETTINGS = '. "$1" && exec "$2" -f "$3" -t -DDUMP_RUN_CFG'
 
@@ -22,9 +27,8 @@ class Dashboard(Daemon):
     starts_after = ("nova-api",)
     shortdesc = "Manages OpenStack's dashboard (horizon) in Apache"
     longdesc = (
-        "Runs the Apache server that serves the dashboard, active on every node. The monitor asks for the login page, "
-        "so that not only Apache but horizon itself has answered. Sessions must not live on one node: use signed "
-        "cookies, or a cache that all nodes share."
+        "Runs the Apache server that hosts Horizon, on every node. The monitor requests the login page, which checks "
+        "both Apache and Horizon. Sessions must be valid on all nodes: use signed cookies or a shared cache."
     )
     parameters = (
         Parameter(
@@ -48,44 +52,20 @@ class Dashboard(Daemon):
         Parameter(
             "bind",
             default="127.0.0.1",
-            shortdesc="Address the monitor asks",
+            shortdesc="Health check address",
             longdesc="An IPv4 address that Apache's configuration listens on.",
         ),
-        Parameter(
-            "port",
-            "integer",
-            "80",
-            shortdesc="Port the monitor asks",
-            unique_group="address",
-            longdesc="The TCP port that Apache's configuration listens on.",
-            minimum=1,
-            maximum=65535,
-        ),
+        port_parameter("port", 80, "Health check port", "The TCP port that Apache is configured to listen on."),
         Parameter(
             "probe_path",
             default="/horizon/auth/login/",
-            shortdesc="Path the monitor asks for",
-            longdesc="The path of the monitor's GET request; any answer below 400 is a sign of life.",
+            shortdesc="Health check path",
+            longdesc="The path of the monitor's GET request. An HTTP status below 400 counts as healthy.",
             reloadable=True,
         ),
-        Parameter(
-            "check_timeout",
-            "time",
-            "10s",
-            shortdesc="Monitor's patience",
-            longdesc="How long the monitor waits for the answer before it calls the service hung.",
-            minimum=1,
-            maximum=300,
-            reloadable=True,
-        ),
-        GATE,
-        Parameter(
-            "log",
-            default="/var/log/apache2/error.log",
-            shortdesc="Log file",
-            longdesc="Apache's error log, quoted when a start fails.",
-            reloadable=True,
-        ),
+        check_timeout_parameter("10s"),
+        BLOCK_PORT,
+        log_parameter("/var/log/apache2/error.log", "Apache's error log"),
     )
     actions = (
         Action("start", 90),
@@ -96,9 +76,9 @@ class Dashboard(Daemon):
         Action("meta-data", 5),
     )
 
-    # The login page waits for keystone, and keystone for its database.
+    # The login page depends on Keystone, which depends on its database.
     errors_may_come_from_backend = True
-    # The login page is 9 ms of work.
+    # Rendering the login page takes 9 ms.
     full_check_every = 5
 
     def validate(self) -> None:
@@ -106,7 +86,7 @@ class Dashboard(Daemon):
         self.require_files("config", "envvars")
 
     def prepare(self) -> None:
-        # Debian's start script makes these; /run is empty after a boot.
+        # Debian's apache2ctl would create these. /run is empty after a boot.
         self.host.files.make_dir("/run/apache2", 0o755)
         self.host.files.make_dir("/run/lock", 0o1777)
         self.host.files.make_dir("/run/lock/apache2", 0o755, "www-data")
@@ -143,7 +123,9 @@ class Dashboard(Daemon):
         return (self.params.text("bind"), self.params.number("port"))
 
     def port_block(self) -> PortBlock:
-        return gate_of(self, self.address()[1])
+        from quorate.lib.system.port_block import PortBlock
+
+        return PortBlock(self.host, self.log, self.context.instance, self.address()[1], "")
 
     def listens_on(self) -> tuple[str, int]:
         return self.address()
@@ -152,4 +134,4 @@ class Dashboard(Daemon):
         path = self.params.text("probe_path")
         status = http_status(self.host, self.address(), path, deadline)
         if status >= 400:
-            raise HealthCheckError(f"{path} is answered with HTTP status {status}")
+            raise HealthCheckError(f"GET {path} returned HTTP status {status}")

@@ -1,4 +1,4 @@
-"""Whether the database that an OpenStack service is configured for can be used, with the service's own credentials."""
+"""Check the databases that an OpenStack service is configured to use."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-# Debian's packages; the launcher runs without site-packages, which only the deep checks need.
+# Agents run with python3 -S, so deep checks add Debian's package directory to the path themselves.
 DIST_PACKAGES = "/usr/lib/python3/dist-packages"
 
 
@@ -33,15 +33,15 @@ class Connection:
         self.database = database
 
     @property
-    def where(self) -> str:
-        """The place, without the credentials: this goes into reasons and logs."""
+    def label(self) -> str:
+        """A description for exit reasons and logs, without the credentials."""
         return f"the database {self.database} at {self.host}:{self.port} ([{self.section}])"
 
 
 def parse_url(section: str, url: str) -> Connection | None:
-    """The MySQL connection that SQLAlchemy would make of *url*; None for another database or an unreadable URL.
+    """Parse a MySQL URL as SQLAlchemy does. Return None for another database type or a malformed URL.
 
-    Not by urllib: it takes a '/' or '#' in a password for the end of the host, and quotes what it cannot read.
+    urllib is unsuitable: it ends the host at a '/' or '#' in the password, and its errors quote the input.
 
     Raises:
         AmbiguousUrlError: The password contains an unescaped '@'.
@@ -51,14 +51,14 @@ def parse_url(section: str, url: str) -> Connection | None:
     scheme, slashes, rest = url.partition("://")
     if not slashes or not scheme.startswith("mysql"):
         return None
-    login, _, place = rest.rpartition("@")
+    login, _, location = rest.rpartition("@")
     user, _, password = login.partition(":")
     if "@" in password:
         if "=" in password.partition("@")[2].partition("?")[2]:
             return None  # Possibly a valid URL with '@' in its query. Neither reading is safe to quote.
         raise AmbiguousUrlError(f"the password in [{section}] connection contains an unescaped '@'; write it as %40")
-    place, _, database = place.partition("/")
-    host, _, port = place.partition(":")
+    location, _, database = location.partition("/")
+    host, _, port = location.partition(":")
     port = port or "3306"
     if not host or not (port.isascii() and port.isdecimal() and 0 < int(port[:6]) < 65536):
         return None
@@ -66,7 +66,7 @@ def parse_url(section: str, url: str) -> Connection | None:
 
 
 def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
-    """The MySQL connections that *text* (an oslo.config file) names in *sections*; others are left out."""
+    """Return the MySQL connections in *sections* of *text*, the content of an oslo.config file."""
     from configparser import Error, RawConfigParser
 
     parser = RawConfigParser(strict=False, interpolation=None, allow_no_value=True)
@@ -79,11 +79,11 @@ def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
 
 
 def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout: float, deep: bool) -> str:
-    """What keeps the service from its databases, or the empty string; never the credentials.
+    """Describe the first problem with the databases in file *config*, without credentials. Return "" if there is none.
 
-    *deep* logs in and asks ``SELECT 1``, and tells of a configuration that cannot be used. Otherwise a greeting on
-    the connection is enough, and only a database that is seen to be gone is a problem: this excuses a service that
-    hangs, and a file's mode does not.
+    With *deep*, log in, run ``SELECT 1``, and also report an unusable configuration file. Otherwise only wait for the
+    server's handshake and ignore configuration errors, which cannot explain a hung service. *timeout* is in seconds
+    and applies to each step.
     """
     try:
         require_private(host, config, "config")
@@ -99,18 +99,22 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
     except AmbiguousUrlError as error:
         return str(error) if deep else ""
     for connection in configured:
-        address = _address(host, connection.host, timeout)
+        address = _resolve(host, connection.host, timeout)
         if not address:
-            problem = "has a name that cannot be resolved"
+            problem = "has a host name that cannot be resolved"
         else:
-            problem = _ask(connection, address, timeout) if deep else _greet(host, (address, connection.port), timeout)
+            problem = (
+                _query_problem(connection, address, timeout)
+                if deep
+                else _handshake_problem(host, (address, connection.port), timeout)
+            )
         if problem:
-            return f"{connection.where} {problem}"
+            return f"{connection.label} {problem}"
     return ""
 
 
-def _address(host: Host, name: str, timeout: float) -> str:
-    """An address of *name*, IPv4 if it has one; empty if it has none, or if no name server says so in time."""
+def _resolve(host: Host, name: str, timeout: float) -> str:
+    """Resolve *name*, preferring IPv4. Return "" on failure or timeout."""
     from socket import AF_INET, AF_INET6, inet_pton
 
     for family in (AF_INET, AF_INET6):
@@ -119,27 +123,27 @@ def _address(host: Host, name: str, timeout: float) -> str:
             return name
         except (OSError, ValueError):
             continue
-    # Python's own way cannot be given a time.
+    # socket.getaddrinfo() has no timeout.
     found = [line.split()[0] for line in host.run(["getent", "ahosts", name], timeout=timeout).out.splitlines() if line]
     return next((address for address in found if ":" not in address), found[0] if found else "")
 
 
-def _greet(host: Host, address: tuple[str, int], timeout: float) -> str:
+def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> str:
     try:
         sock = host.connect(address, timeout)
     except OSError as error:
         return f"does not accept connections: {(getattr(error, 'strerror', '') or str(error)).lower()}"
     try:
         sock.settimeout(timeout)
-        # A front end (haproxy) accepts for a database that is gone, and then closes.
-        return "" if sock.recv(5) else "closes the connection without a greeting"
+        # HAProxy accepts and then closes the connection if it has no backend.
+        return "" if sock.recv(5) else "closed the connection before the MySQL handshake"
     except OSError:
-        return f"does not greet within {timeout:.0f} s"
+        return f"sent no MySQL handshake within {timeout:.0f} s"
     finally:
         sock.close()
 
 
-def _ask(connection: Connection, address: str, timeout: float) -> str:
+def _query_problem(connection: Connection, address: str, timeout: float) -> str:
     if DIST_PACKAGES not in sys.path:
         sys.path.append(DIST_PACKAGES)
     try:
@@ -148,7 +152,7 @@ def _ask(connection: Connection, address: str, timeout: float) -> str:
         return "cannot be checked: python3-pymysql is not installed"
     seconds = max(1, round(timeout))
     try:
-        link = pymysql.connect(
+        session = pymysql.connect(
             host=address,
             port=connection.port,
             user=connection.user,
@@ -158,13 +162,13 @@ def _ask(connection: Connection, address: str, timeout: float) -> str:
             read_timeout=seconds,
             write_timeout=seconds,
         )
-        with link, link.cursor() as cursor:
+        with session, session.cursor() as cursor:
             cursor.execute("SELECT 1")
             cursor.fetchall()
     except pymysql.MySQLError as error:
-        words = error.args[1] if len(error.args) > 1 else error
-        return f"does not work: {words}"
+        message = error.args[1] if len(error.args) > 1 else error
+        return f"failed the test query: {message}"
     except (OSError, RuntimeError, UnicodeError) as error:
-        # pymysql's own demands: a login method that needs another package, a host name that is none.
-        return f"cannot be asked: {type(error).__name__}"
+        # Raised by PyMySQL itself, e.g. for an invalid host name or a missing authentication package.
+        return f"cannot be checked: {type(error).__name__}"
     return ""

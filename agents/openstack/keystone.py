@@ -1,4 +1,4 @@
-"""Keystone, OpenStack's identity service, active on every node."""
+"""The ``keystone`` agent: OpenStack's identity service under uWSGI."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ class Keystone(UwsgiApi):
     starts_after = ("galera", "ndb-sql", "rabbitmq")
     shortdesc = "Manages OpenStack's identity service (keystone)"
     longdesc = (
-        "Runs keystone under uWSGI, active on every node. The monitor asks for the version document, which needs no "
-        "database; at check level 10 it also uses the database with keystone's own credentials. While only the "
-        "database is gone the service is reported as degraded, not as failed: restarting it would not bring the "
-        "database back. All nodes must share the fernet keys and the database."
+        "Runs Keystone under uWSGI on every node. The monitor requests the version document, which needs no database. "
+        "At depth 10 it also logs in to the database with Keystone's credentials. If only the database is down, the "
+        "service is reported as degraded, because a restart would not help. All nodes must share the Fernet keys and "
+        "the database."
     )
     parameters = parameters(
         "keystone",
         ini="/etc/keystone/keystone-uwsgi.ini",
         config="/etc/keystone/keystone.conf",
         user="keystone",
-        port="5000",
+        port=5000,
         path="/v3",
         log="/var/log/keystone/keystone.log",
     )

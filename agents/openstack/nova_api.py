@@ -1,4 +1,4 @@
-"""nova-api, OpenStack's compute API, active on every node."""
+"""The ``nova-api`` agent: OpenStack's compute API under uWSGI."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ class NovaApi(UwsgiApi):
     starts_after = ("keystone",)
     shortdesc = "Manages OpenStack's compute API (nova-api)"
     longdesc = (
-        "Runs nova-api under uWSGI, active on every node. The monitor asks for the list of API versions, which needs "
-        "neither a token nor the database; at check level 10 it also uses both of nova's databases with nova's own "
-        "credentials. While only a database is gone the service is reported as degraded, not as failed. nova-api "
-        "reads its database while it boots: it cannot be started without one."
+        "Runs nova-api under uWSGI on every node. The monitor requests the list of API versions, which needs neither "
+        "a token nor a database. At depth 10 it also logs in to both Nova databases with Nova's credentials. If only "
+        "a database is down, the service is reported as degraded, not failed. nova-api cannot start while its "
+        "database is down."
     )
     database_sections = ("api_database", "database")
     parameters = parameters(
@@ -21,7 +21,7 @@ class NovaApi(UwsgiApi):
         ini="/etc/nova/nova-api-uwsgi.ini",
         config="/etc/nova/nova.conf",
         user="nova",
-        port="8774",
+        port=8774,
         path="/",
         log="/var/log/nova/nova-api.log",
     )

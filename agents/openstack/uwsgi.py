@@ -1,8 +1,13 @@
-"""What the OpenStack APIs under uWSGI have in common."""
+"""Base class and declarations for OpenStack APIs that run under uWSGI."""
 
 from __future__ import annotations
 
-from quorate.agents.common.port_block import GATE, gate_of
+from quorate.agents.common.parameters import (
+    BLOCK_PORT,
+    check_timeout_parameter,
+    log_parameter,
+    port_parameter,
+)
 from quorate.lib.ocf.daemon import Command, Daemon
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, http_status
@@ -17,9 +22,9 @@ BACKEND_TIMEOUT = 3.0
 
 
 def parameters(
-    service: str, *, ini: str, config: str, user: str, port: str, path: str, log: str
+    service: str, *, ini: str, config: str, user: str, port: int, path: str, log: str
 ) -> tuple[Parameter, ...]:
-    """The declaration of a uWSGI-run API."""
+    """Return the parameters of *service*. The keyword arguments are their defaults."""
     return (
         Parameter(
             "binary",
@@ -37,8 +42,8 @@ def parameters(
             "config",
             default=config,
             shortdesc="Service configuration",
-            longdesc=f"The configuration of {service}. The deep monitor reads the database's address and credentials "
-            "from it; a file that others than its owner and group can read is refused.",
+            longdesc=f"The configuration file of {service}. The depth-10 monitor reads the database URL from it. "
+            "It must not be world-readable.",
         ),
         Parameter("user", default=user, shortdesc="User", longdesc="The system user that the service runs as."),
         Parameter(
@@ -47,52 +52,28 @@ def parameters(
             shortdesc="Listen address",
             longdesc="The IPv4 address to listen on; 0.0.0.0 is every address of the node.",
         ),
-        Parameter(
-            "port",
-            "integer",
-            port,
-            shortdesc="Listen port",
-            longdesc="The TCP port to listen on.",
-            unique_group="address",
-            minimum=1,
-            maximum=65535,
-        ),
+        port_parameter("port", port, "Listen port", "The TCP port to listen on."),
         Parameter(
             "probe_path",
             default=path,
-            shortdesc="Path the monitor asks for",
-            longdesc="The path of the monitor's GET request; any answer below 500 is a sign of life.",
+            shortdesc="Health check path",
+            longdesc="The path of the monitor's GET request. An HTTP status below 500 counts as healthy.",
             reloadable=True,
         ),
-        Parameter(
-            "check_timeout",
-            "time",
-            # Longer than the writers' pause when a database node dies (6 s): all workers may be waiting for it.
-            "15s",
-            shortdesc="Monitor's patience",
-            longdesc="How long the monitor waits for the answer before it calls the service hung.",
-            minimum=1,
-            maximum=300,
-            reloadable=True,
-        ),
-        GATE,
-        Parameter(
-            "log",
-            default=log,
-            shortdesc="Log file",
-            longdesc="The service's log, quoted when a start fails.",
-            reloadable=True,
-        ),
+        # When a database node dies, writes can block for 6 s and occupy all workers.
+        check_timeout_parameter("15s"),
+        BLOCK_PORT,
+        log_parameter(log, "The service's log"),
     )
 
 
 def actions(start: int) -> tuple[Action, ...]:
-    """Timeouts in seconds; *start* is what the service's own boot needs on a busy machine."""
+    """Return the actions. *start* is the start timeout in seconds, which must allow for a busy host."""
     return (
         Action("start", start),
         Action("stop", 30),
         Action("monitor", 20, interval=10, depth=0),
-        # What it finds is told, and no restart mends it: it has the longest time.
+        # The database check never triggers a recovery, so it can run less often.
         Action("monitor", 30, interval=30, depth=10, watched_interval=120),
         Action("reload-agent", 20),
         Action("validate-all", 10),
@@ -105,39 +86,38 @@ class UwsgiApi(Daemon):
 
     # Sections of the configuration that name a database the service cannot work without.
     database_sections: tuple[str, ...] = ("database",)
-    # Workers that wait for a dead database answer nobody.
+    # Workers that are blocked on a dead database cannot respond.
     errors_may_come_from_backend = True
     full_check_every = 5
 
     def validate(self) -> None:
-        super().validate()
-        self.require_files("ini", "config")
-        self.refuse_open_config()
-
-    def refuse_open_config(self) -> None:
         from quorate.lib.system.secret_file import require_private
 
+        super().validate()
+        self.require_files("ini", "config")
         require_private(self.host, self.params.text("config"), "config")
 
     def command(self) -> Command:
-        p = self.params
+        params = self.params
         argv = [
-            p.text("binary"),
+            params.text("binary"),
             "--http-socket",
-            f"{p.text('bind')}:{p.number('port')}",
+            f"{params.text('bind')}:{params.number('port')}",
             "--ini",
-            p.text("ini"),
+            params.text("ini"),
+            # By default, uWSGI reloads on SIGTERM instead of exiting.
+            "--die-on-term",
         ]
-        # Without it uWSGI reloads on SIGTERM instead of ending; not every ini says so.
-        argv += ["--die-on-term"]
-        return Command(argv, user=p.text("user"), log=p.text("log"), env={"HOME": "/"})
+        return Command(argv, user=params.text("user"), log=params.text("log"), env={"HOME": "/"})
 
     def address(self) -> tuple[str, int]:
         bind = self.params.text("bind")
         return ("127.0.0.1" if bind == "0.0.0.0" else bind, self.params.number("port"))
 
     def port_block(self) -> PortBlock:
-        return gate_of(self, self.address()[1], self.params.text("bind"))
+        from quorate.lib.system.port_block import PortBlock
+
+        return PortBlock(self.host, self.log, self.context.instance, self.address()[1], self.params.text("bind"))
 
     def listens_on(self) -> tuple[str, int]:
         return self.address()
@@ -157,11 +137,10 @@ class UwsgiApi(Daemon):
     def check_health(self, deadline: Deadline) -> None:
         status = http_status(self.host, self.address(), self.params.text("probe_path"), deadline)
         if status >= 500:
-            raise HealthCheckError(f"port {self.params.number('port')} answers with HTTP status {status}")
+            raise HealthCheckError(f"Health check on port {self.params.number('port')} returned HTTP status {status}")
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # Workers that wait for a dead database take no further request. That is the database's failure: a restart
-        # would only add the service's own boot to the outage.
+        # If the workers are blocked on a dead database, a restart would only prolong the outage.
         if not error.refused:
             problem = self.backend_problem(deep=False)
             if problem:
@@ -171,10 +150,10 @@ class UwsgiApi(Daemon):
     def deep_check(self) -> None:
         problem = self.backend_problem(deep=True)
         if problem:
-            raise OcfError(DEGRADED, f"the service answers, but {problem}")
+            raise OcfError(DEGRADED, f"The API responds, but {problem}")
 
     def backend_problem(self, *, deep: bool) -> str:
-        """What is wrong with the service's databases, or the empty string."""
+        """Describe the first problem with the service's databases, or return "" if there is none."""
         from quorate.agents.openstack.db_check import database_problem
 
         return database_problem(

@@ -257,7 +257,7 @@ def test_a_backup_made_without_a_data_node_brings_back_what_was_dropped(cluster:
     ask(lab, first, "DROP DATABASE saved; CREATE DATABASE saved")
     restored = []
     for step in ("--restore-meta", "--restore-data"):
-        for node, host in enumerate(lab.nodes, config.DATA):
+        for node, host in enumerate(lab.nodes, config.FIRST_DATA_ID):
             folder = f"/var/lib/mysql-cluster/data/BACKUP/BACKUP-{number}"
             if (step == "--restore-meta" and host != first) or lab.exec(host, ["test", "-e", folder], check=False).rc:
                 continue
@@ -295,7 +295,7 @@ def test_a_total_outage_that_one_node_does_not_come_back_from(cluster: Lab) -> N
         lab.power_on(gone)
         wait_for_exit_reason(lab, "Data diverged from the cluster")
         recover(lab, "ndb-data", "--discard", gone)
-        lab.exec(gone, ["sh", "-c", f"rm -r {config.DATA_FOLDER}/*.discarded-*"])
+        lab.exec(gone, ["sh", "-c", f"rm -r {config.DATA_DIR}/*.discarded-*"])
     finally:
         lab.power_on(gone)
         lab.wait_online(120)

@@ -1,9 +1,9 @@
-"""A fake node with MariaDB and Galera: a server that answers at once over its socket."""
+"""A fake Galera node for testing the agent."""
 
 from __future__ import annotations
 
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.election import WAIT, Position
+from quorate.agents.galera.state import WAIT, NodeState
 from quorate.lib.rc import SUCCESS, Rc
 from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeCluster, FakeHost
@@ -17,7 +17,7 @@ def packet(sequence: int, payload: bytes) -> bytes:
 
 
 class GaleraNode:
-    """A node with MariaDB; its server answers at once, with *status*."""
+    """A fake host on which MariaDB reports Primary and Synced as soon as it is spawned."""
 
     def __init__(self, cluster: FakeCluster, name: str = "n1") -> None:
         self.host = FakeHost(name, cluster)
@@ -26,14 +26,14 @@ class GaleraNode:
         self.host.files.put("/usr/sbin/mariadbd", mode=0o755)
         self.host.files.put("/var/lib/mysql/mysql/db.frm")
         self.host.files.folders |= {"/var/lib", "/var/lib/mysql"}
-        self.host.on_spawn = lambda process: self.answer()
+        self.host.on_spawn = lambda process: self.set_status()
 
     def grastate(self, seqno: int, safe: int) -> None:
         text = f"# GALERA saved state\nversion: 2.1\nuuid:    {U}\nseqno:   {seqno}\nsafe_to_bootstrap: {safe}\n"
         self.host.files.put("/var/lib/mysql/grastate.dat", text)
 
-    def answer(self, component: str = "Primary", ready: str = "ON", **more: str) -> None:
-        """What the server says from now on, whatever it is asked; *more* are further variables and counters."""
+    def set_status(self, component: str = "Primary", ready: str = "ON", **more: str) -> None:
+        """Return this status for every later query. *more* adds variables and counters."""
         status = {
             "wsrep_cluster_state_uuid": U,
             "wsrep_cluster_status": component,
@@ -41,25 +41,25 @@ class GaleraNode:
             "wsrep_ready": ready,
             **more,
         }
-        rows = [b"".join(bytes([len(w)]) + w.encode() for w in row) for row in status.items()]
+        rows = [b"".join(bytes([len(field)]) + field.encode() for field in row) for row in status.items()]
         column = b"\x03def" + b"\0" * 20
         parts = [b"\x02", column, column, b"\xfe\0\0\2\0", *rows, b"\xfe\0\0\2\0"]
         self._serve(b"".join(packet(n + 1, part) for n, part in enumerate(parts)))
 
-    def refuse(self) -> None:
-        """Whatever is asked."""
+    def reject_queries(self) -> None:
+        """Return an SQL error for every later query."""
         self._serve(packet(1, b"\xff\xcf\x04#42000Variable 'wsrep_provider_options' can't be set"))
 
-    def _serve(self, answer: bytes) -> None:
+    def _serve(self, reply: bytes) -> None:
         self.host.serve(
             "/run/mysqld/mysqld.sock",
             packet(2, b"\0\0\0\2\0\0\0"),
-            answer,
+            reply,
             greeting=packet(0, b"\x0a10.11\0" + b"\0" * 40),
         )
 
-    def asked(self) -> str:
-        """Everything that was said to the server."""
+    def sent_sql(self) -> str:
+        """Return everything that was sent to the server."""
         return b"".join(socket.sent for socket in self.host.opened).decode("latin-1")
 
     def act(
@@ -78,13 +78,13 @@ class GaleraNode:
             node=self.name,
         )
 
-    def said(self) -> str | None:
+    def published_state(self) -> str | None:
         return self.host.cluster.views[self.name].get(("quorate-galera", self.name))
 
 
-def others_say(cluster: FakeCluster, seqno: int) -> None:
+def others_wait_at(cluster: FakeCluster, seqno: int) -> None:
     for name in ("n2", "n3"):
-        cluster.write(name, "quorate-galera", Position(WAIT, U, seqno).encode())
+        cluster.write(name, "quorate-galera", NodeState(WAIT, U, seqno).encode())
 
 
 def others_probed(cluster: FakeCluster) -> None:
@@ -100,9 +100,9 @@ def gvwstate(own: str, *others: str) -> str:
 
 
 def started(cluster: FakeCluster) -> GaleraNode:
-    """n1, which had the newest data and runs; the others wait for it."""
+    """Return n1 after it has bootstrapped, while n2 and n3 are still waiting."""
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
     assert node.act("start") == (SUCCESS, "")
     return node

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 def sysfile(newest: int, *, down: dict[int, int] | None = None) -> bytes:
-    """The system file of data nodes 11, 12 and 13, as one of 9.7 writes it."""
+    """Return ``DBDIH/P0.sysfile`` for data nodes 11 to 13, in the format of NDB 9.7. *down* maps ids to GCIs."""
     down = down or {}
     kinds = [3] * 10 + [9 if node in down else 0 for node in (11, 12, 13)]
     words = [0] * 2

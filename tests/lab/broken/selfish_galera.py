@@ -11,13 +11,12 @@ sys.path.insert(0, __file__.rpartition("/resource.d/")[0] + "/lib")
 
 import quorate
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.start import Start
 from quorate.lib.ocf.dispatch import run
 
 
 class SelfishGalera(Galera):
     def launch(self) -> None:
-        start = Start(self)
+        start = self.start_procedure()
         start.bootstrap(start.position())
 
 

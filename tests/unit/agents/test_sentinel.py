@@ -16,10 +16,10 @@ BINARY = "/usr/sbin/quorate-sentinel"
 
 @pytest.fixture
 def host() -> FakeHost:
-    made = FakeHost()
-    made.files.put(BINARY, mode=0o755)
-    made.on_spawn = lambda process: made.clock.at(0.3, lambda: made.serve(SOCKET, b"pong\n", closes=True))
-    return made
+    fake = FakeHost()
+    fake.files.put(BINARY, mode=0o755)
+    fake.on_spawn = lambda process: fake.clock.at(0.3, lambda: fake.serve(SOCKET, b"pong\n", closes=True))
+    return fake
 
 
 def run(host: FakeHost, action: str, log: RecordingLog | None = None, **given: str):  # type: ignore[no-untyped-def]
@@ -31,7 +31,7 @@ def started(host: FakeHost, **given: str) -> FakeProcess:
     return list(host.processes.values())[-1]
 
 
-def test_a_whole_life(host: FakeHost) -> None:
+def test_start_monitor_stop(host: FakeHost) -> None:
     process = started(host)
     assert host.spawned == [[BINARY, "daemon", "--instance", "sentinel"]]
     assert run(host, "monitor") == (SUCCESS, "")
@@ -40,91 +40,89 @@ def test_a_whole_life(host: FakeHost) -> None:
     assert run(host, "monitor") == (NOT_RUNNING, "")
 
 
-def test_the_daemon_is_told_what_it_cannot_know(host: FakeHost) -> None:
+def test_parameters_are_passed_to_the_daemon(host: FakeHost) -> None:
     started(host, watch=" haproxy=/run/haproxy.pid  vip=/run/v=ip.pid ", metrics_port="9105")
-    words = "--instance sentinel --watch haproxy=/run/haproxy.pid --watch vip=/run/v=ip.pid --metrics 9105"
-    assert host.spawned == [[BINARY, "daemon", *words.split()]]
+    expected = "--instance sentinel --watch haproxy=/run/haproxy.pid --watch vip=/run/v=ip.pid --metrics 9105"
+    assert host.spawned == [[BINARY, "daemon", *expected.split()]]
 
 
-@pytest.mark.parametrize(("ports", "told"), [("25672 4369", ["--isolated", "25672,4369"]), ("0", [])])
-def test_who_knows_its_peers_is_told_what_to_keep_lost_ones_out_of(host: FakeHost, ports: str, told: list[str]) -> None:
+@pytest.mark.parametrize(("ports", "expected"), [("25672 4369", ["--isolated", "25672,4369"]), ("0", [])])
+def test_isolated_ports_are_passed_with_peers(host: FakeHost, ports: str, expected: list[str]) -> None:
     started(host, peers="n1=10.0.0.1", isolated_ports=ports)
-    assert host.spawned[0][6:] == told
+    assert host.spawned[0][6:] == expected
 
 
 @pytest.mark.parametrize("ports", ["25672,4369", "70000", " ".join(["1"] * 16)])
 def test_malformed_ports_are_refused(host: FakeHost, ports: str) -> None:
     rc, reason = run(host, "validate-all", isolated_ports=ports)
-    assert (rc, reason) == (ERR_CONFIGURED, f"parameter isolated_ports must hold up to 15 ports, not '{ports}'")
+    assert (rc, reason) == (ERR_CONFIGURED, f"Parameter isolated_ports must contain up to 15 ports, not '{ports}'")
 
 
 @pytest.mark.parametrize(
-    ("watch", "words"),
+    ("watch", "expected"),
     [
-        ("haproxy", "must hold RESOURCE=/PID/FILE pairs, not 'haproxy'"),
-        ("haproxy=", "must hold RESOURCE=/PID/FILE pairs, not 'haproxy='"),
-        ("=/run/x.pid", "must hold RESOURCE=/PID/FILE pairs, not '=/run/x.pid'"),
-        ("a=/run/a.pid haproxy=run/x.pid", "must hold RESOURCE=/PID/FILE pairs, not 'haproxy=run/x.pid'"),
-        ("haproxy:0=/run/x.pid", "must hold RESOURCE=/PID/FILE pairs, not 'haproxy:0=/run/x.pid'"),
-        ("../x=/run/x.pid", "must hold RESOURCE=/PID/FILE pairs, not '../x=/run/x.pid'"),
-        ("a=/run/a.pid a=/run/b.pid", "names a twice"),
+        ("haproxy", "must contain RESOURCE=/PID/FILE pairs, not 'haproxy'"),
+        ("haproxy=", "must contain RESOURCE=/PID/FILE pairs, not 'haproxy='"),
+        ("=/run/x.pid", "must contain RESOURCE=/PID/FILE pairs, not '=/run/x.pid'"),
+        ("a=/run/a.pid haproxy=run/x.pid", "must contain RESOURCE=/PID/FILE pairs, not 'haproxy=run/x.pid'"),
+        ("haproxy:0=/run/x.pid", "must contain RESOURCE=/PID/FILE pairs, not 'haproxy:0=/run/x.pid'"),
+        ("../x=/run/x.pid", "must contain RESOURCE=/PID/FILE pairs, not '../x=/run/x.pid'"),
+        ("a=/run/a.pid a=/run/b.pid", "lists a twice"),
     ],
 )
-def test_a_malformed_watch_is_refused_in_one_sentence_before_anything_starts(
-    host: FakeHost, watch: str, words: str
-) -> None:
+def test_malformed_watch_is_refused_before_the_start(host: FakeHost, watch: str, expected: str) -> None:
     for action in ("start", "validate-all"):
-        assert run(host, action, watch=watch) == (ERR_CONFIGURED, f"parameter watch {words}")
+        assert run(host, action, watch=watch) == (ERR_CONFIGURED, f"Parameter watch {expected}")
     assert host.spawned == []
     with pytest.raises(OcfError):
         parse_watch(watch)
 
 
-def test_a_malformed_watch_fails_no_stop_and_no_monitor(host: FakeHost) -> None:
+def test_malformed_watch_does_not_fail_stop_or_monitor(host: FakeHost) -> None:
     process = started(host)
     assert run(host, "monitor", watch="haproxy") == (SUCCESS, "")
     assert run(host, "stop", watch="haproxy", metrics_port="many") == (SUCCESS, "")
     assert process.gone
 
 
-def test_no_watch_is_nothing_to_watch() -> None:
+def test_empty_watch() -> None:
     assert parse_watch("") == parse_watch(" ") == {}
 
 
-def test_the_program_must_be_there(host: FakeHost) -> None:
+def test_missing_binary_is_err_installed(host: FakeHost) -> None:
     del host.files.content[BINARY]
     assert run(host, "start")[0] == ERR_INSTALLED
 
 
-def test_the_daemon_logs_where_the_cluster_does_unless_told(host: FakeHost) -> None:
+def test_daemon_uses_the_pacemaker_log_by_default(host: FakeHost) -> None:
     log = RecordingLog()
     log.environ = {"PCMK_logfile": "/var/log/pacemaker/pacemaker.log"}
     assert run(host, "start", log=log) == (SUCCESS, "")
     assert list(host.processes.values())[-1].environ["HA_logfile"] == "/var/log/pacemaker/pacemaker.log"
 
 
-def test_a_log_of_its_own(host: FakeHost) -> None:
+def test_log_parameter_sets_the_log_file(host: FakeHost) -> None:
     assert run_action(Sentinel, host, "start", {"log": "/var/log/s.log"}, instance="sentinel") == (SUCCESS, "")
     assert list(host.processes.values())[-1].environ["HA_logfile"] == "/var/log/s.log"
 
 
-def test_without_any_log_file_none_is_named(host: FakeHost) -> None:
+def test_no_log_file_is_passed_if_none_is_configured(host: FakeHost) -> None:
     assert "HA_logfile" not in started(host).environ
 
 
 @pytest.mark.parametrize(
-    ("answer", "words"),
+    ("answer", "expected"),
     [
-        (b"ping?\n", f"{SOCKET} answers, but not as the sentinel does"),
+        (b"ping?\n", f"Unexpected reply to ping on {SOCKET}"),
         (b"", f"{SOCKET} accepted the connection but did not answer within 5.0 s"),
     ],
-    ids=["stranger", "hung"],
+    ids=["wrong reply", "hung"],
 )
-def test_a_daemon_that_does_not_answer_as_it_should_is_failed(host: FakeHost, answer: bytes, words: str) -> None:
+def test_wrong_or_missing_ping_reply_fails_the_monitor(host: FakeHost, answer: bytes, expected: str) -> None:
     started(host)
     host.serve(SOCKET, *[answer] if answer else [])
     began = host.clock.now
-    assert run(host, "monitor") == (ERR_GENERIC, words)
+    assert run(host, "monitor") == (ERR_GENERIC, expected)
     assert host.clock.now - began < 6
 
 
@@ -134,7 +132,7 @@ def test_a_daemon_without_its_socket_is_failed(host: FakeHost) -> None:
     assert run(host, "monitor") == (ERR_GENERIC, f"{SOCKET}: connection refused")
 
 
-def test_records_belong_to_the_services(host: FakeHost) -> None:
+def test_actions_leave_the_watch_records_unchanged(host: FakeHost) -> None:
     host.files.folders |= {RUN_DIR, RECORD_DIR}
     for name in ("keystone", "sentinel"):
         host.files.write(f"{RECORD_DIR}/{name}", b"{}")
@@ -148,7 +146,7 @@ def test_records_belong_to_the_services(host: FakeHost) -> None:
     assert not Sentinel.watched
 
 
-def test_it_can_hold_up_nobody_for_long() -> None:
+def test_timeouts_and_monitor_interval_are_short() -> None:
     timeouts = {action.name: action.timeout for action in Sentinel.actions}
     assert timeouts["start"] == timeouts["stop"] == timeouts["monitor"] == 20
     monitors = [action for action in Sentinel.actions if action.name == "monitor"]
@@ -156,6 +154,6 @@ def test_it_can_hold_up_nobody_for_long() -> None:
 
 
 def test_malformed_peers_are_refused_before_anything_starts(host: FakeHost) -> None:
-    reason = "parameter peers must hold name=address pairs, not 'n2'"
+    reason = "Parameter peers must contain name=address pairs, not 'n2'"
     assert run(host, "start", peers="n1=10.0.0.1 n2") == (ERR_CONFIGURED, reason)
     assert host.spawned == []

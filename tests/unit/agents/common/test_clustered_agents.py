@@ -1,4 +1,4 @@
-"""galera and rabbitmq on fake nodes: what is published, started, set aside and reported."""
+"""The Galera agent's actions on fake nodes, and behaviour that it shares with other agents."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import NoReturn
 import pytest
 
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.election import NO_UUID, WAIT, Position
+from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, SUCCESS
@@ -16,7 +16,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import context, run_action
 from tests.support.fake_host import FakeCluster, FakeHost, FakeSocket
-from tests.support.galera_node import PEERS, GaleraNode, U, gvwstate, others_probed, others_say, started
+from tests.support.galera_node import PEERS, GaleraNode, U, gvwstate, others_probed, others_wait_at, started
 from tests.support.rabbit_node import RabbitNode
 
 NAMES = ("n1", "n2", "n3")
@@ -29,16 +29,16 @@ def cluster() -> FakeCluster:
 
 
 def others_run(cluster: FakeCluster, node: GaleraNode) -> None:
-    """They say so, and *node* can reach them."""
+    """Publish RUN for n2 and n3, and make their group ports reachable from *node*."""
     for name, address in (("n2", "10.0.0.2"), ("n3", "10.0.0.3")):
         cluster.write(name, "quorate-galera", f"run:{U}")
         node.host.serve((address, 4567))
 
 
-def test_the_newest_bootstraps_marks_itself_safe_and_says_so(cluster: FakeCluster) -> None:
+def test_most_advanced_node_sets_safe_to_bootstrap_and_bootstraps(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
     assert node.act("start") == (SUCCESS, "")
     (argv,) = node.host.spawned
     assert "--wsrep-new-cluster" in argv
@@ -46,16 +46,16 @@ def test_the_newest_bootstraps_marks_itself_safe_and_says_so(cluster: FakeCluste
     assert b"safe_to_bootstrap: 1" in node.host.files.content["/var/lib/mysql/grastate.dat"]
     assert node.host.files.owners["/var/lib/mysql/grastate.dat"] == "mysql"
     assert [value for _, name, value in cluster.history[2:] if name == "quorate-galera"] == [
-        f"wait:{U}:12:0",
-        f"boot:{U}:12:0",
+        f"wait:{U}:12:normal",
+        f"boot:{U}:12:normal",
         f"run:{U}",
     ]
 
 
-def test_the_older_waits_and_joins(cluster: FakeCluster) -> None:
+def test_node_with_older_data_waits_and_joins(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
 
     def bootstrapped() -> None:
         cluster.write("n2", "quorate-galera", f"run:{U}")
@@ -66,12 +66,12 @@ def test_the_older_waits_and_joins(cluster: FakeCluster) -> None:
     (argv,) = node.host.spawned
     assert "--wsrep-new-cluster" not in argv
     assert "--wsrep-cluster-address=gcomm://10.0.0.1:4567,10.0.0.2:4567,10.0.0.3:4567" in argv
-    assert node.said() == f"run:{U}"
+    assert node.published_state() == f"run:{U}"
 
 
-@pytest.mark.parametrize(("inside_after", "spawned_after"), [(2.0, 2.0), (60.0, 4.0)], ids=["in its turn", "not"])
-def test_who_comes_first_enters_first(cluster: FakeCluster, inside_after: float, spawned_after: float) -> None:
-    """Two that come to a component at once would keep each other out of it."""
+@pytest.mark.parametrize(("inside_after", "spawned_after"), [(2.0, 2.0), (60.0, 4.0)], ids=["in time", "too slow"])
+def test_nodes_join_one_at_a_time(cluster: FakeCluster, inside_after: float, spawned_after: float) -> None:
+    """Servers that join at the same time block each other."""
     node = GaleraNode(cluster, "n2")
     node.grastate(10, 0)
     cluster.write("n1", "quorate-galera", f"join:{U}")
@@ -80,29 +80,29 @@ def test_who_comes_first_enters_first(cluster: FakeCluster, inside_after: float,
     began = cluster.clock.now
     cluster.clock.at(inside_after, lambda: cluster.write("n1", "quorate-galera", f"sync:{U}"))
     spawned: list[float] = []
-    node.host.on_spawn = lambda process: (spawned.append(cluster.clock.now - began), node.answer())
+    node.host.on_spawn = lambda process: (spawned.append(cluster.clock.now - began), node.set_status())
     assert node.act("start") == (SUCCESS, "")
     assert spawned == [pytest.approx(spawned_after, abs=0.7)]
 
 
-def test_a_joiner_says_when_it_is_in_the_component(cluster: FakeCluster) -> None:
+def test_joiner_publishes_sync_on_entering_the_primary_component(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
     view = gvwstate(A)
 
-    def comes_in(process: object) -> None:
+    def enter_view(process: object) -> None:
         cluster.clock.at(1, lambda: node.host.files.put("/var/lib/mysql/gvwstate.dat", view))
-        cluster.clock.at(3, node.answer)
+        cluster.clock.at(3, node.set_status)
 
-    node.host.on_spawn = comes_in  # type: ignore[assignment]
+    node.host.on_spawn = enter_view  # type: ignore[assignment]
     assert node.act("start") == (SUCCESS, "")
-    told = [value for _, name, value in cluster.history[1:] if name == "quorate-galera"]
-    assert told == [f"wait:{U}:10:0", f"join:{U}", f"sync:{U}", f"run:{U}"]
+    expected = [value for _, name, value in cluster.history[1:] if name == "quorate-galera"]
+    assert expected == [f"wait:{U}:10:normal", f"join:{U}", f"sync:{U}", f"run:{U}"]
 
 
-def test_a_start_that_nobody_lets_in_says_whom_it_waited_for(cluster: FakeCluster) -> None:
+def test_failed_start_names_the_missing_peers(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     rc, reason = node.act("start")
@@ -111,7 +111,7 @@ def test_a_start_that_nobody_lets_in_says_whom_it_waited_for(cluster: FakeCluste
     assert node.host.spawned == []
 
 
-def test_a_start_without_quorum_bootstraps_nothing(cluster: FakeCluster) -> None:
+def test_no_bootstrap_without_quorum(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 1)
     others_probed(cluster)
@@ -122,103 +122,106 @@ def test_a_start_without_quorum_bootstraps_nothing(cluster: FakeCluster) -> None
     assert node.host.spawned == []
 
 
-def test_two_that_were_killed_together_go_on_without_a_third_that_was_gone(cluster: FakeCluster) -> None:
+def test_crashed_majority_bootstraps_without_a_node_that_left_earlier(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(42, 0)
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A, B))
     cluster.partition(["n1", "n2"], ["n3"])
-    cluster.write("n2", "quorate-galera", f"wait:{U}:41:0/bbbbbbbb-bbbb,aaaaaaaa-aaaa")
+    cluster.write("n2", "quorate-galera", f"wait:{U}:41:normal/bbbbbbbb-bbbb,aaaaaaaa-aaaa")
     spawned: list[int] = []
     cluster.clock.at(4, lambda: spawned.append(len(node.host.spawned)))
-    cluster.clock.at(4, lambda: cluster.write("n2", "quorate-galera", f"wait:{U}:41:0"))
+    cluster.clock.at(4, lambda: cluster.write("n2", "quorate-galera", f"wait:{U}:41:normal"))
     assert node.act("start") == (SUCCESS, "")
-    assert spawned == [0], "n2 had not taken notice that there is a later component"
+    assert spawned == [0], "n2 had not acknowledged the bootstrap yet"
     assert "--wsrep-new-cluster" in node.host.spawned[0]
     assert node.host.files.content["/var/lib/mysql.timeline"] == b"[1@42@n3]\n"
     assert "without n3" in str(node.log.lines)
 
 
-def test_one_whose_data_were_read_last_does_not_wait_for_those_that_gave_up(cluster: FakeCluster) -> None:
-    """What they said stands, but Pacemaker starts them again only when this start has ended."""
+def test_start_fails_early_if_the_elected_peer_is_not_starting(cluster: FakeCluster) -> None:
+    """The peers' WAIT states remain from failed starts, which Pacemaker retries only after this one returns."""
     node = GaleraNode(cluster)
     node.grastate(40, 0)
-    others_say(cluster, 42)
+    others_wait_at(cluster, 42)
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=300)
     assert rc == ERR_GENERIC
-    assert reason == "nothing to join or bootstrap for 15 s: n2 has the newest data (42) and bootstraps"
+    assert reason == "Could not join or bootstrap in 15 s: n2 has the newest data (42) and should bootstrap"
     assert cluster.clock.now - before < 17
 
 
-def test_a_stranger_on_a_peer_s_group_port_is_named_and_not_waited_for_long(cluster: FakeCluster) -> None:
+def test_foreign_listener_on_a_peer_group_port_prevents_bootstrap(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 1)
     others_probed(cluster)
     node.host.serve(("10.0.0.3", 4567))
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=300)
-    assert (rc, reason) == (ERR_GENERIC, "nothing to join or bootstrap for 15 s: n3 has port 4567 open")
+    assert (rc, reason) == (
+        ERR_GENERIC,
+        "Could not join or bootstrap in 15 s: n3 is already listening on Galera port 4567",
+    )
     assert cluster.clock.now - before < 17
     assert node.host.spawned == []
 
 
-def test_after_a_crash_the_server_is_asked_for_its_position(cluster: FakeCluster) -> None:
+def test_position_is_read_with_wsrep_recover_after_a_crash(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(-1, 0)
     node.host.commands["/usr/sbin/mariadbd"] = Result(
         0, "", f"2024 [Note] WSREP: Recovered position: {U}:42,0-1-7\n2024 [Note] bye\n"
     )
-    others_say(cluster, 41)
+    others_wait_at(cluster, 41)
     assert node.act("start") == (SUCCESS, "")
     assert "--wsrep-recover" in node.host.ran[0]
-    assert f"boot:{U}:42:0" in [value for _, _, value in cluster.history]
+    assert f"boot:{U}:42:normal" in [value for _, _, value in cluster.history]
 
 
-def test_a_server_that_cannot_tell_its_position_is_not_guessed_at(cluster: FakeCluster) -> None:
+def test_failed_wsrep_recover_fails_the_start(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(-1, 1)
     node.host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page\n")
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert "cannot tell the position" in reason
+    assert "found no position" in reason
     assert "InnoDB: corrupted page" in reason
-    assert node.said() is None
+    assert node.published_state() is None
 
 
-def test_different_histories_are_refused(cluster: FakeCluster) -> None:
+def test_different_cluster_uuids_are_refused(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
-    cluster.write("n2", "quorate-galera", Position(WAIT, U.replace("6", "7"), 5).encode())
+    cluster.write("n2", "quorate-galera", NodeState(WAIT, U.replace("6", "7"), 5).encode())
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "different clusters" in reason
 
 
-def test_stop_withdraws_before_the_server_ends_and_works_without_a_cluster(cluster: FakeCluster) -> None:
+def test_stop_clears_the_state_before_signalling_and_works_without_attrd(cluster: FakeCluster) -> None:
     node = started(cluster)
     (process,) = node.host.processes.values()
-    said: list[str | None] = []
+    published: list[str | None] = []
     signalled = process.signalled
 
     def watched(signal: int) -> None:
-        said.append(node.said())
+        published.append(node.published_state())
         signalled(signal)
 
     process.signalled = watched  # type: ignore[method-assign]
     node.host.attributes.unavailable = False
     assert node.act("stop", peers="") == (SUCCESS, "")
-    assert said[0] is None
+    assert published[0] is None
     node.host.attributes.unavailable = True
     assert node.act("stop", peers="garbage") == (SUCCESS, "")
 
 
-def test_states_of_a_running_server(cluster: FakeCluster) -> None:
+def test_monitor_result_for_each_wsrep_status(cluster: FakeCluster) -> None:
     node = started(cluster)
     others_run(cluster, node)
     assert node.act("monitor") == (SUCCESS, "")
-    node.answer(ready="OFF")
+    node.set_status(ready="OFF")
     assert node.act("monitor")[0] == DEGRADED
-    node.answer(component="non-Primary")
+    node.set_status(component="non-Primary")
     assert node.act("monitor")[0] == DEGRADED
     node.host.clock.sleep(29)
     assert node.act("monitor")[0] == DEGRADED
@@ -226,52 +229,52 @@ def test_states_of_a_running_server(cluster: FakeCluster) -> None:
     rc, reason = node.act("monitor")
     assert rc == ERR_GENERIC
     assert "outside the primary component (non-Primary)" in reason
-    # Once it was back inside, its patience starts anew.
-    node.answer()
+    # Reconnecting resets the timer.
+    node.set_status()
     assert node.act("monitor") == (SUCCESS, "")
-    node.answer(component="non-Primary")
+    node.set_status(component="non-Primary")
     assert node.act("monitor")[0] == DEGRADED
 
 
-def test_outside_the_primary_component_is_said_and_taken_back(cluster: FakeCluster) -> None:
+def test_non_primary_state_is_published_and_reverted(cluster: FakeCluster) -> None:
     node = started(cluster)
     others_run(cluster, node)
-    node.answer(component="non-Primary")
+    node.set_status(component="non-Primary")
     assert node.act("monitor")[0] == DEGRADED
-    assert node.said() == f"out:{U}"
-    # Within the component, if not yet ready: the peers can join again.
-    node.answer(ready="OFF")
+    assert node.published_state() == f"non-primary:{U}"
+    # A primary node can be joined even if it is not ready.
+    node.set_status(ready="OFF")
     assert node.act("monitor")[0] == DEGRADED
-    assert node.said() == f"run:{U}"
-    node.answer(component="non-Primary")
+    assert node.published_state() == f"run:{U}"
+    node.set_status(component="non-Primary")
     node.act("monitor")
-    node.answer()
+    node.set_status()
     node.host.attributes.unavailable = True
     assert node.act("monitor") == (SUCCESS, "")
     node.host.attributes.unavailable = False
-    assert node.said() == f"out:{U}"
+    assert node.published_state() == f"non-primary:{U}"
     assert node.act("monitor") == (SUCCESS, "")
-    assert node.said() == f"run:{U}", "what could not be said is said by the next monitor"
+    assert node.published_state() == f"run:{U}", "the next monitor retries the publication"
 
 
-def test_a_server_that_could_not_be_asked_when_it_was_found_says_later_that_it_runs(cluster: FakeCluster) -> None:
-    """Pacemaker was restarted beside it, and forgot what it had said."""
+def test_monitor_publishes_run_after_a_degraded_probe(cluster: FakeCluster) -> None:
+    """Pacemaker was restarted while the server kept running, so attrd lost the state."""
     node = started(cluster)
     cluster.write("n1", "quorate-galera", None)
-    node.answer(ready="OFF")
+    node.set_status(ready="OFF")
     assert node.act("monitor", probe=True)[0] == DEGRADED
-    assert node.said() is None
-    node.answer()
+    assert node.published_state() is None
+    node.set_status()
     assert node.act("monitor") == (SUCCESS, "")
-    assert node.said() == f"run:{U}"
+    assert node.published_state() == f"run:{U}"
     cluster.write("n1", "quorate-galera", None)
     assert node.act("monitor") == (SUCCESS, "")
-    assert node.said() is None, "once is enough"
+    assert node.published_state() is None, "the state is published only once"
 
 
-def test_a_mark_that_cannot_be_left_is_no_failure(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_marker_write_error_does_not_fail_a_probe(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     node = started(cluster)
-    node.answer(ready="OFF")
+    node.set_status(ready="OFF")
 
     def full(path: str, data: bytes, mode: int = 0o600) -> None:
         raise OSError(28, "No space left on device", path)
@@ -280,40 +283,43 @@ def test_a_mark_that_cannot_be_left_is_no_failure(cluster: FakeCluster, monkeypa
     assert node.act("monitor", probe=True)[0] == DEGRADED
 
 
-def test_a_sentinel_s_look_judges_no_state_of_the_component(cluster: FakeCluster) -> None:
+def test_sentinel_check_leaves_wsrep_states_to_the_monitor(cluster: FakeCluster) -> None:
     node = started(cluster)
-    said = len(cluster.history)
+    published = len(cluster.history)
 
-    def glance() -> tuple[str, bool]:
+    def check() -> tuple[str, bool]:
         agent = Galera(context(node.host, action="monitor", instance="galera"), Params(Galera.parameters, PEERS))
         return agent.sentinel_check(Deadline(node.host.clock, 1.0)), agent.is_healthy()
 
     for component, ready in (("Primary", "ON"), ("Primary", "OFF"), ("non-Primary", "OFF")):
-        node.answer(component, ready)
-        # Only what is a member and serves needs no monitor.
-        assert glance() == ("", ready == "ON")
+        node.set_status(component, ready)
+        # Only a ready member gets a health lease.
+        assert check() == ("", ready == "ON")
     node.host.serve("/run/mysqld/mysqld.sock")
-    seen, well = glance()
-    assert "did not answer" in seen
-    assert not well
-    assert len(cluster.history) == said
+    problem, healthy = check()
+    assert "did not answer" in problem
+    assert not healthy
+    assert len(cluster.history) == published
     assert "/run/quorate/galera.outside" not in node.host.files.content
 
 
-def test_a_server_that_has_left_its_cluster_is_failed_at_once_but_not_on_a_full_disk(cluster: FakeCluster) -> None:
+def test_disconnected_server_fails_at_once_unless_the_disk_is_full(cluster: FakeCluster) -> None:
     node = started(cluster)
     others_run(cluster, node)
-    node.answer(component="Disconnected", ready="OFF")
+    node.set_status(component="Disconnected", ready="OFF")
     node.host.files.free_bytes = 1024
     rc, reason = node.act("monitor")
-    assert (rc, reason) == (DEGRADED, "the node is outside the primary component (Disconnected), and its disk is full")
+    assert (rc, reason) == (
+        DEGRADED,
+        "Node is outside the primary component (Disconnected) and its disk is full: free some space",
+    )
     node.host.files.put("/var/lib/mysql/ibtmp1", " " * 17 * 2**20)
     rc, reason = node.act("monitor")
-    assert rc == ERR_GENERIC, "its end will make room"
-    assert "it has left its cluster" in reason
-    # Whoever waits for what it holds must not wait for room on its disk.
+    assert rc == ERR_GENERIC, "stopping the server frees ibtmp1"
+    assert "cannot rejoin without a restart" in reason
+    # A peer that needs this node's position must not have to wait for disk space.
     node.host.files.remove("/var/lib/mysql/ibtmp1")
-    cluster.write("n2", "quorate-galera", Position(WAIT, U, 11).encode())
+    cluster.write("n2", "quorate-galera", NodeState(WAIT, U, 11).encode())
     cluster.write("n3", "quorate-galera", None)
     assert node.act("monitor")[0] == ERR_GENERIC
 
@@ -322,7 +328,7 @@ def test_a_server_that_has_left_its_cluster_is_failed_at_once_but_not_on_a_full_
 def test_no_server_is_started_on_a_full_disk(cluster: FakeCluster, freed: bool) -> None:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
     files = node.host.files
     files.free_bytes = 1024
     if freed:
@@ -330,29 +336,29 @@ def test_no_server_is_started_on_a_full_disk(cluster: FakeCluster, freed: bool) 
         assert node.act("start") == (SUCCESS, "")
         return
     before = cluster.clock.now
-    assert node.act("start") == (ERR_GENERIC, "the disk of /var/lib/mysql is full")
+    assert node.act("start") == (ERR_GENERIC, "Disk full: free some space in /var/lib/mysql")
     assert cluster.clock.now - before < 4
-    assert node.said() == f"wait:{U}:12:f"
+    assert node.published_state() == f"wait:{U}:12:disk-full"
     assert node.host.spawned == []
 
 
-def test_a_node_whose_disk_is_full_lets_another_that_is_as_new_go_first(cluster: FakeCluster) -> None:
-    """Also if it was killed, and the other waits for it to take notice of the new component."""
+def test_node_with_a_full_disk_loses_a_tie(cluster: FakeCluster) -> None:
+    """It must still drop its saved view, which the bootstrap node waits for."""
     node = GaleraNode(cluster)
     node.grastate(12, 0)
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
     node.host.files.free_bytes = 1024
-    others_say(cluster, 12)
-    cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"boot:{U}:12:0"))
-    taken: list[str | None] = []
-    cluster.clock.at(5, lambda: taken.append(node.said()))
+    others_wait_at(cluster, 12)
+    cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"boot:{U}:12:normal"))
+    published: list[str | None] = []
+    cluster.clock.at(5, lambda: published.append(node.published_state()))
     cluster.clock.at(5, lambda: others_run(cluster, node))
-    assert node.act("start") == (ERR_GENERIC, "the disk of /var/lib/mysql is full")
-    assert taken == [f"wait:{U}:12:f"]
+    assert node.act("start") == (ERR_GENERIC, "Disk full: free some space in /var/lib/mysql")
+    assert published == [f"wait:{U}:12:disk-full"]
     assert node.host.spawned == []
 
 
-def test_data_are_no_torn_copy_because_a_full_disk_keeps_them_from_being_read(cluster: FakeCluster) -> None:
+def test_recovery_failure_on_a_full_disk_is_not_an_incomplete_sst(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.host.files.put("/var/lib/mysql/grastate.dat", f"uuid: {NO_UUID}\nseqno: -1\n")
     node.host.commands["/usr/sbin/mariadbd"] = Result(1, "", "No space left on device\n")
@@ -360,28 +366,28 @@ def test_data_are_no_torn_copy_because_a_full_disk_keeps_them_from_being_read(cl
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "No space left" in reason
-    assert node.said() is None
+    assert node.published_state() is None
 
 
 @pytest.mark.parametrize("rc", [124, 126, -9])
-def test_data_are_no_torn_copy_because_their_recovery_takes_long(cluster: FakeCluster, rc: int) -> None:
-    """They may be the newest, of a server that was killed while it changed a table."""
+def test_interrupted_recovery_is_not_an_incomplete_sst(cluster: FakeCluster, rc: int) -> None:
+    """The server may have crashed during DDL, and may have the newest data."""
     node = GaleraNode(cluster)
     node.host.files.put("/var/lib/mysql/grastate.dat", f"uuid: {NO_UUID}\nseqno: -1\n")
     node.host.commands["/usr/sbin/mariadbd"] = Result(rc, "", "InnoDB: Starting crash recovery\n")
     given, reason = node.act("start")
     assert given == ERR_GENERIC
-    assert "recovery after a crash came to no end" in reason
-    assert node.said() is None
+    assert "crash recovery did not finish" in reason
+    assert node.published_state() is None
 
 
-def test_a_log_that_a_full_disk_cut_short_is_out_of_the_next_server_s_way(cluster: FakeCluster) -> None:
+def test_truncated_tc_log_is_moved_aside(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
     node.host.files.content["/var/lib/mysql/tc.log"] = b"\xfe\x23\x05\x74\x02"
     assert node.act("start") == (SUCCESS, "")
-    assert node.host.files.exists("/var/lib/mysql/tc.log"), "a whole one may hold transactions"
+    assert node.host.files.exists("/var/lib/mysql/tc.log"), "a valid tc.log may hold transactions"
     node.act("stop")
     node.host.files.content["/var/lib/mysql/tc.log"] = b"\0\0"
     assert node.act("start") == (SUCCESS, "")
@@ -389,26 +395,26 @@ def test_a_log_that_a_full_disk_cut_short_is_out_of_the_next_server_s_way(cluste
     assert node.host.files.content["/var/lib/mysql/tc.log.set-aside"] == b"\0\0"
 
 
-def test_a_cluster_that_is_away_makes_no_failure_of_a_server_outside(cluster: FakeCluster) -> None:
+def test_non_primary_server_stays_degraded_without_attrd(cluster: FakeCluster) -> None:
     node = started(cluster)
-    node.answer(component="non-Primary")
+    node.set_status(component="non-Primary")
     node.host.attributes.unavailable = True
     assert node.act("monitor")[0] == DEGRADED
 
 
-def test_a_server_outside_is_failed_at_once_when_a_peer_waits_for_its_data(cluster: FakeCluster) -> None:
+def test_non_primary_server_fails_at_once_if_a_peer_needs_its_position(cluster: FakeCluster) -> None:
     node = started(cluster)
     cluster.write("n2", "quorate-galera", None)
-    node.answer(component="non-Primary")
+    node.set_status(component="non-Primary")
     rc, reason = node.act("monitor")
     assert rc == ERR_GENERIC
-    assert "a peer waits" in reason
+    assert "a peer needs its position" in reason
 
 
-def test_a_server_outside_is_failed_at_once_when_all_its_peers_are_dead(cluster: FakeCluster) -> None:
+def test_non_primary_server_fails_at_once_if_all_peers_have_crashed(cluster: FakeCluster) -> None:
     node = started(cluster)
     others_run(cluster, node)
-    node.answer(component="non-Primary")
+    node.set_status(component="non-Primary")
     del node.host.sockets["10.0.0.2", 4567]
     assert node.act("monitor")[0] == DEGRADED, "one of them is alive"
 
@@ -420,34 +426,32 @@ def test_a_server_outside_is_failed_at_once_when_all_its_peers_are_dead(cluster:
     del node.host.sockets["10.0.0.3", 4567]
     rc, reason = node.act("monitor")
     assert rc == ERR_GENERIC
-    assert "all its peers are dead" in reason
+    assert "all its peers have crashed" in reason
 
 
 @pytest.mark.parametrize(
-    ("word", "why"),
+    ("phase", "expected"),
     [
-        ("out", "n3 runs outside the primary component and must be stopped first"),
+        ("non-primary", "n3 runs outside the primary component and must be stopped first"),
         # Its group port does not answer.
         ("run", "n3 has not reported its position"),
     ],
 )
-def test_a_start_beside_a_server_that_must_be_stopped_first_ends_soon(
-    cluster: FakeCluster, word: str, why: str
-) -> None:
-    """Pacemaker can do that only when this start has ended."""
+def test_start_fails_early_if_a_peer_must_be_stopped_first(cluster: FakeCluster, phase: str, expected: str) -> None:
+    """Pacemaker can stop the peer only after this start returns."""
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    cluster.write("n2", "quorate-galera", Position(WAIT, U, 11).encode())
-    cluster.write("n3", "quorate-galera", f"{word}:{U}")
+    cluster.write("n2", "quorate-galera", NodeState(WAIT, U, 11).encode())
+    cluster.write("n3", "quorate-galera", f"{phase}:{U}")
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=300)
     assert rc == ERR_GENERIC
-    assert why in reason
+    assert expected in reason
     assert 3 <= cluster.clock.now - before < 6
     assert node.host.spawned == []
 
 
-def test_a_joiner_whose_peer_is_outside_is_given_up_and_its_position_read_anew(cluster: FakeCluster) -> None:
+def test_join_is_aborted_and_position_reread_if_the_peer_becomes_non_primary(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     cluster.write("n2", "quorate-galera", f"run:{U}")
@@ -459,39 +463,39 @@ def test_a_joiner_whose_peer_is_outside_is_given_up_and_its_position_read_anew(c
             running.ignores.add(15)
 
     node.host.on_spawn = waits_for_a_view
-    cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"out:{U}"))
+    cluster.clock.at(2, lambda: cluster.write("n2", "quorate-galera", f"non-primary:{U}"))
     before = cluster.clock.now
     assert node.act("start", timeout=300)[0] == ERR_GENERIC
     (process,) = node.host.processes.values()
     assert process.gone
     assert cluster.clock.now - before < 2 + 3 + 8 + 3 + 3
-    assert node.said() == f"wait:{U}:11:0"
+    assert node.published_state() == f"wait:{U}:11:normal"
 
 
-def test_a_server_that_left_without_a_word_stays_away_until_its_peers_have_given_it_up(cluster: FakeCluster) -> None:
+def test_crashed_server_rejoins_only_after_the_suspect_timeout(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
     joined: list[float] = []
-    node.host.on_spawn = lambda process: (joined.append(cluster.clock.now), node.answer())
+    node.host.on_spawn = lambda process: (joined.append(cluster.clock.now), node.set_status())
     assert node.act("start") == (SUCCESS, "")
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
     assert node.act("stop") == (SUCCESS, "")
     stopped = cluster.clock.now
     cluster.clock.sleep(2)
-    # So it goes after a start that came to nothing: no server has run meanwhile.
+    # A second stop, as after a failed start, must not restart the timer.
     assert node.act("stop") == (SUCCESS, "")
     assert node.act("start") == (SUCCESS, "")
     assert 3.5 <= joined[1] - stopped < 4.5
-    # One that said good-bye, or died before the machine booted, need not wait.
+    # There is no wait after a clean shutdown, or after a crash that predates a reboot.
     node.host.files.remove("/var/lib/mysql/gvwstate.dat")
     node.act("stop")
     stopped = cluster.clock.now
     assert node.act("start") == (SUCCESS, "")
     assert joined[2] - stopped < 1
     node.act("stop")
-    node.host.files.put("/run/quorate/galera.died", "5000000.000\n")
+    node.host.files.put("/run/quorate/galera.crashed", "5000000.000\n")
     stopped = cluster.clock.now
     assert node.act("start") == (SUCCESS, "")
     assert joined[3] - stopped < 1
@@ -504,28 +508,28 @@ ALIVE, THIRD = "5ec2324f-fdf9-11f1-b546-8f2270db2c39", "640b61ed-fdf9-11f1-83ab-
 
 
 def member(cluster: FakeCluster, name: str, *view: str) -> GaleraNode:
-    """A node whose server runs, the members of its *view* being itself and others."""
+    """Return a running node. *view* lists the member UUIDs, its own first."""
     node = GaleraNode(cluster, name)
-    node.answer()
+    node.set_status()
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(*view))
     return node
 
 
 @pytest.fixture
 def survivor(cluster: FakeCluster) -> GaleraNode:
-    """n2, whose server has that of n1 in its view until it is told otherwise."""
+    """n2, with the crashed server of n1 still in its view."""
     return member(cluster, "n2", ALIVE, DEAD, THIRD)
 
 
 def stopped(node: GaleraNode, *nodes: str, event: str = "post-stop") -> None:
-    """What Pacemaker says when the instances on *nodes* have stopped, or of another *event*."""
+    """Send *node* the clone notification for *event* on *nodes*."""
     kind, _, operation = event.partition("-")
     given = {"CRM_meta_notify_type": kind, "CRM_meta_notify_operation": operation}
     assert node.act("notify", **given, **{f"CRM_meta_notify_{operation}_uname": " ".join(nodes)}) == (SUCCESS, "")
 
 
 def killed(cluster: FakeCluster) -> GaleraNode:
-    """n1, whose server has died beside two others, after its stop."""
+    """Return n1 after its server crashed in a three-node cluster and Pacemaker stopped the resource."""
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     others_run(cluster, node)
@@ -535,24 +539,24 @@ def killed(cluster: FakeCluster) -> GaleraNode:
     return node
 
 
-def test_a_server_that_died_is_given_up_at_once_and_joins_again(cluster: FakeCluster, survivor: GaleraNode) -> None:
+def test_crashed_server_is_evicted_at_once_and_rejoins(cluster: FakeCluster, survivor: GaleraNode) -> None:
     node = killed(cluster)
     view = gvwstate(ALIVE, THIRD)
     cluster.clock.at(0.3, lambda: survivor.host.files.put("/var/lib/mysql/gvwstate.dat", view))
     before = cluster.clock.now
     stopped(survivor, "n1")
-    assert f"evs.evict={DEAD}'" in survivor.asked()
-    assert survivor.log.lines == ["INFO: notify: n1 died, and is given up"]
-    # The others heard it from n2's server before they were told.
+    assert f"evs.evict={DEAD}'" in survivor.sent_sql()
+    assert survivor.log.lines == ["INFO: notify: evicted the crashed server on n1"]
+    # Galera propagated the eviction to n3 before its notification arrived.
     third = member(cluster, "n3", THIRD, ALIVE)
     stopped(third, "n1")
-    assert DEAD not in third.asked()
-    assert "evs.evict='" in third.asked(), "whoever joins would be waited for"
+    assert DEAD not in third.sent_sql()
+    assert "evs.evict='" in third.sent_sql(), "a non-empty evict list would delay the next join"
     assert node.act("start") == (SUCCESS, "")
     assert cluster.clock.now - before < 1.5
 
 
-def test_a_peer_that_has_not_given_it_up_is_waited_for(cluster: FakeCluster) -> None:
+def test_rejoin_waits_for_a_peer_that_has_not_confirmed_the_eviction(cluster: FakeCluster) -> None:
     node = killed(cluster)
     stopped(member(cluster, "n2", ALIVE, THIRD), "n1")
     before = cluster.clock.now
@@ -560,156 +564,158 @@ def test_a_peer_that_has_not_given_it_up_is_waited_for(cluster: FakeCluster) -> 
     assert 3 < cluster.clock.now - before < 5
 
 
-def test_who_left_in_good_order_is_not_asked_about(cluster: FakeCluster, survivor: GaleraNode) -> None:
+def test_clean_shutdown_causes_no_eviction(cluster: FakeCluster, survivor: GaleraNode) -> None:
     stopped(survivor, "n1")
-    assert survivor.asked() == ""
+    assert survivor.sent_sql() == ""
     assert survivor.log.lines == []
 
 
-def test_who_starts_again_meets_nobody_who_was_evicted(cluster: FakeCluster, survivor: GaleraNode) -> None:
+def test_evict_list_is_cleared_before_a_peer_starts(cluster: FakeCluster, survivor: GaleraNode) -> None:
     stopped(survivor, "n1", event="pre-start")
-    assert survivor.asked() == "", "nobody has died"
-    cluster.write("n1", "quorate-galera-died", DEAD)
+    assert survivor.sent_sql() == "", "no server has crashed"
+    cluster.write("n1", "quorate-galera-crashed", DEAD)
     stopped(survivor, "n1", event="pre-start")
-    assert "evs.evict='" in survivor.asked()
+    assert "evs.evict='" in survivor.sent_sql()
 
 
 @pytest.mark.parametrize("view", [(ALIVE, DEAD), (ALIVE, DEAD, THIRD)], ids=["one of two", "two of three"])
-def test_without_most_members_a_server_is_not_made_to_go_on_alone(cluster: FakeCluster, view: tuple[str, ...]) -> None:
-    """Galera would do so, from data that may be behind those of the dead."""
-    cluster.write("n1", "quorate-galera-died", DEAD)
-    cluster.write("n3", "quorate-galera-died", THIRD)
+def test_half_or_more_of_the_members_are_never_evicted(cluster: FakeCluster, view: tuple[str, ...]) -> None:
+    """The survivor would stay primary, although the crashed members may have committed more."""
+    cluster.write("n1", "quorate-galera-crashed", DEAD)
+    cluster.write("n3", "quorate-galera-crashed", THIRD)
     survivor = member(cluster, "n2", *view)
     stopped(survivor, "n1", "n3")
-    assert survivor.asked() == ""
-    assert ("quorate-galera-outlived", "n2") not in cluster.views["n2"]
+    assert survivor.sent_sql() == ""
+    assert ("quorate-galera-evicted", "n2") not in cluster.views["n2"]
 
 
-def test_a_server_that_cannot_be_told_gives_the_dead_up_by_itself(cluster: FakeCluster, survivor: GaleraNode) -> None:
-    cluster.write("n1", "quorate-galera-died", DEAD)
-    survivor.refuse()
+def test_rejected_eviction_is_logged_and_not_confirmed(cluster: FakeCluster, survivor: GaleraNode) -> None:
+    cluster.write("n1", "quorate-galera-crashed", DEAD)
+    survivor.reject_queries()
     stopped(survivor, "n1")
-    assert "are given up later: " in str(survivor.log.lines)
-    assert ("quorate-galera-outlived", "n2") not in cluster.views["n2"]
+    assert "Galera will time them out: " in str(survivor.log.lines)
+    assert ("quorate-galera-evicted", "n2") not in cluster.views["n2"]
 
 
-def test_a_peer_that_keeps_the_dead_in_its_view_lets_nobody_join(cluster: FakeCluster, survivor: GaleraNode) -> None:
-    cluster.write("n1", "quorate-galera-died", DEAD)
+def test_eviction_is_not_confirmed_while_the_member_stays_in_the_view(
+    cluster: FakeCluster, survivor: GaleraNode
+) -> None:
+    cluster.write("n1", "quorate-galera-crashed", DEAD)
     stopped(survivor, "n1")
-    assert f"evs.evict={DEAD}'" in survivor.asked()
-    assert ("quorate-galera-outlived", "n2") not in cluster.views["n2"]
+    assert f"evs.evict={DEAD}'" in survivor.sent_sql()
+    assert ("quorate-galera-evicted", "n2") not in cluster.views["n2"]
 
 
-def test_a_server_with_its_own_patience_is_given_up_later(cluster: FakeCluster) -> None:
+def test_suspect_timeout_zero_uses_the_galera_default(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
-    node.host.files.put("/run/quorate/galera.died", f"{cluster.clock.monotonic():.3f}\n")
+    node.host.files.put("/run/quorate/galera.crashed", f"{cluster.clock.monotonic():.3f}\n")
     before = cluster.clock.now
     assert node.act("start", suspect_timeout="0") == (SUCCESS, "")
     assert 6.5 <= cluster.clock.now - before < 7.5
-    assert "wsrep_provider_options" not in node.asked()
+    assert "wsrep_provider_options" not in node.sent_sql()
 
 
 def test_probe_does_not_configure_an_unmanaged_galera_server(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
     assert node.act("start", suspect_timeout="0") == (SUCCESS, "")
     node.host.attributes.unmanaged = "galera is not managed"
     assert node.act("monitor", probe=True) == (SUCCESS, "")
-    assert "SET GLOBAL" not in node.asked()
+    assert "SET GLOBAL" not in node.sent_sql()
 
 
-def test_how_long_a_silent_member_is_waited_for_follows_its_parameter(cluster: FakeCluster) -> None:
+def test_suspect_timeout_is_applied_on_start_and_reload(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    others_say(cluster, 11)
+    others_wait_at(cluster, 11)
     assert node.act("start") == (SUCCESS, "")
-    told = (
+    expected = (
         "SET GLOBAL wsrep_provider_options="
         "'evs.keepalive_period=PT{0}S;evs.join_retrans_period=PT{0}S;evs.suspect_timeout=PT{1}S'"
     )
-    assert told.format("0.400", "2.000") in node.asked()
+    assert expected.format("0.400", "2.000") in node.sent_sql()
     assert node.act("reload-agent", suspect_timeout="6s") == (SUCCESS, "")
-    assert told.format("1.200", "6.000") in node.asked()
+    assert expected.format("1.200", "6.000") in node.sent_sql()
     assert node.act("reload-agent", suspect_timeout="200ms") == (SUCCESS, "")
-    assert told.format("0.100", "0.200") in node.asked()
-    node.refuse()
-    assert node.act("reload-agent", suspect_timeout="50ms") == (SUCCESS, ""), "no reason to end a server that serves"
-    assert "keeps its own patience" in str(node.log.lines)
+    assert expected.format("0.100", "0.200") in node.sent_sql()
+    node.reject_queries()
+    assert node.act("reload-agent", suspect_timeout="50ms") == (SUCCESS, ""), "the server still works"
+    assert "cannot set evs.suspect_timeout" in str(node.log.lines)
 
 
-def test_a_server_with_a_variable_for_each_setting_is_told_in_its_own_way(cluster: FakeCluster) -> None:
+def test_suspect_timeout_falls_back_to_separate_variables(cluster: FakeCluster) -> None:
     """MariaDB 11.8 refuses wsrep_provider_options."""
     node = GaleraNode(cluster)
-    node.refuse()
-    door = "/run/mysqld/mysqld.sock"
-    refusing = node.host.sockets[door]
-    node.answer()
-    answering = node.host.sockets[door]
+    node.reject_queries()
+    socket_path = "/run/mysqld/mysqld.sock"
+    refusing = node.host.sockets[socket_path]
+    node.set_status()
+    answering = node.host.sockets[socket_path]
 
     def refuse_once() -> FakeSocket:
-        node.host.sockets[door] = answering
+        node.host.sockets[socket_path] = answering
         return refusing()
 
-    node.host.sockets[door] = refuse_once
+    node.host.sockets[socket_path] = refuse_once
     assert node.act("reload-agent") == (SUCCESS, "")
-    told = (
+    expected = (
         "SET GLOBAL wsrep_provider_evs_keepalive_period=0.400, GLOBAL wsrep_provider_evs_join_retrans_period=0.400, "
         "GLOBAL wsrep_provider_evs_suspect_timeout=2.000"
     )
-    assert told in node.asked()
-    assert "keeps its own patience" not in str(node.log.lines)
+    assert expected in node.sent_sql()
+    assert "cannot set evs.suspect_timeout" not in str(node.log.lines)
 
 
-def test_who_fails_to_start_is_waited_for_by_nobody(cluster: FakeCluster) -> None:
-    """Pacemaker starts it again only when the others' starts have ended."""
+def test_failed_start_clears_the_node_state(cluster: FakeCluster) -> None:
+    """Peers must not wait for it: Pacemaker retries it only after their starts have returned."""
     database, broker = GaleraNode(cluster), RabbitNode(cluster)
     database.grastate(10, 1)
     others_probed(cluster)
     database.host.on_spawn = lambda process: process.end(1)  # type: ignore[attr-defined]
     assert database.act("start")[0] == ERR_GENERIC
-    assert database.said() is None
+    assert database.published_state() is None
     broker.host.files.put(f"{broker.data}/cluster_nodes.config", "x")
     broker.host.on_spawn = lambda process: process.end(1)  # type: ignore[attr-defined]
     assert broker.act("start")[0] == ERR_GENERIC
     assert ("quorate-rabbitmq", "n1") not in cluster.views["n2"]
 
 
-def test_an_election_is_held_again_over_what_was_heard_meanwhile(cluster: FakeCluster) -> None:
-    """The last to leave need not wait for the others; one that says just then that it holds more goes first."""
+def test_election_is_repeated_after_publishing_boot(cluster: FakeCluster) -> None:
+    """A peer that publishes a higher seqno at the last moment wins, even against safe_to_bootstrap."""
     node = GaleraNode(cluster)
     node.grastate(10, 1)
     others_probed(cluster)
-    newer = Position(WAIT, U, 20).encode()
-    heard = node.host.attributes.set
+    newer = NodeState(WAIT, U, 20).encode()
+    set_attribute = node.host.attributes.set
 
-    def answers_after(name: str, value: str) -> None:
-        heard(name, value)
+    def set_then_publish_peer(name: str, value: str) -> None:
+        set_attribute(name, value)
         if value.startswith("boot"):
             cluster.write("n2", "quorate-galera", newer)
 
-    node.host.attributes.set = answers_after  # type: ignore[method-assign]
+    node.host.attributes.set = set_then_publish_peer  # type: ignore[method-assign]
     rc, _ = node.act("start")
     assert rc == ERR_GENERIC
     assert node.host.spawned == []
-    assert node.said() == f"wait:{U}:10:1"
+    assert node.published_state() == f"wait:{U}:10:safe-to-bootstrap"
 
 
-def test_a_probe_of_a_running_server_publishes_it_anew(cluster: FakeCluster) -> None:
+def test_probe_republishes_a_running_server(cluster: FakeCluster) -> None:
     node = started(cluster)
     node.host.attributes.clear("quorate-galera")
     assert node.act("monitor") == (SUCCESS, "")
-    assert node.said() is None
+    assert node.published_state() is None
     assert node.act("monitor", probe=True) == (SUCCESS, "")
-    assert node.said() == f"run:{U}"
+    assert node.published_state() == f"run:{U}"
 
 
-def test_what_galera_s_validation_refuses(cluster: FakeCluster) -> None:
+def test_validation_errors(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
-    # A node too many is no reason to stop the service on all.
+    # A node missing from peers must not stop the service on every node.
     assert node.act("start", peers="n8=10.0.0.8")[0] == ERR_ARGS
     assert node.act("validate-all", peers="n1")[0] == ERR_CONFIGURED
     assert node.act("validate-all", datadir="/var/lib/other")[0] == ERR_ARGS
@@ -717,9 +723,8 @@ def test_what_galera_s_validation_refuses(cluster: FakeCluster) -> None:
 
 
 @pytest.mark.parametrize("agent", ["galera", "rabbitmq", "dashboard"])
-def test_a_missing_user_is_not_installed(cluster: FakeCluster, agent: str) -> None:
-    # prepare() gives folders to the user before
-    # anything is spawned, and KeyError reaches the operator as an internal error.
+def test_missing_system_user_is_err_installed(cluster: FakeCluster, agent: str) -> None:
+    # Regression: the KeyError from prepare() was reported as an internal error.
     if agent == "dashboard":
         host = FakeHost()
         for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
@@ -733,9 +738,9 @@ def test_a_missing_user_is_not_installed(cluster: FakeCluster, agent: str) -> No
     assert rc == ERR_INSTALLED
 
 
-def test_an_address_that_is_none_is_refused_and_not_waited_for(cluster: FakeCluster) -> None:
-    """A stray backslash would make a node that nobody can reach, and a start that waits for it until its timeout."""
+def test_invalid_peer_address_is_refused(cluster: FakeCluster) -> None:
+    """A stray backslash would make the peer unreachable, and the start would wait until its timeout."""
     node = GaleraNode(cluster)
     rc, reason = node.act("start", peers="n1=10.0.0.1\\ n2=10.0.0.2")
     assert rc == ERR_CONFIGURED
-    assert reason == "parameter peers must hold name=address pairs, not 'n1=10.0.0.1\\'"
+    assert reason == "Parameter peers must contain name=address pairs, not 'n1=10.0.0.1\\'"

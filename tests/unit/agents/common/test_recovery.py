@@ -138,7 +138,7 @@ def test_an_interrupted_ist_past_the_fork_is_not_divergence(cluster: FakeCluster
     node.host.on_spawn = die_during_ist
     assert node.act("start")[0] == ERR_GENERIC
     node.act("stop")
-    node.host.on_spawn = lambda process: node.answer()
+    node.host.on_spawn = lambda process: node.set_status()
     assert node.act("start") == (SUCCESS, "")
 
 

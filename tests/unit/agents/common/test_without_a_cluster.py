@@ -1,4 +1,4 @@
-"""Clustered services that are called by hand where no cluster runs."""
+"""Clustered agents run manually, without Pacemaker."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ from tests.support.rabbit_node import RabbitNode
 def test_only_a_service_without_peers_starts_without_a_cluster(peers: str, rc: int) -> None:
     node = RabbitNode(FakeCluster(["n1"]))
     node.host.attributes.unavailable = True
-    # Pacemaker would say which node this is.
-    seen, reason = run_action(RabbitMQ, node.host, "start", {"peers": peers}, instance="rabbitmq", timeout=60)
-    assert seen == rc, reason
+    # No node name is passed, as Pacemaker would do.
+    result, reason = run_action(RabbitMQ, node.host, "start", {"peers": peers}, instance="rabbitmq", timeout=60)
+    assert result == rc, reason
 
 
-def test_one_node_alone_hears_itself_and_has_the_majority() -> None:
+def test_standalone_attributes_store_values_and_have_quorum() -> None:
     cluster = StandaloneAttributes("n1")
-    cluster.set("word", "run")
-    assert cluster.all("word") == {"n1": "run"}
-    cluster.clear("word")
-    assert cluster.all("word") == {}
+    cluster.set("state", "run")
+    assert cluster.all("state") == {"n1": "run"}
+    cluster.clear("state")
+    assert cluster.all("state") == {}
     assert (cluster.members(), cluster.quorate(), cluster.node()) == ({"n1"}, True, "n1")

@@ -1,20 +1,19 @@
-"""What Galera's files say, and what the agent does about a crash within a change of tables and about absent nodes."""
+"""Galera's state files, the position derived from them, and the absent-node timers."""
 
 from __future__ import annotations
 
 import pytest
 
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.datadir import Data
-from quorate.agents.galera.election import NO_UUID
-from quorate.agents.galera.start import Start
+from quorate.agents.galera.datadir import Datadir
+from quorate.agents.galera.state import NO_UUID
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog, context
 from tests.support.fake_host import FakeCluster, FakeHost
 
-FOLDER = "/var/lib/mysql"
+DATADIR = "/var/lib/mysql"
 U = "6b1e0000-0000-0000-0000-000000000001"
 VIEW = """my_uuid: d9ebe839-faf5-11f1-8a87-1ad28211fd64
 #vwbeg
@@ -28,113 +27,113 @@ member: d9ebe839-faf5-11f1-8a87-1ad28211fd64 0
 PARAMETERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3", "absent_node_timeout": "60s"}
 
 
-def saved(uuid: str, seqno: int, safe: int = 0) -> str:
+def grastate(uuid: str, seqno: int, safe: int = 0) -> str:
     return f"# GALERA saved state\nversion: 2.1\nuuid:    {uuid}\nseqno:   {seqno}\nsafe_to_bootstrap: {safe}\n"
 
 
 @pytest.fixture
 def host() -> FakeHost:
     machine = FakeHost("n1", FakeCluster(("n1", "n2", "n3")))
-    machine.files.folders |= {"/var/lib", FOLDER, "/run/quorate"}
+    machine.files.folders |= {"/var/lib", DATADIR, "/run/quorate"}
     machine.files.put("/usr/sbin/mariadbd", mode=0o755)
     machine.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {U}:42,0-1-7\n")
     return machine
 
 
 @pytest.fixture
-def data(host: FakeHost) -> Data:
-    return Data(host.files, FOLDER, "mysql")
+def datadir(host: FakeHost) -> Datadir:
+    return Datadir(host.files, DATADIR, "mysql")
 
 
 def agent(host: FakeHost) -> Galera:
-    called = context(host, "start", instance="galera", timeout=60, log=RecordingLog(), node="n1")
-    return Galera(called, Params(Galera.parameters, PARAMETERS))
+    action_context = context(host, "start", instance="galera", timeout=60, log=RecordingLog(), node="n1")
+    return Galera(action_context, Params(Galera.parameters, PARAMETERS))
 
 
-def test_who_was_in_the_last_component(host: FakeHost, data: Data) -> None:
-    assert data.view() == ()
-    host.files.put(f"{FOLDER}/gvwstate.dat", VIEW)
-    assert data.view() == ("d9ebe839-faf5", "d0b98913-faf5")
-    # A server that ends in good order takes its file away.
-    data.keep_view()
-    host.files.remove(f"{FOLDER}/gvwstate.dat")
-    assert data.view() == ("d9ebe839-faf5", "d0b98913-faf5")
-    data.forget_view()
-    assert data.view() == ()
-    host.files.put(f"{FOLDER}/gvwstate.dat", VIEW.replace("member: d9", "member: aa"))
-    assert data.view() == (), "a file that contradicts itself says nothing"
+def test_last_primary_view_is_read_saved_and_forgotten(host: FakeHost, datadir: Datadir) -> None:
+    assert datadir.view() == ()
+    host.files.put(f"{DATADIR}/gvwstate.dat", VIEW)
+    assert datadir.view() == ("d9ebe839-faf5", "d0b98913-faf5")
+    # A clean shutdown deletes the file.
+    datadir.save_view()
+    host.files.remove(f"{DATADIR}/gvwstate.dat")
+    assert datadir.view() == ("d9ebe839-faf5", "d0b98913-faf5")
+    datadir.forget_view()
+    assert datadir.view() == ()
+    host.files.put(f"{DATADIR}/gvwstate.dat", VIEW.replace("member: d9", "member: aa"))
+    assert datadir.view() == (), "an inconsistent file is ignored"
 
 
-def test_a_member_that_was_still_sent_its_copy_says_nothing_of_its_component(host: FakeHost, data: Data) -> None:
-    data.begin_join(U)
-    host.files.put(f"{FOLDER}/gvwstate.dat", VIEW)
-    assert data.view() == ()
-    data.found_running(U)
-    assert len(data.view()) == 2
+def test_view_of_an_unfinished_joiner_is_ignored(host: FakeHost, datadir: Datadir) -> None:
+    datadir.begin_join(U)
+    host.files.put(f"{DATADIR}/gvwstate.dat", VIEW)
+    assert datadir.view() == ()
+    datadir.mark_running(U)
+    assert len(datadir.view()) == 2
 
 
-def test_a_node_killed_within_a_change_of_tables_is_not_taken_for_an_empty_one(host: FakeHost, data: Data) -> None:
+def test_crash_during_ddl_is_not_an_empty_datadir(host: FakeHost, datadir: Datadir) -> None:
     # Galera has no UUID in the file while a DDL statement runs: every node of a cluster that loses its power during
     # a migration of a service's schema looks like this.
-    host.files.put(f"{FOLDER}/grastate.dat", saved(NO_UUID, -1))
-    position = Start(agent(host)).position()
-    assert position.encode() == f"wait:{U}:42:t"
-    # The history goes on under its own UUID.
-    data.bless(position.uuid, position.seqno)
-    now = data.saved()
-    assert now is not None
-    assert (now.uuid, now.safe) == (U, True)
+    host.files.put(f"{DATADIR}/grastate.dat", grastate(NO_UUID, -1))
+    position = agent(host).start_procedure().position()
+    assert position.encode() == f"wait:{U}:42:interrupted-ddl"
+    # The bootstrap keeps the cluster UUID.
+    datadir.prepare_bootstrap(position.uuid, position.seqno)
+    written = datadir.grastate()
+    assert written is not None
+    assert (written.uuid, written.safe) == (U, True)
 
 
-def test_an_interrupted_copy_of_a_peer_is_nothing_to_begin_with(host: FakeHost, data: Data) -> None:
-    host.files.put(f"{FOLDER}/grastate.dat", saved(NO_UUID, -1))
-    data.begin_join(U)
-    assert Start(agent(host)).position().encode() == f"wait:{NO_UUID}:-1:x"
+def test_incomplete_sst_has_no_position(host: FakeHost, datadir: Datadir) -> None:
+    host.files.put(f"{DATADIR}/grastate.dat", grastate(NO_UUID, -1))
+    datadir.begin_join(U)
+    assert agent(host).start_procedure().position().encode() == f"wait:{NO_UUID}:-1:incomplete-sst"
     assert host.ran == []
-    data.found_running(U)
+    datadir.mark_running(U)
     host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
-    assert Start(agent(host)).position().encode() == f"wait:{U}:-1:u"
+    assert agent(host).start_procedure().position().encode() == f"wait:{U}:-1:unknown"
 
 
-def test_a_server_killed_as_it_founds_a_component_keeps_its_position(host: FakeHost, data: Data) -> None:
-    # MariaDB forgets what InnoDB knew of it, until the first member is in.
-    host.files.put(f"{FOLDER}/grastate.dat", saved(U, -1))
-    data.bless(U, 42)
+def test_crash_during_bootstrap_keeps_the_position(host: FakeHost, datadir: Datadir) -> None:
+    # MariaDB resets InnoDB's copy of the position during a bootstrap.
+    host.files.put(f"{DATADIR}/grastate.dat", grastate(U, -1))
+    datadir.prepare_bootstrap(U, 42)
     host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {NO_UUID}:-1\n")
-    assert Start(agent(host)).position().encode() == f"wait:{U}:42:1"
+    assert agent(host).start_procedure().position().encode() == f"wait:{U}:42:safe-to-bootstrap"
 
 
-def test_only_what_is_out_of_the_cluster_for_long_enough_is_given_up(host: FakeHost) -> None:
+def test_only_a_continuously_offline_node_times_out(host: FakeHost) -> None:
     host.cluster.partition(["n1", "n2"], ["n3"])
-    absent = agent(host).absent()
+    absent = agent(host).store().absent()
     assert absent.timed_out(["n2", "n3"]) == frozenset()
     host.clock.sleep(50)
     assert absent.timed_out(["n2", "n3"]) == frozenset()
     host.clock.sleep(11)
-    assert absent.timed_out(["n2", "n3"]) == {"n3"}, "n2 says nothing either, but its node is there"
+    assert absent.timed_out(["n2", "n3"]) == {"n3"}, "n2 has no state, but is a cluster member"
     assert absent.timed_out([]) == frozenset()
-    assert absent.timed_out(["n3"]) == frozenset(), "it has been heard of: its absence begins anew"
+    assert absent.timed_out(["n3"]) == frozenset(), "n3 was seen, which reset its timer"
     host.clock.sleep(400)
-    assert absent.timed_out(["n3"]) == frozenset(), "nobody has looked for minutes: it may have been back"
+    assert absent.timed_out(["n3"]) == frozenset(), "a long gap between checks resets the timer"
 
 
-def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, data: Data) -> None:
-    state = saved(U, 1234, 1)
+def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, datadir: Datadir) -> None:
+    state = grastate(U, 1234, 1)
     for length in range(len(state) - 1):
-        host.files.put(f"{FOLDER}/grastate.dat", state[:length])
-        assert Start(agent(host)).position().encode() == f"wait:{U}:42:r"
+        host.files.put(f"{DATADIR}/grastate.dat", state[:length])
+        assert agent(host).start_procedure().position().encode() == f"wait:{U}:42:recovered"
     for length in range(len(VIEW) - 1):
-        host.files.put(f"{FOLDER}/gvwstate.dat", VIEW[:length])
-        assert (data.view(), data.member()) == ((), "")
+        host.files.put(f"{DATADIR}/gvwstate.dat", VIEW[:length])
+        assert (datadir.view(), datadir.member()) == ((), "")
 
 
 @pytest.mark.parametrize("member", ["12\0\0", "x';DROP/**/DATABASE/**/nova;'"])
-def test_member_ids_must_be_uuids(host: FakeHost, data: Data, member: str) -> None:
-    host.files.put(f"{FOLDER}/gvwstate.dat", VIEW.replace("d9ebe839-faf5-11f1-8a87-1ad28211fd64", member))
-    assert (data.member(), data.members()) == ("", ())
+def test_member_ids_must_be_uuids(host: FakeHost, datadir: Datadir, member: str) -> None:
+    host.files.put(f"{DATADIR}/gvwstate.dat", VIEW.replace("d9ebe839-faf5-11f1-8a87-1ad28211fd64", member))
+    assert (datadir.member(), datadir.members()) == ("", ())
 
 
-@pytest.mark.parametrize("grastate", [None, "", "\0" * 100, saved(NO_UUID, -1, 1)])
+@pytest.mark.parametrize("grastate", [None, "", "\0" * 100, grastate(NO_UUID, -1, 1)])
 @pytest.mark.parametrize(
     ("file", "empty"), [("sys/x.frm", True), ("test/db.opt", True), ("test/t.ibd", False), ("shop/t.MYD", False)]
 )
@@ -142,13 +141,13 @@ def test_only_a_datadir_without_user_databases_is_empty(
     host: FakeHost, grastate: str | None, file: str, empty: bool
 ) -> None:
     host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {NO_UUID}:-1\n")
-    host.files.put(f"{FOLDER}/{file}")
+    host.files.put(f"{DATADIR}/{file}")
     if grastate is not None:
-        host.files.put(f"{FOLDER}/grastate.dat", grastate)
-    assert Start(agent(host)).position().empty is empty
+        host.files.put(f"{DATADIR}/grastate.dat", grastate)
+    assert agent(host).start_procedure().position().empty is empty
 
 
 def test_unreadable_data_of_unknown_origin_is_not_empty(host: FakeHost) -> None:
     host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
     with pytest.raises(OcfError, match="corrupted page"):
-        Start(agent(host)).position()
+        agent(host).start_procedure().position()

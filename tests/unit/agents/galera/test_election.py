@@ -1,4 +1,4 @@
-"""Who bootstraps Galera: literal cases, properties of the decision, and every order of events on three nodes."""
+"""The Galera election: examples, properties, and a state machine that interleaves events on three nodes."""
 
 from __future__ import annotations
 
@@ -11,30 +11,26 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.election import (
+from quorate.agents.galera.election import decide, earlier_joiners, peers_not_starting, peers_yet_to_acknowledge
+from quorate.agents.galera.monitor import blocks_election
+from quorate.agents.galera.state import (
     BOOT,
-    FULL,
-    GONE,
+    DISK_FULL,
+    INCOMPLETE_SST,
+    INTERRUPTED_DDL,
     JOIN,
-    LAST,
     NO_UUID,
-    OUT,
-    PARTIAL,
-    PLAIN,
+    NON_PRIMARY,
+    NORMAL,
     RUN,
+    SAFE_TO_BOOTSTRAP,
     STANDALONE,
     SYNC,
-    TORN,
     UNKNOWN,
+    UNREACHABLE,
     WAIT,
-    Position,
-    ahead,
-    decide,
-    forsaken,
-    stranded,
-    unheard,
+    NodeState,
 )
-from quorate.agents.galera.start import Start
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
 from quorate.lib.system.host import Result
@@ -47,25 +43,25 @@ PEERS = ("n1", "n2", "n3")
 U, V = "6b1e0000-0000-0000-0000-000000000001", "6b1e0000-0000-0000-0000-000000000002"
 
 
-def wait(seqno: int, safe: bool = False, uuid: str = U) -> Position:
-    return Position(WAIT, uuid, seqno, LAST if safe else PLAIN)
+def wait(seqno: int, safe: bool = False, uuid: str = U) -> NodeState:
+    return NodeState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP if safe else NORMAL)
 
 
-FRESH = Position(WAIT)
-BOOTS = Position(BOOT, U, 9)
-RUNS = Position(RUN, U)
-OUTSIDE = Position(OUT, U)
+FRESH = NodeState(WAIT)
+BOOTS = NodeState(BOOT, U, 9)
+RUNS = NodeState(RUN, U)
+OUTSIDE = NodeState(NON_PRIMARY, U)
 
 
-def action(me: str, said: dict[str, Position], quorate: bool = True) -> str:
-    return decide(me, PEERS, said, quorate=quorate).action
+def action(me: str, states: dict[str, NodeState], quorate: bool = True) -> str:
+    return decide(me, PEERS, states, quorate=quorate).action
 
 
-# --- literal cases
+# --- examples
 
 
 @pytest.mark.parametrize(
-    ("me", "said", "expected"),
+    ("me", "states", "expected"),
     [
         # All present: the newest data wins, then the last to leave, then the order of the peers.
         ("n3", {"n1": wait(8), "n2": wait(9), "n3": wait(10)}, "bootstrap"),
@@ -76,21 +72,21 @@ def action(me: str, said: dict[str, Position], quorate: bool = True) -> str:
         ("n1", {"n1": FRESH, "n2": FRESH, "n3": FRESH}, "bootstrap"),
         ("n2", {"n1": FRESH, "n2": FRESH, "n3": FRESH}, "wait"),
         ("n2", {"n1": FRESH, "n2": wait(0), "n3": FRESH}, "bootstrap"),
-        # Somebody has not said yet what it holds.
+        # A node has not published its position.
         ("n1", {"n1": wait(9), "n2": wait(8)}, "wait"),
         ("n1", {"n1": wait(9)}, "wait"),
         ("n1", {"n1": FRESH, "n2": FRESH}, "wait"),
-        ("n1", {"n1": Position(WAIT, NO_UUID, -1, LAST), "n2": FRESH}, "wait"),
+        ("n1", {"n1": NodeState(WAIT, NO_UUID, -1, SAFE_TO_BOOTSTRAP), "n2": FRESH}, "wait"),
         # The last to leave need not wait for the others.
         ("n2", {"n2": wait(9, True)}, "bootstrap"),
         ("n1", {"n1": wait(8), "n2": wait(9, True)}, "wait"),
-        # Somebody runs or bootstraps.
+        # A peer is running or bootstrapping.
         ("n1", {"n1": wait(99, True), "n2": RUNS}, "join"),
         ("n1", {"n1": wait(99, True), "n2": wait(1), "n3": BOOTS}, "wait"),
         ("n1", {"n1": wait(9), "n2": BOOTS, "n3": RUNS}, "join"),
-        # Its own last words do not stop a node.
+        # A node's own BOOT does not block it.
         ("n1", {"n1": BOOTS, "n2": wait(8), "n3": wait(8)}, "bootstrap"),
-        # A server outside the primary component may hold newer data than it has said.
+        # A non-primary server may have newer data.
         ("n1", {"n1": wait(9, True), "n2": wait(8), "n3": OUTSIDE}, "wait"),
         ("n1", {"n1": wait(9), "n2": RUNS, "n3": OUTSIDE}, "join"),
         # Sequence numbers of different clusters cannot be compared.
@@ -98,81 +94,80 @@ def action(me: str, said: dict[str, Position], quorate: bool = True) -> str:
         ("n1", {"n1": wait(9, True), "n2": wait(5, uuid=V)}, "refuse"),
     ],
 )
-def test_decisions(me: str, said: dict[str, Position], expected: str) -> None:
-    assert action(me, said) == expected
+def test_decisions(me: str, states: dict[str, NodeState], expected: str) -> None:
+    assert action(me, states) == expected
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("states", "expected"),
     [
         ({"n2": wait(1)}, True),
-        # Each of them may have given up already.
+        # Both starts may already have failed.
         ({"n2": wait(1), "n3": wait(2)}, True),
-        ({"n2": wait(1), "n3": Position(GONE, U)}, True),
+        ({"n2": wait(1), "n3": NodeState(UNREACHABLE, U)}, True),
         ({"n2": wait(1), "n3": OUTSIDE}, True),
         ({"n2": BOOTS}, False),
-        ({"n2": Position(JOIN, U)}, False),
-        # It joins the one outside, in vain.
-        ({"n2": Position(JOIN, U), "n3": OUTSIDE}, True),
+        ({"n2": NodeState(JOIN, U)}, False),
+        # n2 cannot join the non-primary n3.
+        ({"n2": NodeState(JOIN, U), "n3": OUTSIDE}, True),
     ],
 )
-def test_who_is_waited_for_in_vain(said: dict[str, Position], expected: bool) -> None:
-    assert forsaken("n1", PEERS, {"n1": wait(3), **said}) is expected
+def test_peers_not_starting(states: dict[str, NodeState], expected: bool) -> None:
+    assert peers_not_starting("n1", PEERS, {"n1": wait(3), **states}) is expected
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("states", "expected"),
     [
         ({"n1": RUNS, "n3": wait(1)}, ()),
         ({"n1": wait(1), "n3": RUNS}, ("n1",)),
-        ({"n1": RUNS, "n3": Position(JOIN, U)}, ("n3",)),
-        ({"n1": wait(1), "n3": Position(JOIN, U)}, ("n1", "n3")),
-        ({"n1": RUNS, "n3": Position(SYNC, U)}, ()),
+        ({"n1": RUNS, "n3": NodeState(JOIN, U)}, ("n3",)),
+        ({"n1": wait(1), "n3": NodeState(JOIN, U)}, ("n1", "n3")),
+        ({"n1": RUNS, "n3": NodeState(SYNC, U)}, ()),
     ],
 )
-def test_who_joins_first(said: dict[str, Position], expected: tuple[str, ...]) -> None:
-    assert ahead("n2", PEERS, {"n2": wait(3), **said}) == expected
+def test_join_order(states: dict[str, NodeState], expected: tuple[str, ...]) -> None:
+    assert earlier_joiners("n2", PEERS, {"n2": wait(3), **states}) == expected
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("states", "expected"),
     [
         ({"n2": wait(1)}, True),
         ({"n2": wait(1), "n3": RUNS}, False),
         ({"n2": wait(1), "n3": BOOTS}, False),
         ({"n2": wait(1), "n3": OUTSIDE}, True),
         ({"n2": OUTSIDE, "n3": OUTSIDE}, False),
-        ({"n2": Position(JOIN, U)}, False),
+        ({"n2": NodeState(JOIN, U)}, False),
         ({}, False),
     ],
 )
-def test_when_a_server_outside_is_in_the_way(said: dict[str, Position], expected: bool) -> None:
-    assert stranded("n1", {"n1": OUTSIDE, **said}) is expected
+def test_non_primary_server_blocks_the_election(states: dict[str, NodeState], expected: bool) -> None:
+    assert blocks_election("n1", {"n1": OUTSIDE, **states}) is expected
 
 
-def test_without_quorum_nobody_bootstraps_but_joining_is_free() -> None:
+def test_bootstrap_needs_quorum_but_join_does_not() -> None:
     everybody = {"n1": wait(9, True), "n2": wait(8), "n3": wait(8)}
     assert action("n1", everybody, quorate=False) == "wait"
     assert action("n1", {"n1": wait(9), "n2": RUNS}, quorate=False) == "join"
 
 
 @pytest.mark.parametrize(
-    "said",
+    "states",
     [
-        # A flag that is older than what another node holds (n1 left last once; the others were started without it).
+        # A stale flag: n1 once left last, and the others later started without it.
         {"n1": wait(10, True), "n2": wait(20)},
         # Two flags.
         {"n1": wait(10, True), "n2": wait(20, True)},
     ],
 )
-def test_a_flag_never_beats_a_known_higher_position(said: dict[str, Position]) -> None:
-    # with a node missing, the first node with the flag is chosen whatever
-    # the others are known to hold.
-    assert action("n1", said) != "bootstrap"
+def test_safe_to_bootstrap_never_beats_a_higher_seqno(states: dict[str, NodeState]) -> None:
+    # Regression: with a node missing, the first node with the flag was elected regardless of the seqnos.
+    assert action("n1", states) != "bootstrap"
 
 
 def test_reasons_name_the_node() -> None:
-    assert "n3" in decide("n1", PEERS, {"n1": wait(1), "n2": wait(2)}, quorate=True).why
+    assert "n3" in decide("n1", PEERS, {"n1": wait(1), "n2": wait(2)}, quorate=True).reason
 
 
 # --- properties of the decision
@@ -183,94 +178,105 @@ positions = st.builds(
 
 
 @given(st.tuples(positions, positions, positions))
-def test_with_all_present_exactly_one_is_chosen_and_it_has_the_newest_data(held: tuple[Position, ...]) -> None:
-    said = dict(zip(PEERS, held, strict=True))
-    chosen = [name for name in PEERS if action(name, said) == "bootstrap"]
+def test_with_all_present_exactly_one_is_chosen_and_it_has_the_newest_data(held: tuple[NodeState, ...]) -> None:
+    states = dict(zip(PEERS, held, strict=True))
+    chosen = [name for name in PEERS if action(name, states) == "bootstrap"]
     assert len(chosen) == 1
-    assert said[chosen[0]].seqno == max(p.seqno for p in held)
-    assert {action(name, said) for name in PEERS if name not in chosen} == {"wait"}
+    assert states[chosen[0]].seqno == max(p.seqno for p in held)
+    assert {action(name, states) for name in PEERS if name not in chosen} == {"wait"}
 
 
-words = st.one_of(positions, st.sampled_from([BOOTS, RUNS, OUTSIDE, Position(SYNC, U), wait(3, uuid=V)]))
+node_states = st.one_of(positions, st.sampled_from([BOOTS, RUNS, OUTSIDE, NodeState(SYNC, U), wait(3, uuid=V)]))
 
 
-@given(st.dictionaries(st.sampled_from(PEERS), words), st.sampled_from(PEERS), st.booleans())
-def test_no_bootstrap_beside_anybody_who_is_up(said: dict[str, Position], me: str, quorate: bool) -> None:
-    said.setdefault(me, wait(2))
-    decision = action(me, said, quorate)
-    others = [p for n, p in said.items() if n != me]
+@given(st.dictionaries(st.sampled_from(PEERS), node_states), st.sampled_from(PEERS), st.booleans())
+def test_no_bootstrap_while_a_peer_is_active(states: dict[str, NodeState], me: str, quorate: bool) -> None:
+    states.setdefault(me, wait(2))
+    decision = action(me, states, quorate)
+    others = [p for n, p in states.items() if n != me]
     if decision == "bootstrap":
         assert quorate
         assert all(p.phase == WAIT for p in others)
-        assert len({p.uuid for p in said.values() if not p.fresh}) <= 1
+        assert len({p.uuid for p in states.values() if not p.fresh}) <= 1
     if decision == "join":
         assert any(p.phase == RUN for p in others)
 
 
-@given(st.dictionaries(st.sampled_from(PEERS), words), st.booleans())
-def test_the_same_values_never_choose_two(said: dict[str, Position], quorate: bool) -> None:
-    assert sum(action(name, said, quorate) == "bootstrap" for name in said if said[name].phase == WAIT) <= 1
+@given(st.dictionaries(st.sampled_from(PEERS), node_states), st.booleans())
+def test_same_states_never_elect_two_nodes(states: dict[str, NodeState], quorate: bool) -> None:
+    assert sum(action(name, states, quorate) == "bootstrap" for name in states if states[name].phase == WAIT) <= 1
 
 
-def everything(me: int) -> list[Position | None]:
-    """All that the node of this number can say, with two sequence numbers and two clusters; None: nothing."""
+def all_states(me: int) -> list[NodeState | None]:
+    """Return the possible states of node index *me*, given two seqnos and two clusters. None means absent."""
     ids = ("a", "b", "c")
     mine, others = ids[me], [each for each in ids if each != ids[me]]
     views = [(), (mine,), *((mine, other) for other in others), (mine, *others)]
-    data = [Position(WAIT, U, seqno, state) for seqno in (1, 2) for state in (LAST, FULL, TORN)]
-    data += [Position(WAIT, U, seqno, PLAIN, view) for seqno in (1, 2) for view in views]
-    data += [FRESH, Position(WAIT, state=PARTIAL), wait(2, uuid=V)]
-    return [None, *data, *(Position(phase, U, 2) for phase in (BOOT, JOIN, SYNC, RUN, OUT, GONE))]
+    data = [
+        NodeState(WAIT, U, seqno, state)
+        for seqno in (1, 2)
+        for state in (SAFE_TO_BOOTSTRAP, DISK_FULL, INTERRUPTED_DDL)
+    ]
+    data += [NodeState(WAIT, U, seqno, NORMAL, view) for seqno in (1, 2) for view in views]
+    data += [FRESH, NodeState(WAIT, condition=INCOMPLETE_SST), wait(2, uuid=V)]
+    return [None, *data, *(NodeState(phase, U, 2) for phase in (BOOT, JOIN, SYNC, RUN, NON_PRIMARY, UNREACHABLE))]
 
 
-def test_no_combination_of_words_makes_two_clusters_or_loses_a_commit() -> None:
-    """Every one of three nodes, not a sample: what they say, and whether silent peers count as lost."""
+def test_no_combination_of_states_causes_split_brain_or_loses_a_commit() -> None:
+    """Exhaustive over three nodes, with and without approval to lose the absent ones."""
     bootstraps = 0
-    for held in product(*(everything(number) for number in range(3))):
-        said = {name: position for name, position in zip(PEERS, held, strict=True) if position}
-        silent = frozenset(PEERS).difference(said)
-        for lost in {frozenset[str](), silent}:
-            waiting = [name for name in said if said[name].phase == WAIT]
-            decisions = {name: decide(name, PEERS, said, quorate=True, lost=lost) for name in waiting}
+    for held in product(*(all_states(number) for number in range(3))):
+        states = {name: position for name, position in zip(PEERS, held, strict=True) if position}
+        absent = frozenset(PEERS).difference(states)
+        for lost in {frozenset[str](), absent}:
+            waiting = [name for name in states if states[name].phase == WAIT]
+            decisions = {name: decide(name, PEERS, states, quorate=True, lost=lost) for name in waiting}
             chosen = [name for name in waiting if decisions[name].action == "bootstrap"]
-            assert len(chosen) <= 1, said
+            assert len(chosen) <= 1, states
             if not chosen:
-                # Somebody has to go on when all have said what they have, and it is one cluster's.
-                stuck = len(waiting) == 3 and len({each.uuid for each in said.values()} - {NO_UUID}) == 1
-                assert not stuck, said
+                # Liveness: if all nodes are waiting with data of the same cluster, one must be elected.
+                stuck = len(waiting) == 3 and len({each.uuid for each in states.values()} - {NO_UUID}) == 1
+                assert not stuck, states
                 continue
             bootstraps += 1
             (first,) = chosen
-            assert waiting == list(said), "somebody is up, or its data are not known"
-            assert len({said[name].uuid for name in waiting if not said[name].fresh}) <= 1
-            assert said[first].seqno == max(said[name].seqno for name in waiting)
-            if silent and said[first].state != LAST:
-                alone = all(said[name].view and len(said[name].view) <= len(waiting) for name in waiting)
-                assert not said[first].fresh
-                assert lost or (alone and len(waiting) == 2), "a silent peer may have more"
+            assert waiting == list(states), "a server is running, or its position is unknown"
+            assert len({states[name].uuid for name in waiting if not states[name].fresh}) <= 1
+            assert states[first].seqno == max(states[name].seqno for name in waiting)
+            if absent and states[first].condition != SAFE_TO_BOOTSTRAP:
+                alone = all(states[name].view and len(states[name].view) <= len(waiting) for name in waiting)
+                assert not states[first].fresh
+                assert lost or (alone and len(waiting) == 2), "an absent peer may have newer data"
     assert bootstraps > 1000
 
 
-@given(words)
-def test_a_word_comes_back(position: Position) -> None:
-    back = Position.decode(position.encode())
-    assert back is not None
-    assert back.encode() == position.encode()
-    assert (back.phase, back.uuid) == (position.phase, position.uuid)
+@given(node_states)
+def test_state_encoding_round_trips(position: NodeState) -> None:
+    decoded = NodeState.decode(position.encode())
+    assert decoded is not None
+    assert decoded.encode() == position.encode()
+    assert (decoded.phase, decoded.uuid) == (position.phase, position.uuid)
 
 
 @pytest.mark.parametrize("text", ["", "run", "wait", "wait:U", "wait:U:x:1", "wait:U::1", "dance:U:1:1", "run:U:1"])
-def test_what_nobody_wrote_is_nothing(text: str) -> None:
-    assert Position.decode(text) is None
+def test_malformed_state_is_ignored(text: str) -> None:
+    assert NodeState.decode(text) is None
+
+
+def test_unrecognised_condition_is_neither_empty_nor_comparable() -> None:
+    for uuid in (U, NO_UUID):
+        decoded = NodeState.decode(f"wait:{uuid}:5:other")
+        assert decoded is not None
+        assert (decoded.empty, decoded.comparable) == (False, False)
 
 
 @pytest.mark.parametrize("text", ["wait:U:--5:1", "wait:U:²:1", "boot:U:-:0"])
-def test_what_looks_like_a_number_and_is_none(text: str) -> None:
+def test_malformed_seqno_is_ignored(text: str) -> None:
     # int() raises ValueError after lstrip().isdigit().
-    assert Position.decode(text) is None
+    assert NodeState.decode(text) is None
 
 
-# --- every order of events
+# --- state machine
 
 
 class Cluster:
@@ -283,21 +289,21 @@ class Cluster:
 
 
 class Node:
-    """*stage* is how far the agent's start is; *disk* what a stopped server's data directory says."""
+    """A model node. *stage* is the progress of its start; *delivered* counts the attrd writes that it has seen."""
 
     def __init__(self, seqno: int, safe: bool) -> None:
         self.stage = "off"
         self.seqno = seqno
         self.safe = safe
         self.cluster: Cluster | None = None
-        self.seen = 0
+        self.delivered = 0
         self.wrote = 0
-        self.life = 0
+        self.incarnation = 0
         self.view: tuple[str, ...] = ()
         self.joining = False
         self.damaged: dict[str, str] = {}
 
-    def read_position(self) -> Position:
+    def read_position(self) -> NodeState:
         """Write the state files, damage them, and return what the real agent makes of them."""
         host = FakeHost()
         agent = agent_on(host)
@@ -311,20 +317,20 @@ class Node:
             host.files.remove(f"/var/lib/mysql/{name}")
             if content is not None:
                 host.files.content[f"/var/lib/mysql/{name}"] = content
-        return Start(agent).position()
+        return agent.start_procedure().position()
 
 
 class Election(RuleBasedStateMachine):
-    """Three nodes, each acting on what has been delivered to it so far of one totally ordered list of writes.
+    """Three nodes, each acting on its own prefix of one totally ordered log of attrd writes.
 
-    The agent's protocol around ``decide``, whose parts are held to it by the tests of the agent below:
-    what is elected says so, and looks again when its own word has come back; what starts to join takes back what it
-    said of its data; what stops does so before its server ends. A crash leaves the last word standing.
+    This models the agent's protocol around ``decide``. An elected node publishes BOOT and confirms the election once
+    that write is visible. A joiner withdraws its position. A stop clears the state before the server exits, whereas a
+    crash leaves it published. The tests further down check that the real agent follows this protocol.
     """
 
-    looks_again = True
+    confirms_election = True
     joiner_withdraws = True
-    waits_for_notice = True
+    waits_for_acknowledgement = True
 
     def __init__(self) -> None:
         super().__init__()
@@ -340,34 +346,34 @@ class Election(RuleBasedStateMachine):
     )
     def begin(self, up: bool, seqnos: tuple[int, ...], last: str, fresh: bool) -> None:
         for name, seqno in zip(PEERS, seqnos, strict=True):
-            # The last to leave in good order has everything.
+            # The last node to shut down cleanly has every commit.
             held = -1 if fresh else max(seqnos) if name == last else seqno
             self.nodes[name] = Node(held, name == last and not fresh)
         if up:
             for _ in range(10):
-                self.go_on(list(PEERS), True)
+                self.advance(list(PEERS), True)
             assert {node.stage for node in self.nodes.values()} == {"running"}
 
-    # what everybody hears
+    # attrd
 
-    def write(self, name: str, word: str) -> None:
-        self.log.append((name, word))
+    def write(self, name: str, value: str) -> None:
+        self.log.append((name, value))
         self.nodes[name].wrote = len(self.log)
 
-    def view(self, name: str) -> dict[str, Position]:
-        said: dict[str, Position] = {}
-        for writer, word in self.log[: self.nodes[name].seen]:
-            position = Position.decode(word)
+    def view(self, name: str) -> dict[str, NodeState]:
+        states: dict[str, NodeState] = {}
+        for writer, value in self.log[: self.nodes[name].delivered]:
+            position = NodeState.decode(value)
             if position is None:
-                said.pop(writer, None)
+                states.pop(writer, None)
             else:
-                said[writer] = position
+                states[writer] = position
         # The agent drops a 'run' whose group port does not answer.
-        return {n: p for n, p in said.items() if p.phase != RUN or self.nodes[n].cluster is not None}
+        return {n: p for n, p in states.items() if p.phase != RUN or self.nodes[n].cluster is not None}
 
     def position(self, name: str, phase: str = WAIT) -> str:
         found = self.nodes[name].read_position()
-        return Position(phase, found.uuid, found.seqno, found.state, found.view).encode()
+        return NodeState(phase, found.uuid, found.seqno, found.condition, found.view).encode()
 
     @rule(
         names=st.sets(st.sampled_from(PEERS), min_size=1),
@@ -378,30 +384,30 @@ class Election(RuleBasedStateMachine):
             self.crash(name)
             self.nodes[name].damaged |= files
 
-    @rule(name=st.sampled_from(PEERS), some=st.integers(1, 4), everything=st.booleans())
-    def hear(self, name: str, some: int, everything: bool) -> None:
+    @rule(name=st.sampled_from(PEERS), count=st.integers(1, 4), everything=st.booleans())
+    def deliver(self, name: str, count: int, everything: bool) -> None:
         node = self.nodes[name]
-        node.seen = len(self.log) if everything else min(len(self.log), node.seen + some)
+        node.delivered = len(self.log) if everything else min(len(self.log), node.delivered + count)
 
     # a start
 
-    @rule(names=st.lists(st.sampled_from(PEERS), min_size=1, max_size=4), hears=st.booleans())
-    def go_on(self, names: list[str], hears: bool) -> None:
-        """Each of *names* in turn does what comes next for it, with all the news or with what it knew."""
+    @rule(names=st.lists(st.sampled_from(PEERS), min_size=1, max_size=4), up_to_date=st.booleans())
+    def advance(self, names: list[str], up_to_date: bool) -> None:
+        """Run the next step of each node in *names*. With *up_to_date*, deliver all writes to it first."""
         steps = {
             "off": self.publish,
             "published": self.decide,
-            "elected": self.say_boot,
-            "said boot": self.look_again,
+            "elected": self.publish_boot,
+            "published boot": self.confirm_election,
             "cleared": self.bootstrap,
             "joining": self.join,
-            "up": self.say_run,
+            "up": self.publish_run,
             "stopping": self.end_stop,
             "crashed": self.clean_up,
         }
         for name in names:
-            if hears:
-                self.nodes[name].seen = len(self.log)
+            if up_to_date:
+                self.nodes[name].delivered = len(self.log)
             step = steps.get(self.nodes[name].stage)
             if step:
                 step(name)
@@ -412,17 +418,17 @@ class Election(RuleBasedStateMachine):
         self.write(name, self.position(name))
 
     def decide(self, name: str) -> None:
-        # A node hears its own words before anything it could do on them: without, it is missing in its own view.
-        said = self.view(name)
-        if name not in said:
+        # A node acts only once its own state is visible.
+        states = self.view(name)
+        if name not in states:
             return
-        if said[name].view and any(p.phase in (BOOT, RUN) for n, p in said.items() if n != name):
+        if states[name].view and any(p.phase in (BOOT, RUN) for n, p in states.items() if n != name):
             self.nodes[name].view = ()
             self.write(name, self.position(name))
             return
-        decision = decide(name, PEERS, said, quorate=True)
+        decision = decide(name, PEERS, states, quorate=True)
         if decision.action == "bootstrap":
-            known = [p.seqno for p in said.values()]
+            known = [p.seqno for p in states.values()]
             assert self.nodes[name].seqno >= max(known)
             self.nodes[name].stage = "elected"
         elif decision.action == "join":
@@ -431,20 +437,20 @@ class Election(RuleBasedStateMachine):
             if self.joiner_withdraws:
                 self.write(name, "")
 
-    def say_boot(self, name: str) -> None:
+    def publish_boot(self, name: str) -> None:
         self.write(name, self.position(name, BOOT))
-        self.nodes[name].stage = "said boot"
+        self.nodes[name].stage = "published boot"
 
-    def look_again(self, name: str) -> None:
+    def confirm_election(self, name: str) -> None:
         node = self.nodes[name]
-        node.seen = max(node.seen, node.wrote)
-        said = self.view(name)
-        ahead = any(p.phase in (BOOT, RUN) for n, p in said.items() if n != name)
+        node.delivered = max(node.delivered, node.wrote)
+        states = self.view(name)
+        peer_leads = any(p.phase in (BOOT, RUN) for n, p in states.items() if n != name)
         listening = any(other.cluster is not None for n, other in self.nodes.items() if n != name)
-        if self.looks_again and (ahead or listening):
+        if self.confirms_election and (peer_leads or listening):
             self.write(name, self.position(name))
             node.stage = "published"
-        elif not self.waits_for_notice or not unheard(name, said):
+        elif not self.waits_for_acknowledgement or not peers_yet_to_acknowledge(name, states):
             node.stage = "cleared"
 
     def bootstrap(self, name: str) -> None:
@@ -459,7 +465,7 @@ class Election(RuleBasedStateMachine):
         node = self.nodes[name]
         primary = next((n.cluster for n in self.nodes.values() if n.cluster and n.cluster.primary), None)
         if primary is None:
-            # Nobody left to join: the peers are asked again.
+            # No primary component is left, so repeat the election.
             node.stage = "published"
             self.write(name, self.position(name))
             return
@@ -469,23 +475,25 @@ class Election(RuleBasedStateMachine):
         node = self.nodes[name]
         cluster.members.add(name)
         node.cluster = cluster
-        node.life += 1
+        node.incarnation += 1
         node.damaged = {}
         self.views_changed(cluster)
         node.stage = "up"
 
-    def say_run(self, name: str) -> None:
+    def publish_run(self, name: str) -> None:
         node = self.nodes[name]
         if node.cluster and node.cluster.primary:
             node.joining = False
-            self.write(name, Position(RUN, U).encode())
+            self.write(name, NodeState(RUN, U).encode())
             node.stage = "running"
 
-    # life and death
+    # membership changes
 
     def views_changed(self, cluster: Cluster) -> None:
-        """Every member writes down whether it is alone in the component, and if it is primary, who is in it."""
-        everybody = {name: f"{name[1:]:0>8}-{self.nodes[name].life:04}{U[13:]}" for name in sorted(cluster.members)}
+        """Update safe_to_bootstrap on every member, and the saved view if the component is primary."""
+        everybody = {
+            name: f"{name[1:]:0>8}-{self.nodes[name].incarnation:04}{U[13:]}" for name in sorted(cluster.members)
+        }
         for name, mine in everybody.items():
             self.nodes[name].safe = cluster.primary and len(cluster.members) == 1
             if cluster.primary:
@@ -513,7 +521,7 @@ class Election(RuleBasedStateMachine):
 
     @rule(name=st.sampled_from(PEERS))
     def crash(self, name: str) -> None:
-        """The server and the agent are killed at any moment; the last word stays until Pacemaker cleans up."""
+        """Kill the server and the agent. The state stays published until Pacemaker stops the resource."""
         if self.nodes[name].stage != "off":
             self.leave(name, orderly=False)
             self.nodes[name].stage = "crashed"
@@ -532,7 +540,7 @@ class Election(RuleBasedStateMachine):
         self.leave(name, orderly=True)
         self.nodes[name].stage = "off"
 
-    # what must hold
+    # invariants
 
     @invariant()
     def one_primary_component(self) -> None:
@@ -544,7 +552,7 @@ class Election(RuleBasedStateMachine):
         assert not self.lost, self.lost
 
     def teardown(self) -> None:
-        """However it came here: stop all, start all, hear all, and exactly one is chosen."""
+        """Check liveness: after a full stop and start from any state, exactly one node is elected."""
         if not self.nodes:
             return
         for name, node in self.nodes.items():
@@ -554,7 +562,7 @@ class Election(RuleBasedStateMachine):
         for name in PEERS:
             self.write(name, self.position(name))
         for node in self.nodes.values():
-            node.seen = len(self.log)
+            node.delivered = len(self.log)
         chosen = [n for n in PEERS if decide(n, PEERS, self.view(n), quorate=True).action == "bootstrap"]
         assert len(chosen) == 1
         assert self.nodes[chosen[0]].seqno == max(node.seqno for node in self.nodes.values())
@@ -571,34 +579,34 @@ def all_up() -> Election:
 
 
 def killed_while_joining(machine: Election) -> None:
-    """n1 joins, outlives the others and is killed before it said 'run'; the others come back while it is down."""
+    """n1 joins, becomes the last member, and crashes before publishing RUN. The others restart without it."""
     machine.begin_stop("n1")
-    machine.go_on(["n1"] * 5, True)
+    machine.advance(["n1"] * 5, True)
     assert machine.nodes["n1"].stage == "up"
     for name in ("n2", "n3"):
         machine.commit()
         machine.begin_stop(name)
-        machine.go_on([name], True)
+        machine.advance([name], True)
     machine.commit()
     machine.crash("n1")
     for _ in range(6):
-        machine.go_on(["n2", "n3"], True)
+        machine.advance(["n2", "n3"], True)
 
 
-def decides_on_old_news(machine: Election) -> None:
-    """n1 crashes after a bootstrap and comes back, having heard of the others only what they said before it."""
+def decides_on_stale_states(machine: Election) -> None:
+    """n1 crashes after a bootstrap, and restarts seeing only the states from before that bootstrap."""
     for name in PEERS:
         machine.crash(name)
-    machine.go_on(list(PEERS) * 2, True)
-    machine.go_on(["n1"] * 2, True)
-    machine.go_on(["n2", "n3"], True)
-    machine.hear("n1", 0, True)
-    machine.go_on(["n1"] * 3, False)
+    machine.advance(list(PEERS) * 2, True)
+    machine.advance(["n1"] * 2, True)
+    machine.advance(["n2", "n3"], True)
+    machine.deliver("n1", 0, True)
+    machine.advance(["n1"] * 3, False)
     for _ in range(3):
-        machine.go_on(["n2", "n3"], True)
+        machine.advance(["n2", "n3"], True)
     assert all(machine.nodes[name].cluster for name in PEERS)
     machine.crash("n1")
-    machine.go_on(["n1"] * 6, False)
+    machine.advance(["n1"] * 6, False)
 
 
 def killed_with_one_away(machine: Election) -> None:
@@ -609,41 +617,41 @@ def killed_with_one_away(machine: Election) -> None:
         machine.crash(name)
 
 
-def test_those_that_were_killed_together_do_not_wait_for_one_that_was_gone_before() -> None:
+def test_crashed_majority_does_not_wait_for_a_node_that_left_earlier() -> None:
     machine = all_up()
     killed_with_one_away(machine)
     for _ in range(10):
-        machine.go_on(["n2", "n3"], True)
+        machine.advance(["n2", "n3"], True)
     assert [machine.nodes[name].stage for name in PEERS] == ["crashed", "running", "running"]
     machine.no_commit_is_lost()
 
 
 def killed_without_having_joined(machine: Election) -> None:
-    """n2 and n3, killed in a component of their own, wait while n1 bootstraps; n1 commits, and is gone for good."""
+    """n2 and n3 wait with their saved views while n1 bootstraps. n1 commits, crashes and never returns."""
     for name in PEERS:
         machine.crash(name)
-    machine.go_on(list(PEERS) * 2, True)
+    machine.advance(list(PEERS) * 2, True)
     for _ in range(9):
         if machine.nodes["n1"].cluster:
             break
-        machine.go_on(["n1"], True)
-        machine.go_on(["n2", "n3"], machine.waits_for_notice)
+        machine.advance(["n1"], True)
+        machine.advance(["n2", "n3"], machine.waits_for_acknowledgement)
     machine.commit()
     machine.crash("n1")
     machine.clean_up("n1")
     for _ in range(9):
-        machine.go_on(["n2", "n3"], True)
+        machine.advance(["n2", "n3"], True)
 
 
 @pytest.mark.parametrize(
     ("trace", "step", "lost"),
     [
         (killed_while_joining, "joiner_withdraws", "n3 bootstraps at 3, but 4 exists"),
-        (killed_without_having_joined, "waits_for_notice", "n2 bootstraps at 1, but 2 exists"),
+        (killed_without_having_joined, "waits_for_acknowledgement", "n2 bootstraps at 1, but 2 exists"),
     ],
 )
-def test_the_machine_knows_a_lost_commit(trace: Callable[[Election], None], step: str, lost: str) -> None:
-    """Without that *step* of the protocol."""
+def test_model_detects_a_lost_commit(trace: Callable[[Election], None], step: str, lost: str) -> None:
+    """Disabling *step* of the protocol must lose a commit."""
     machine = all_up()
     trace(machine)
     machine.no_commit_is_lost()
@@ -653,17 +661,17 @@ def test_the_machine_knows_a_lost_commit(trace: Callable[[Election], None], step
     assert machine.lost == lost
 
 
-def test_the_machine_knows_a_second_bootstrap() -> None:
+def test_model_detects_a_second_bootstrap() -> None:
     machine = all_up()
-    decides_on_old_news(machine)
+    decides_on_stale_states(machine)
     machine.no_commit_is_lost()
     machine = all_up()
-    machine.looks_again = False
+    machine.confirms_election = False
     with pytest.raises(AssertionError, match="two bootstraps alive"):
-        decides_on_old_news(machine)
+        decides_on_stale_states(machine)
 
 
-# --- the agent keeps to the protocol that the machine above assumes
+# --- the agent follows the protocol that the model assumes
 
 GALERA = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3", "binary": "/usr/sbin/mariadbd"}
 ATTRIBUTE = "quorate-g"
@@ -679,116 +687,119 @@ def agent_on(host: FakeHost, timeout: float = 60) -> Galera:
 
 def test_the_agent_reads_its_position() -> None:
     cluster = FakeCluster(PEERS)
-    position = Start(agent_on(FakeHost("n1", cluster))).position()
-    assert (position.phase, position.uuid, position.seqno, position.state) == (WAIT, U, 10, PLAIN)
+    position = agent_on(FakeHost("n1", cluster)).start_procedure().position()
+    assert (position.phase, position.uuid, position.seqno, position.condition) == (WAIT, U, 10, NORMAL)
 
 
-def test_the_agent_does_not_bootstrap_beside_a_peer_that_said_so_first() -> None:
+def test_agent_does_not_bootstrap_if_a_peer_published_boot_first() -> None:
     cluster = FakeCluster(PEERS)
     host = FakeHost("n1", cluster)
     agent = agent_on(host)
-    cluster.write("n2", ATTRIBUTE, Position(BOOT, U, 10).encode())
-    assert Start(agent).claim(PEERS, wait(10), {}) == "n2 is bootstrapping"
+    cluster.write("n2", ATTRIBUTE, NodeState(BOOT, U, 10).encode())
+    assert agent.start_procedure().try_bootstrap(wait(10), {}) == "n2 is bootstrapping"
     assert host.spawned == []
-    # It takes its claim back.
+    # It reverts to WAIT.
     assert cluster.views["n2"][ATTRIBUTE, "n1"] == wait(10).encode()
 
 
-def test_the_agent_does_not_bootstrap_beside_an_open_group_port() -> None:
+def test_agent_does_not_bootstrap_if_a_peer_group_port_is_open() -> None:
     cluster = FakeCluster(PEERS)
     host = FakeHost("n1", cluster)
     agent = agent_on(host)
     host.serve(("10.0.0.3", 4567))
-    assert Start(agent).claim(PEERS, wait(10), {}) == "n3 has port 4567 open"
+    assert agent.start_procedure().try_bootstrap(wait(10), {}) == "n3 is already listening on Galera port 4567"
     assert host.spawned == []
 
 
-def test_the_agent_looks_again_only_when_its_own_word_has_come_back() -> None:
-    # attrd acknowledges an update before it has come back from the
-    # cluster (Pacemaker before 2.1.6 always does, and later without --wait), so an immediate query shows neither our
-    # own word nor the one that a peer wrote just before it. Once our own word is there, all that was ordered before it
-    # is there as well.
+def test_agent_confirms_the_election_only_once_its_own_write_is_visible() -> None:
+    # attrd acknowledges an update before applying it (always before Pacemaker 2.1.6, and later without --wait). An
+    # immediate query can therefore miss both our write and a peer's earlier one.
     cluster = FakeCluster(PEERS)
     cluster.delay = {"n1": 0.3}
     host = FakeHost("n1", cluster)
     agent = agent_on(host)
-    cluster.write("n2", ATTRIBUTE, Position(BOOT, U, 10).encode())
-    why = Start(agent).claim(PEERS, wait(10), {})
-    assert host.spawned == [], "n2 had said 'boot' before n1 did, and both start a primary component"
-    assert why == "n2 is bootstrapping"
+    cluster.write("n2", ATTRIBUTE, NodeState(BOOT, U, 10).encode())
+    reason = agent.start_procedure().try_bootstrap(wait(10), {})
+    assert host.spawned == [], "n2 published BOOT first, but n1 bootstrapped too"
+    assert reason == "n2 is bootstrapping"
 
 
-def test_a_joiner_takes_back_what_it_said_of_its_data() -> None:
-    # the joiner's server moves on while its published position stays. Killed
-    # before it said 'run' (n1: 10 published, 25 on disk), the others compare themselves with 10 and bootstrap without
-    # what only n1 has.
+def test_joiner_withdraws_its_position() -> None:
+    # Otherwise, if it crashed before publishing RUN (seqno 10 published, 25 on disk), the others would compare
+    # themselves with 10 and bootstrap without its commits.
     cluster = FakeCluster(PEERS)
     host = FakeHost("n1", cluster)
     agent = agent_on(host, timeout=30)
-    agent.publish_position(wait(10))
+    agent.store().publish(wait(10).encode())
     cluster.write("n2", ATTRIBUTE, RUNS.encode())
     host.serve(("10.0.0.2", 4567))
-    said: list[str | None] = []
-    host.on_spawn = lambda process: said.append(cluster.views["n2"].get((ATTRIBUTE, "n1")))
-    with pytest.raises(OcfError, match="waited"):
-        Start(agent).join(wait(10), U)
+    states: list[str | None] = []
+    host.on_spawn = lambda process: states.append(cluster.views["n2"].get((ATTRIBUTE, "n1")))
+    with pytest.raises(OcfError, match="Join timed out"):
+        agent.start_procedure().join(wait(10), U)
     assert len(host.spawned) == 1
-    assert said[0] is None or not said[0].startswith(WAIT), f"n1's server runs, and n1 still says {said[0]}"
+    assert states[0] is None or not states[0].startswith(WAIT), f"the joiner still publishes {states[0]}"
 
 
-def test_a_node_with_the_data_of_another_cluster_does_not_join_and_lose_it() -> None:
+def test_node_with_data_of_another_cluster_refuses_to_join() -> None:
     other = "11111111-1111-1111-1111-111111111111"
-    mine = Position(WAIT, other, 5)
-    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": Position("run", NO_UUID)}, quorate=True)
+    mine = NodeState(WAIT, other, 5)
+    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": NodeState("run", NO_UUID)}, quorate=True)
     assert decision.action == "join"
-    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": Position("run", other)}, quorate=True)
+    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": NodeState("run", other)}, quorate=True)
     assert decision.action == "join"
     ours = "22222222-2222-2222-2222-222222222222"
-    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": Position("run", ours)}, quorate=True)
+    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": NodeState("run", ours)}, quorate=True)
     assert decision.action == "refuse"
 
 
-def killed(seqno: int, *view: str, state: str = PLAIN) -> Position:
-    return Position(WAIT, U, seqno, state, view)
+def killed(seqno: int, *view: str, condition: str = NORMAL) -> NodeState:
+    return NodeState(WAIT, U, seqno, condition, view)
 
 
 LOST = frozenset({"n3"})
 
 
 @pytest.mark.parametrize(
-    ("said", "lost", "expected"),
+    ("states", "lost", "expected"),
     [
-        # n3 was gone before: it cannot have more.
+        # n3 left the view earlier, so it has nothing newer.
         ({"n1": killed(9, "a", "b"), "n2": killed(8, "b", "a")}, frozenset(), "bootstrap"),
-        # It was there when they were killed.
+        # n3 was still in the view when they crashed.
         ({"n1": killed(9, "a", "b", "c"), "n2": killed(8, "b", "a", "c")}, frozenset(), "wait"),
         ({"n1": killed(9, "a", "b", "c"), "n2": killed(8, "b", "a", "c")}, LOST, "bootstrap"),
-        # What happened after n2 was last seen, nobody here knows.
+        # n2 has no saved view, so nothing is proven.
         ({"n1": killed(9, "a"), "n2": wait(8)}, frozenset(), "wait"),
-        # One alone is no majority, whoever was in its component.
+        # One node is not a majority, whatever its view.
         ({"n1": killed(9, "a")}, frozenset(), "wait"),
-        # Nobody has data: those of the peer that is lost may be the only ones.
+        # The absent node may have the only data.
         ({"n1": FRESH, "n2": FRESH}, LOST, "wait"),
         ({"n1": killed(9, "a", "b", "c"), "n2": FRESH}, LOST, "bootstrap"),
-        # A peer that has said something is not lost.
-        ({"n1": wait(9), "n2": wait(8), "n3": Position(GONE, U)}, LOST, "wait"),
-        # Killed within a change of tables: whole data of the same position go first.
-        ({"n1": killed(9, state=TORN), "n2": wait(8), "n3": wait(8)}, frozenset(), "bootstrap"),
-        ({"n1": killed(9, state=TORN), "n2": wait(9), "n3": wait(8)}, frozenset(), "wait"),
-        # No server starts on a full disk: whole data elsewhere of the same position go first, half-changed ones do not.
-        ({"n1": killed(9, state=FULL), "n2": wait(8), "n3": wait(8)}, frozenset(), "bootstrap"),
-        ({"n1": killed(9, state=FULL), "n2": wait(9), "n3": wait(8)}, frozenset(), "wait"),
-        ({"n1": killed(9, state=TORN), "n2": killed(9, state=FULL), "n3": wait(8)}, frozenset(), "wait"),
-        # Half a copy is nothing to begin with, nor is an empty node beside it.
-        ({"n1": FRESH, "n2": Position(WAIT, state=PARTIAL), "n3": FRESH}, frozenset(), "wait"),
-        ({"n1": wait(9), "n2": Position(WAIT, state=PARTIAL), "n3": FRESH}, frozenset(), "bootstrap"),
+        # A peer with a published state does not count as lost.
+        ({"n1": wait(9), "n2": wait(8), "n3": NodeState(UNREACHABLE, U)}, LOST, "wait"),
+        # At the same seqno, intact data beats an interrupted DDL.
+        ({"n1": killed(9, condition=INTERRUPTED_DDL), "n2": wait(8), "n3": wait(8)}, frozenset(), "bootstrap"),
+        ({"n1": killed(9, condition=INTERRUPTED_DDL), "n2": wait(9), "n3": wait(8)}, frozenset(), "wait"),
+        # At the same seqno, a full disk ranks below intact data and above an interrupted DDL.
+        ({"n1": killed(9, condition=DISK_FULL), "n2": wait(8), "n3": wait(8)}, frozenset(), "bootstrap"),
+        ({"n1": killed(9, condition=DISK_FULL), "n2": wait(9), "n3": wait(8)}, frozenset(), "wait"),
+        (
+            {"n1": killed(9, condition=INTERRUPTED_DDL), "n2": killed(9, condition=DISK_FULL), "n3": wait(8)},
+            frozenset(),
+            "wait",
+        ),
+        # An incomplete SST shows that data existed, so the empty nodes must not create a new cluster.
+        ({"n1": FRESH, "n2": NodeState(WAIT, condition=INCOMPLETE_SST), "n3": FRESH}, frozenset(), "wait"),
+        ({"n1": wait(9), "n2": NodeState(WAIT, condition=INCOMPLETE_SST), "n3": FRESH}, frozenset(), "bootstrap"),
     ],
 )
-def test_who_is_not_waited_for(said: dict[str, Position], lost: frozenset[str], expected: str) -> None:
-    decision = decide("n1", PEERS, said, quorate=True, lost=lost)
+def test_election_with_absent_or_impaired_nodes(
+    states: dict[str, NodeState], lost: frozenset[str], expected: str
+) -> None:
+    decision = decide("n1", PEERS, states, quorate=True, lost=lost)
     assert decision.action == expected
-    assert decision.behind == (("n3",) if expected == "bootstrap" and "n3" not in said else ())
-    assert decide("n1", PEERS, said, quorate=False, lost=lost).action == "wait"
+    assert decision.without == (("n3",) if expected == "bootstrap" and "n3" not in states else ())
+    assert decide("n1", PEERS, states, quorate=False, lost=lost).action == "wait"
 
 
 def test_a_diverged_node_is_not_elected() -> None:
@@ -797,7 +808,7 @@ def test_a_diverged_node_is_not_elected() -> None:
     assert actions == ["bootstrap", "wait", "wait"]
 
 
-PLAIN_MARIADB, UNREADABLE = Position(WAIT, state=STANDALONE), Position(WAIT, U, state=UNKNOWN)
+PLAIN_MARIADB, UNREADABLE = NodeState(WAIT, condition=STANDALONE), NodeState(WAIT, U, condition=UNKNOWN)
 
 
 @pytest.mark.parametrize(
@@ -812,14 +823,16 @@ PLAIN_MARIADB, UNREADABLE = Position(WAIT, state=STANDALONE), Position(WAIT, U, 
         ((PLAIN_MARIADB, UNREADABLE, RUNS), ["refuse", "join", "wait"]),
     ],
 )
-def test_data_without_a_position_is_never_treated_as_empty(states: tuple[Position, ...], expected: list[str]) -> None:
+def test_data_without_a_position_is_never_treated_as_empty(states: tuple[NodeState, ...], expected: list[str]) -> None:
     assert [action(name, dict(zip(PEERS, states, strict=True))) for name in PEERS] == expected
 
 
-@pytest.mark.parametrize("position", [killed(9, "a", "b"), killed(9, state=TORN), Position(WAIT, state=PARTIAL)])
-def test_all_that_a_node_says_comes_back(position: Position) -> None:
-    back = Position.decode(position.encode())
-    assert back is not None
-    assert {name: getattr(back, name) for name in Position.__slots__} == {
-        name: getattr(position, name) for name in Position.__slots__
+@pytest.mark.parametrize(
+    "position", [killed(9, "a", "b"), killed(9, condition=INTERRUPTED_DDL), NodeState(WAIT, condition=INCOMPLETE_SST)]
+)
+def test_every_state_field_round_trips(position: NodeState) -> None:
+    decoded = NodeState.decode(position.encode())
+    assert decoded is not None
+    assert {name: getattr(decoded, name) for name in NodeState.__slots__} == {
+        name: getattr(position, name) for name in NodeState.__slots__
     }

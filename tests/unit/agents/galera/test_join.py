@@ -1,8 +1,8 @@
-"""A server that joins its peers and leaves them again, for want of what it has missed."""
+"""A joiner that becomes Disconnected after a failed IST."""
 
 from __future__ import annotations
 
-from quorate.agents.galera.election import RUN, Position
+from quorate.agents.galera.state import RUN, NodeState
 from quorate.lib.rc import SUCCESS
 from tests.support.fake_host import FakeCluster
 from tests.support.galera_node import GaleraNode, U
@@ -11,26 +11,26 @@ VIEW = f"my_uuid: {U}\n#vwbeg\nview_id: 3 {U} 29\nbootstrap: 0\nmember: {U} 0\n#
 
 
 def joining(*components: str) -> GaleraNode:
-    """n1 beside two that serve; its first server ends up in the first of *components*, and so on."""
+    """Return n1 with two running peers. Each server it spawns reports the next of *components* as its status."""
     cluster = FakeCluster(("n1", "n2", "n3"))
     node = GaleraNode(cluster)
     for name, address in (("n2", "10.0.0.2"), ("n3", "10.0.0.3")):
-        cluster.write(name, "quorate-galera", Position(RUN, U).encode())
+        cluster.write(name, "quorate-galera", NodeState(RUN, U).encode())
         node.host.serve((address, 4567))
     node.grastate(12, 0)
-    left = list(components)
+    remaining = list(components)
 
-    def behave(process: object) -> None:
+    def on_spawn(process: object) -> None:
         node.host.files.put("/var/lib/mysql/gvwstate.dat", VIEW)
-        component = left.pop(0)
-        node.answer(component, "ON" if component == "Primary" else "OFF")
+        component = remaining.pop(0)
+        node.set_status(component, "ON" if component == "Primary" else "OFF")
 
-    node.host.on_spawn = behave
+    node.host.on_spawn = on_spawn
     return node
 
 
-def test_a_server_that_has_left_its_peers_again_is_started_anew() -> None:
-    """Galera gives up a member that did not get all the changes it had missed, and leaves its server running."""
+def test_disconnected_joiner_is_restarted() -> None:
+    """After a failed IST, Galera leaves the cluster but keeps the server running."""
     node = joining("Disconnected", "Primary")
     before = node.host.clock.monotonic()
     assert node.act("start", timeout=300) == (SUCCESS, "")
@@ -38,7 +38,7 @@ def test_a_server_that_has_left_its_peers_again_is_started_anew() -> None:
     assert node.host.clock.monotonic() - before < 15
 
 
-def test_a_server_that_is_still_coming_in_is_left_alone() -> None:
+def test_non_primary_joiner_is_not_restarted() -> None:
     node = joining("non-Primary")
     rc, reason = node.act("start", timeout=60)
     assert rc != SUCCESS

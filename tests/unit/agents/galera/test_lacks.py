@@ -1,10 +1,9 @@
-"""What Galera's deep monitor says of a server that serves."""
+"""The Galera agent's depth-10 monitor."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.agents.galera import monitor
 from quorate.agents.galera.agent import Galera
 from quorate.lib.rc import DEGRADED, SUCCESS
 from tests.support.fake_host import FakeCluster
@@ -13,51 +12,51 @@ from tests.support.galera_node import GaleraNode, started
 
 @pytest.fixture
 def node() -> GaleraNode:
-    """A server that runs, alone in its cluster."""
+    """A running single-member cluster."""
     return started(FakeCluster(("n1", "n2", "n3")))
 
 
-def test_each_thing_that_somebody_has_set_has_its_reason(node: GaleraNode) -> None:
-    node.answer(read_only="0", wsrep_desync="0")
+def test_read_only_and_desync_are_degraded(node: GaleraNode) -> None:
+    node.set_status(read_only="0", wsrep_desync="0")
     assert node.act("monitor", depth=10) == (SUCCESS, "")
-    node.answer(read_only="1", wsrep_desync="0")
-    assert node.act("monitor", depth=10) == (DEGRADED, "the server takes no writes (read_only)")
+    node.set_status(read_only="1", wsrep_desync="0")
+    assert node.act("monitor", depth=10) == (DEGRADED, "read_only is ON: the server rejects writes")
     assert node.act("monitor") == (SUCCESS, ""), "clients can read"
-    node.answer(read_only="OFF", wsrep_desync="ON")
-    assert node.act("monitor", depth=10) == (DEGRADED, "the server may lag behind the others (wsrep_desync)")
+    node.set_status(read_only="OFF", wsrep_desync="ON")
+    assert node.act("monitor", depth=10) == (DEGRADED, "wsrep_desync is ON: the server may lag behind the cluster")
 
 
-def test_a_donor_does_its_work(node: GaleraNode) -> None:
-    node.answer(wsrep_local_state_comment="Donor/Desynced", read_only="0", wsrep_desync="0")
+def test_donor_is_healthy(node: GaleraNode) -> None:
+    node.set_status(wsrep_local_state_comment="Donor/Desynced", read_only="0", wsrep_desync="0")
     assert node.act("monitor", depth=10) == (SUCCESS, "")
-    assert "gives a joining member its data" in node.log.lines[-1]
+    assert "state transfer donor" in node.log.lines[-1]
 
 
-def test_the_server_that_all_writers_wait_for_says_so(node: GaleraNode) -> None:
-    def look(paused: float, sent: int) -> tuple[int, str]:
+def test_flow_control_caused_by_this_node_is_degraded(node: GaleraNode) -> None:
+    def check(paused: float, sent: int) -> tuple[int, str]:
         node.host.clock.sleep(60)
-        node.answer(wsrep_flow_control_paused_ns=f"{paused * 1e9:.0f}", wsrep_flow_control_sent=str(sent))
+        node.set_status(wsrep_flow_control_paused_ns=f"{paused * 1e9:.0f}", wsrep_flow_control_sent=str(sent))
         return node.act("monitor", depth=10)
 
-    assert look(100, 7) == (SUCCESS, ""), "that was before the first look"
-    assert look(130, 8) == (
+    assert check(100, 7) == (SUCCESS, ""), "the first check has no baseline"
+    assert check(130, 8) == (
         DEGRADED,
-        "all writers have waited for this server for 30 of 60 s (flow control)",
+        "Flow control from this node paused replication for 30 of the last 60 s",
     )
-    assert look(160, 8) == (SUCCESS, ""), "they waited for another one"
-    assert look(163, 9) == (SUCCESS, ""), "a moment"
-    assert look(0, 0) == (SUCCESS, ""), "the server is a new one"
-    assert look(20, 1)[0] == DEGRADED
+    assert check(160, 8) == (SUCCESS, ""), "another node caused the pause"
+    assert check(163, 9) == (SUCCESS, ""), "below the threshold"
+    assert check(0, 0) == (SUCCESS, ""), "a restart reset the counters"
+    assert check(20, 1)[0] == DEGRADED
 
 
-def test_a_server_that_does_not_tell_serves(node: GaleraNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An older one may know no such table."""
-    inspect = monitor.inspect
+def test_failed_status_query_is_degraded(node: GaleraNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An older server may lack the information_schema table."""
+    deep_check = Galera.deep_check
 
-    def refuse(agent: Galera) -> None:
-        node.refuse()
-        inspect(agent)
+    def reject_then_check(agent: Galera) -> None:
+        node.reject_queries()
+        deep_check(agent)
 
-    monkeypatch.setattr(monitor, "inspect", refuse)
+    monkeypatch.setattr(Galera, "deep_check", reject_then_check)
     rc, reason = node.act("monitor", depth=10)
-    assert (rc, reason.partition(":")[0]) == (DEGRADED, "the server does not tell its state")
+    assert (rc, reason.partition(":")[0]) == (DEGRADED, "Cannot query the wsrep status")

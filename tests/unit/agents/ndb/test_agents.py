@@ -1,4 +1,4 @@
-"""ndb-mgmd, ndb-data and ndb-sql on fake nodes: what is written, published, started and reported."""
+"""The actions of ndb-mgmd, ndb-data and ndb-sql on fake nodes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from quorate.agents import recover_command
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.ndb.start import HEARING
+from quorate.agents.ndb.start import MIN_ABSENT_WAIT
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, Rc
@@ -16,6 +16,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog, context, run_action
 from tests.support.fake_host import FakeCluster, FakeHost, FakeProcess, FakeSocket
+from tests.support.galera_node import packet
 from tests.support.ndb_files import sysfile
 
 NAMES = ("n1", "n2", "n3")
@@ -26,17 +27,17 @@ DATA = "/var/lib/mysql-cluster/data"
 
 
 class Site:
-    """Three nodes with a management node each, which say of the data nodes what *states* holds."""
+    """Three fake hosts, whose management nodes report the data node statuses in *states*."""
 
     def __init__(self) -> None:
         self.cluster = FakeCluster(NAMES)
         self.states = dict.fromkeys((11, 12, 13), "NO_CONTACT")
         self.config = "DataMemory=1"
         self.api_slots: list[str] = []
-        self.asked: list[bytes] = []
-        self.hosts = {name: self.machine(name) for name in NAMES}
+        self.requests: list[bytes] = []
+        self.hosts = {name: self.make_host(name) for name in NAMES}
 
-    def machine(self, name: str) -> FakeHost:
+    def make_host(self, name: str) -> FakeHost:
         host = FakeHost(name, self.cluster)
         for program in ("ndb_mgmd", "ndbmtd", "mysqld"):
             host.files.put(f"{BIN}/{program}", mode=0o755)
@@ -44,20 +45,20 @@ class Site:
         host.files.folders.add("/var/lib/mysql-cluster")
         for address in ADDRESSES.values():
             host.sockets[address, 1186] = lambda: Management(self)
-        host.on_spawn = lambda process: self.data_node_begins(name, process)
+        host.on_spawn = lambda process: self.start_data_node(name, process)
         return host
 
-    def data_node_begins(self, name: str, process: FakeProcess) -> None:
+    def start_data_node(self, name: str, process: FakeProcess) -> None:
         if process.comm == "ndbmtd":
             number = 11 + NAMES.index(name)
             self.states[number] = "STARTING"
             self.cluster.clock.at(20, lambda: self.states.update({number: "STARTED"}))
 
-    def holds(self, name: str, newest: int, **down: int) -> None:
+    def write_sysfile(self, name: str, gci: int, **down: int) -> None:
         number = 11 + NAMES.index(name)
         gone = {11 + NAMES.index(node): last for node, last in down.items()}
         path = f"{DATA}/ndb_{number}_fs/D1/DBDIH/P0.sysfile"
-        self.hosts[name].files.content[path] = sysfile(newest, down=gone)
+        self.hosts[name].files.content[path] = sysfile(gci, down=gone)
 
     def act(
         self, agent: type[Agent], action: str, name: str = "n1", *, depth: int = 0, timeout: float = 100, **given: str
@@ -75,8 +76,8 @@ class Site:
             log=self.log,
         )
 
-    def says(self, name: str, word: str | None) -> None:
-        self.cluster.write(name, "quorate-ndb-data", word)
+    def publish(self, name: str, value: str | None) -> None:
+        self.cluster.write(name, "quorate-ndb-data", value)
 
 
 class Management(FakeSocket):
@@ -87,7 +88,7 @@ class Management(FakeSocket):
         self._site = site
 
     def sendall(self, data: bytes, /) -> None:
-        self._site.asked.append(data)
+        self._site.requests.append(data)
         if data.startswith(b"get status"):
             lines = ["node status", f"nodes: {len(self._site.states)}"]
             for node, status in self._site.states.items():
@@ -95,7 +96,7 @@ class Management(FakeSocket):
         elif data.startswith(b"show config\nName: HostName"):
             lines = ["show config reply", *self._site.api_slots]
         elif data.startswith(b"show config"):
-            # Each node's own has its id in it.
+            # Each node's configuration contains its own id.
             lines = ["show config reply", data.decode().splitlines()[1].replace(": ", "="), self._site.config]
         else:
             lines = ["stop reply", "result: Ok", "stopped: 1"]
@@ -140,40 +141,40 @@ def test_the_management_node_writes_the_same_configuration_everywhere(site: Site
         ({"gcp_interval": "0"}, "gcp_interval must be at least 20 ms, not 0"),
     ],
 )
-def test_a_configuration_that_cannot_be_is_refused(site: Site, given: dict[str, str], reason: str) -> None:
-    rc, why = site.act(NdbMgmd, "validate-all", **given)
+def test_invalid_configuration_is_refused(site: Site, given: dict[str, str], reason: str) -> None:
+    rc, message = site.act(NdbMgmd, "validate-all", **given)
     assert rc == ERR_CONFIGURED
-    assert reason in why
+    assert reason in message
 
 
-def test_a_server_that_wants_a_certificate_gains_nothing_by_a_restart(site: Site) -> None:
+def test_missing_client_certificate_is_degraded(site: Site) -> None:
     host, own = site.hosts["n1"], (ADDRESSES["n1"], 1186)
     management = host.sockets.pop(own)
     host.on_spawn = lambda process: host.sockets.update({own: management})
     assert site.act(NdbMgmd, "start") == (SUCCESS, "")
     host.serve(own, b"Authorization failed\nError: Requires TLS\n\n")
     rc, reason = site.act(NdbMgmd, "monitor")
-    assert (rc, "only who has a certificate" in reason) == (DEGRADED, True)
+    assert (rc, "has no certificate" in reason) == (DEGRADED, True)
 
 
 # --- the data node
 
 
-def test_a_program_is_told_of_the_certificates_that_are_there(site: Site) -> None:
-    host = up(site)
-    assert not any("tls" in word for word in host.spawned[-1])
+def test_tls_search_path_is_passed_only_if_it_exists(site: Site) -> None:
+    host = running_node(site)
+    assert not any("tls" in value for value in host.spawned[-1])
     site.act(NdbData, "stop")
     host.files.put("/tls")
     assert site.act(NdbData, "start", certificates="/tls") == (SUCCESS, "")
     assert "--ndb-tls-search-path=/tls" in host.spawned[-1]
 
 
-def test_a_certificate_that_ends_soon_is_told_before_a_node_needs_it(site: Site) -> None:
-    host = up(site)
+def test_expiring_certificate_is_degraded(site: Site) -> None:
+    host = running_node(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     for kind in ("ndb-data-node", "ndb-api"):
         host.files.put(f"/etc/mysql/ndb-tls/{kind}-cert", kind)
-    # It says so on its standard output, and nothing but a number when the file is no certificate.
+    # openssl exits with 1 for both an expiring and an invalid certificate. Only its output differs.
     host.commands["openssl"] = lambda argv: Result(int(b"ndb-api" in host.last_stdin), "Certificate will expire\n", "")
     rc, reason = site.act(NdbData, "monitor", depth=10)
     assert (rc, reason.partition(" will expire")[0]) == (DEGRADED, "/etc/mysql/ndb-tls/ndb-api-cert")
@@ -181,104 +182,104 @@ def test_a_certificate_that_ends_soon_is_told_before_a_node_needs_it(site: Site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
 
 
-def test_all_together_begin_without_being_told_whom_not_to_wait_for(site: Site) -> None:
-    site.says("n2", "wait:1:50::")
-    site.says("n3", "wait:1:50::")
-    site.holds("n1", 50)
+def test_start_with_all_nodes_present_excludes_none(site: Site) -> None:
+    site.publish("n2", "wait:1:50::")
+    site.publish("n3", "wait:1:50::")
+    site.write_sysfile("n1", 50)
     assert site.act(NdbData, "start") == (SUCCESS, "")
     (argv,) = site.hosts["n1"].spawned
     assert "--ndb-connectstring=10.0.0.1:1186,10.0.0.2:1186,10.0.0.3:1186" in argv
-    assert not any("nowait" in word or "initial" in word for word in argv)
-    words = [word or "" for node, name, word in site.cluster.history if (node, name) == ("n1", "quorate-ndb-data")]
-    assert [word.partition(":")[0] for word in words] == ["wait", "run"]
-    assert words[0].endswith(":50::")
+    assert not any("nowait" in value or "initial" in value for value in argv)
+    values = [value or "" for node, name, value in site.cluster.history if (node, name) == ("n1", "quorate-ndb-data")]
+    assert [value.partition(":")[0] for value in values] == ["wait", "run"]
+    assert values[0].endswith(":50::")
 
 
-def test_a_node_joins_those_who_serve(site: Site) -> None:
+def test_node_joins_running_peers(site: Site) -> None:
     site.states |= {12: "STARTED", 13: "STARTED"}
     assert site.act(NdbData, "start") == (SUCCESS, "")
     assert len(site.hosts["n1"].spawned) == 1
 
 
 def test_a_node_that_was_down_before_is_not_waited_for(site: Site) -> None:
-    site.holds("n1", 90, n3=20)
-    site.says("n2", "wait:1:90:n3=20:")
+    site.write_sysfile("n1", 90, n3=20)
+    site.publish("n2", "wait:1:90:n3=20:")
     assert site.act(NdbData, "start") == (SUCCESS, "")
     assert "--nowait-nodes=13" in site.hosts["n1"].spawned[0]
 
 
-def test_one_that_may_hold_more_is_waited_for_as_long_as_the_operator_says(site: Site) -> None:
-    site.holds("n1", 90)
-    site.says("n2", "wait:1:90::")
+def test_node_that_may_have_newer_data_is_awaited_for_absent_node_timeout(site: Site) -> None:
+    site.write_sysfile("n1", 90)
+    site.publish("n2", "wait:1:90::")
     attempts = 0
     began = site.cluster.clock.now
     while site.act(NdbData, "start", absent_node_timeout="50s")[0] != SUCCESS:
         attempts += 1
         assert site.hosts["n1"].spawned == []
         assert attempts < 9
-    # Each start makes room after 15 s for whatever Pacemaker wants to start meanwhile.
+    # Each start fails after 15 s, so that Pacemaker can begin a new transition.
     assert attempts == 3
-    assert 50 <= site.cluster.clock.now - began < 50 + 25 + HEARING
+    assert 50 <= site.cluster.clock.now - began < 50 + 25 + MIN_ABSENT_WAIT
     assert "--nowait-nodes=13" in site.hosts["n1"].spawned[0]
     assert any("forced start from checkpoint 90 without n3" in line for line in site.log.lines)
     assert "/run/quorate/ndb-data.absent" not in site.hosts["n1"].files.content
     assert site.hosts["n1"].files.content[f"{DATA}.timeline"] == b"[1@90@n3]\n"
 
 
-def test_a_start_ends_soon_where_pacemaker_has_another_to_recover(site: Site) -> None:
-    """All were killed at once. Nothing is begun on the others while this start is under way."""
-    site.holds("n1", 90)
-    site.says("n2", "run:1")
-    site.says("n3", "run:1")
+def test_start_fails_early_if_a_peer_needs_recovery(site: Site) -> None:
+    """All data nodes crashed. Pacemaker cannot recover the others while this start is running."""
+    site.write_sysfile("n1", 90)
+    site.publish("n2", "run:1")
+    site.publish("n3", "run:1")
     began = site.cluster.clock.now
     rc, reason = site.act(NdbData, "start")
-    assert (rc, reason.partition(":")[0]) == (ERR_GENERIC, "nothing to join or start for 3 s")
+    assert (rc, reason.partition(":")[0]) == (ERR_GENERIC, "Could not join or bootstrap in 3 s")
     assert site.cluster.clock.now - began < 5
     assert site.hosts["n1"].spawned == []
 
 
-def test_one_that_comes_back_just_now_is_not_given_up(site: Site) -> None:
-    """It was away for longer than anybody wants to wait, and its start begins a few seconds after the others'."""
-    site.holds("n1", 90)
-    site.says("n2", "wait:1:90::")
+def test_node_that_returns_at_the_last_moment_is_not_excluded(site: Site) -> None:
+    """Its timeout has expired, but it starts only a few seconds after the others."""
+    site.write_sysfile("n1", 90)
+    site.publish("n2", "wait:1:90::")
     assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
     site.cluster.clock.sleep(60)
-    site.cluster.clock.at(HEARING - 2, lambda: site.says("n3", "wait:1:200:n1=90,n2=90:"))
+    site.cluster.clock.at(MIN_ABSENT_WAIT - 2, lambda: site.publish("n3", "wait:1:200:n1=90,n2=90:"))
     assert site.act(NdbData, "start", absent_node_timeout="60s") == (SUCCESS, "")
     assert "--nowait-nodes" not in " ".join(site.hosts["n1"].spawned[0])
 
 
-def test_data_under_another_id_are_not_taken_for_none(site: Site) -> None:
-    """n0 came first in the list, and every id moved on by one."""
-    site.holds("n2", 90)
+def test_data_of_another_node_id_is_not_treated_as_empty(site: Site) -> None:
+    """A change in the order of peers has shifted the node ids."""
+    site.write_sysfile("n2", 90)
     path = f"{DATA}/ndb_12_fs/D1/DBDIH/P0.sysfile"
     site.hosts["n1"].files.content[path] = site.hosts["n2"].files.content[path]
     rc, reason = site.act(NdbData, "start")
-    assert (rc, "holds ndb_12_fs, and this is data node 11" in reason) == (ERR_ARGS, True)
+    assert (rc, "contains ndb_12_fs, but this is data node 11" in reason) == (ERR_ARGS, True)
     assert site.hosts["n1"].spawned == []
 
 
-def test_without_quorum_nothing_begins(site: Site) -> None:
-    site.holds("n1", 90, n2=20, n3=20)
+def test_no_start_without_quorum(site: Site) -> None:
+    site.write_sysfile("n1", 90, n2=20, n3=20)
     site.cluster.partition(["n1"], ["n2", "n3"])
     rc, reason = site.act(NdbData, "start")
     assert (rc, "no quorum" in reason) == (ERR_GENERIC, True)
     assert site.hosts["n1"].spawned == []
 
 
-def test_a_data_node_that_waits_in_vain_is_ended_and_asks_again(site: Site) -> None:
-    site.holds("n1", 90)
-    site.says("n2", "wait:1:90::")
-    site.says("n3", "wait:1:90::")
+def test_data_node_is_stopped_if_an_awaited_peer_disappears(site: Site) -> None:
+    site.write_sysfile("n1", 90)
+    site.publish("n2", "wait:1:90::")
+    site.publish("n3", "wait:1:90::")
     host = site.hosts["n1"]
     host.on_spawn = lambda process: None
-    site.cluster.clock.at(3, lambda: site.says("n3", None))
+    site.cluster.clock.at(3, lambda: site.publish("n3", None))
     rc, reason = site.act(NdbData, "start")
     assert (rc, "n3 may have newer data" in reason) == (ERR_GENERIC, True)
     assert all(process.gone for process in host.processes.values())
 
 
-def up(site: Site) -> FakeHost:
+def running_node(site: Site) -> FakeHost:
     site.states |= {12: "STARTED", 13: "STARTED"}
     assert site.act(NdbData, "start") == (SUCCESS, "")
     return site.hosts["n1"]
@@ -288,53 +289,53 @@ def up(site: Site) -> FakeHost:
     ("status", "expected"),
     [("STARTED", SUCCESS), ("STARTING", DEGRADED), ("NOT_STARTED", DEGRADED), ("NO_CONTACT", ERR_GENERIC)],
 )
-def test_what_a_state_means(site: Site, status: str, expected: Rc) -> None:
-    up(site)
+def test_monitor_result_for_each_status(site: Site, status: str, expected: Rc) -> None:
+    running_node(site)
     site.states[11] = status
     assert site.act(NdbData, "monitor")[0] == expected
 
 
-def test_a_management_node_that_has_just_started_knows_nobody_yet(site: Site) -> None:
-    up(site)
+def test_monitor_retries_while_a_management_node_is_starting(site: Site) -> None:
+    running_node(site)
     site.states = dict.fromkeys(site.states, "NO_CONTACT")
     site.cluster.clock.at(0.4, lambda: site.states.update({11: "STARTED"}))
     assert site.act(NdbData, "monitor") == (SUCCESS, "")
 
 
-def test_to_a_sentinel_a_node_that_nobody_sees_is_silent(site: Site) -> None:
-    """It has the monitor's patience then, and not that with a wrong answer."""
-    host = up(site)
+def test_sentinel_check_of_an_unconnected_node_is_a_timeout(site: Site) -> None:
+    """The sentinel then allows the full check_timeout before it reports a failure."""
+    host = running_node(site)
     site.states[11] = "NO_CONTACT"
     agent = NdbData(context(host, action="monitor", instance="ndb-data"), Params(NdbData.parameters, PEERS))
     deadline = Deadline(host.clock, 0.2)
-    assert "no management node sees" in agent.sentinel_check(deadline)
+    assert "not connected to any management node" in agent.sentinel_check(deadline)
     assert deadline.passed()
 
 
-def test_management_nodes_that_are_away_are_no_failure_of_the_data_node(site: Site) -> None:
-    host = up(site)
+def test_data_node_is_degraded_without_management_nodes(site: Site) -> None:
+    host = running_node(site)
     del host.sockets["10.0.0.1", 1186]
     assert site.act(NdbData, "monitor") == (SUCCESS, "")
     for address in ("10.0.0.2", "10.0.0.3"):
         del host.sockets[address, 1186]
     rc, reason = site.act(NdbData, "monitor")
-    assert (rc, "no management node answers" in reason) == (DEGRADED, True)
+    assert (rc, "No management node responds" in reason) == (DEGRADED, True)
 
 
-def test_a_stop_asks_the_cluster_first_and_the_last_one_stops_the_system(site: Site) -> None:
-    host = up(site)
-    site.asked.clear()
+def test_stop_is_graceful_and_the_last_node_requests_a_system_shutdown(site: Site) -> None:
+    host = running_node(site)
+    site.requests.clear()
     assert site.act(NdbData, "stop") == (SUCCESS, "")
-    assert b"stop v2\nnode: 11\nabort: 0\n\n" in site.asked
+    assert b"stop v2\nnode: 11\nabort: 0\n\n" in site.requests
     host.processes.clear()
-    up(site)
+    running_node(site)
     site.states |= {12: "NO_CONTACT", 13: "NO_CONTACT"}
     assert site.act(NdbData, "stop") == (SUCCESS, "")
-    assert b"stop all\nabort: 0\nstop: db\n\n" in site.asked
+    assert b"stop all\nabort: 0\nstop: db\n\n" in site.requests
 
 
 def test_a_stop_needs_neither_parameters_nor_a_cluster(site: Site) -> None:
-    host = up(site)
+    host = running_node(site)
     host.sockets.clear()
     host.attributes.unavailable = True
     assert site.act(NdbData, "stop", peers="garbage") == (SUCCESS, "")
@@ -342,93 +343,93 @@ def test_a_stop_needs_neither_parameters_nor_a_cluster(site: Site) -> None:
 
 
 def test_changed_api_slots_restart_the_data_node(site: Site) -> None:
-    up(site)
+    running_node(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     site.api_slots = ["[mysqld(API)]", "HostName=10.0.0.9"]
     assert site.act(NdbData, "monitor", depth=10)[0] == ERR_GENERIC
 
 
-def test_a_changed_configuration_is_taken_in_turn(site: Site) -> None:
-    up(site)
+def test_rolling_restart_waits_until_all_nodes_are_started(site: Site) -> None:
+    running_node(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
-    mark = (site.cluster.views["n1"]["quorate-ndb-data", "n1"]).partition(":")[2]
-    site.says("n2", f"run:{mark}")
-    site.says("n3", f"run:{mark}")
+    digest = (site.cluster.views["n1"]["quorate-ndb-data", "n1"]).partition(":")[2]
+    site.publish("n2", f"run:{digest}")
+    site.publish("n3", f"run:{digest}")
     site.config = "DataMemory=2"
     site.states[13] = "STARTING"
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     site.states[13] = "STARTED"
     rc, reason = site.act(NdbData, "monitor", depth=10)
-    assert (rc, "turn" in reason) == (ERR_GENERIC, True)
+    assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
 
 
-@pytest.mark.parametrize("told", [True, False])
-def test_the_turn_passes_on_when_the_first_has_the_new_configuration(site: Site, told: bool) -> None:
+@pytest.mark.parametrize("published", [True, False])
+def test_rolling_restart_proceeds_once_the_first_node_is_up_to_date(site: Site, published: bool) -> None:
     site.states[13] = "STARTED"
     for name in ("n1", "n2"):
         assert site.act(NdbData, "start", name) == (SUCCESS, "")
     site.config = "DataMemory=2"
     assert site.act(NdbData, "monitor", "n2", depth=10) == (SUCCESS, "")
     site.act(NdbData, "stop", "n1")
-    if not told:
-        # Before it has started.
-        site.cluster.clock.at(19, lambda: setattr(site.hosts["n1"].attributes, "away", True))
+    if not published:
+        # attrd fails just before the start completes.
+        site.cluster.clock.at(19, lambda: setattr(site.hosts["n1"].attributes, "unavailable", True))
     assert site.act(NdbData, "start", "n1") == (SUCCESS, "")
     site.hosts["n1"].attributes.unavailable = False
-    if not told:
+    if not published:
         assert site.act(NdbData, "monitor", "n2", depth=10) == (SUCCESS, "")
     assert site.act(NdbData, "monitor", "n1") == (SUCCESS, "")
     rc, reason = site.act(NdbData, "monitor", "n2", depth=10)
-    assert (rc, "turn" in reason) == (ERR_GENERIC, True)
+    assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
 
 
 def test_unmanaged_data_node_is_not_failed_for_a_new_configuration(site: Site) -> None:
-    up(site).attributes.unmanaged = "ndb-data is not managed"
-    site.says("n2", None)
+    running_node(site).attributes.unmanaged = "ndb-data is not managed"
+    site.publish("n2", None)
     assert site.act(NdbData, "monitor", depth=10, options="--core-file") == (SUCCESS, "")
 
 
-def test_other_options_of_the_program_are_taken_in_turn_too(site: Site) -> None:
-    up(site)
-    site.says("n2", None)
+def test_changed_options_cause_a_rolling_restart(site: Site) -> None:
+    running_node(site)
+    site.publish("n2", None)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     rc, reason = site.act(NdbData, "monitor", depth=10, options="--core-file")
-    assert (rc, "turn" in reason) == (ERR_GENERIC, True)
+    assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
 
 
-def test_a_cluster_that_does_not_answer_is_no_reason_to_restart_with_a_changed_configuration(site: Site) -> None:
-    host = up(site)
+def test_no_rolling_restart_without_attrd(site: Site) -> None:
+    host = running_node(site)
     site.config = "DataMemory=2"
     host.attributes.unavailable = True
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
 
 
-def test_a_node_whose_every_start_fails_is_given_up_by_the_others(site: Site) -> None:
-    """It says each time that it is about to start."""
-    site.holds("n1", 50)
-    site.holds("n2", 50)
+def test_node_whose_starts_keep_failing_times_out(site: Site) -> None:
+    """Each of its attempts publishes WAIT, which must not reset the timer."""
+    site.write_sysfile("n1", 50)
+    site.write_sysfile("n2", 50)
     host = site.hosts["n1"]
     site.hosts["n2"].on_spawn = lambda process: process.end(1)
-    host.on_spawn = lambda process: None if "--nowait-nodes=12" not in host.spawned[-1] else begins(process)
-    site.says("n3", "wait:1:50::")
+    host.on_spawn = lambda process: None if "--nowait-nodes=12" not in host.spawned[-1] else start_n1(process)
+    site.publish("n3", "wait:1:50::")
     began = site.cluster.clock.now
 
-    def begins(process: FakeProcess) -> None:
-        site.data_node_begins("n1", process)
+    def start_n1(process: FakeProcess) -> None:
+        site.start_data_node("n1", process)
 
-    def tries() -> None:
+    def fail_start_on_n2() -> None:
         assert site.act(NdbData, "start", "n2")[0] == ERR_GENERIC
 
     while site.act(NdbData, "start", absent_node_timeout="60s", timeout=600)[0] != SUCCESS:
         assert site.cluster.clock.now - began < 200
-        tries()
+        fail_start_on_n2()
     assert any("no longer waiting for n2" in line for line in site.log.lines)
     assert site.hosts["n1"].files.content[f"{DATA}.timeline"] == b"[1@50@n2]\n"
 
 
-def test_an_absence_of_long_ago_does_not_count(site: Site) -> None:
-    site.holds("n1", 90)
-    site.says("n2", "wait:1:90::")
+def test_stale_absence_timer_is_ignored(site: Site) -> None:
+    site.write_sysfile("n1", 90)
+    site.publish("n2", "wait:1:90::")
     assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
     site.act(NdbData, "stop")
     site.cluster.clock.sleep(7 * 86400)
@@ -438,12 +439,12 @@ def test_an_absence_of_long_ago_does_not_count(site: Site) -> None:
 
 def test_a_diverged_data_node_neither_starts_nor_joins_until_it_is_discarded(site: Site) -> None:
     host = site.hosts["n1"]
-    site.holds("n1", 200, n2=90, n3=90)
+    site.write_sysfile("n1", 200, n2=90, n3=90)
     site.hosts["n2"].files.put(f"{DATA}.timeline", "[1@90@n1]")
     run_action(NdbData, site.hosts["n2"], "monitor", PEERS, instance="ndb-data", probe=True, node="n2")
     assert site.act(NdbData, "start")[1].endswith("Run: quorate-recover ndb-data")
     site.states[12] = "STARTED"
-    site.says("n2", "run:1")
+    site.publish("n2", "run:1")
     assert site.act(NdbData, "start")[1].startswith("Data diverged")
     assert host.spawned == []
     site.cluster.clock.at(1, lambda: site.act(NdbData, "start"))
@@ -452,10 +453,10 @@ def test_a_diverged_data_node_neither_starts_nor_joins_until_it_is_discarded(sit
     assert any("ndb_11_fs.discarded-" in path for path in host.files.content)
 
 
-@pytest.mark.parametrize("given", [{}, {"absent_node_timeout": "48h"}, {"patience": "soon"}])
+@pytest.mark.parametrize("given", [{}, {"absent_node_timeout": "48h"}, {"absent_node_timeout": "soon"}])
 def test_data_nodes_wait_for_an_absent_node_unless_a_valid_timeout_is_set(site: Site, given: dict[str, str]) -> None:
-    site.holds("n1", 90)
-    site.says("n2", "wait:1:90::")
+    site.write_sysfile("n1", 90)
+    site.publish("n2", "wait:1:90::")
     for _ in range(10):
         assert site.act(NdbData, "start", **given)[1].endswith("Run: quorate-recover ndb-data")
         site.cluster.clock.sleep(200)
@@ -465,11 +466,7 @@ def test_data_nodes_wait_for_an_absent_node_unless_a_valid_timeout_is_set(site: 
 # --- the SQL node
 
 
-def packet(sequence: int, payload: bytes) -> bytes:
-    return len(payload).to_bytes(3, "little") + bytes([sequence]) + payload
-
-
-def sql_answers(host: FakeHost, ready: str) -> None:
+def set_ready_data_nodes(host: FakeHost, ready: str) -> None:
     column = b"\x03def" + b"\0" * 20
     row = b"".join(bytes([len(w)]) + w for w in (b"Ndb_number_of_ready_data_nodes", ready.encode()))
     parts = [b"\x02", column, column, b"\xfe\0\0\2\0", *([row] if ready else []), b"\xfe\0\0\2\0"]
@@ -483,42 +480,42 @@ def sql_answers(host: FakeHost, ready: str) -> None:
 
 def test_a_server_that_lost_its_cluster_is_failed_only_when_a_restart_can_help(site: Site) -> None:
     host = site.hosts["n1"]
-    host.on_spawn = lambda process: sql_answers(host, "3")
+    host.on_spawn = lambda process: set_ready_data_nodes(host, "3")
     assert site.act(NdbSql, "start") == (SUCCESS, "")
     assert site.act(NdbSql, "monitor") == (SUCCESS, "")
-    sql_answers(host, "0")
-    # The cluster is down, for however long.
-    assert site.act(NdbSql, "monitor") == (DEGRADED, "the server reaches no data node: none has started")
+    set_ready_data_nodes(host, "0")
+    # While the data nodes are down, the SQL node is never failed.
+    assert site.act(NdbSql, "monitor") == (DEGRADED, "SQL node is not connected to any data node: none has started")
     host.clock.sleep(100)
     assert site.act(NdbSql, "monitor")[0] == DEGRADED
-    # It serves, and the server will find it.
+    # Once one is running, the SQL node has disconnected_timeout to reconnect.
     site.states[12] = "STARTED"
     assert site.act(NdbSql, "monitor")[0] == DEGRADED
     host.clock.sleep(31)
     rc, reason = site.act(NdbSql, "monitor")
-    assert (rc, "while the cluster serves" in reason) == (ERR_GENERIC, True)
-    sql_answers(host, "1")
+    assert (rc, "although data nodes are running" in reason) == (ERR_GENERIC, True)
+    set_ready_data_nodes(host, "1")
     assert site.act(NdbSql, "monitor") == (SUCCESS, "")
 
 
-def test_a_sentinel_s_look_leaves_a_lost_cluster_to_the_monitor(site: Site) -> None:
+def test_sentinel_check_leaves_lost_data_nodes_to_the_monitor(site: Site) -> None:
     host = site.hosts["n1"]
-    host.on_spawn = lambda process: sql_answers(host, "3")
+    host.on_spawn = lambda process: set_ready_data_nodes(host, "3")
     site.act(NdbSql, "start")
     agent = NdbSql(context(host, action="monitor", instance="ndb-sql"), Params(NdbSql.parameters, PEERS))
-    sql_answers(host, "0")
+    set_ready_data_nodes(host, "0")
     assert agent.sentinel_check(Deadline(host.clock, 1.0)) == ""
     host.serve("/run/mysqld/mysqld.sock")
     assert "did not answer" in agent.sentinel_check(Deadline(host.clock, 1.0))
 
 
-def test_a_directory_that_was_never_initialised_is_named(site: Site) -> None:
+def test_uninitialised_datadir_is_refused(site: Site) -> None:
     rc, reason = site.act(NdbSql, "start", datadir="/srv/empty")
     assert (rc, "mysqld --initialize-insecure" in reason) == (ERR_ARGS, True)
 
 
-def test_a_server_without_the_engine_is_no_sql_node(site: Site) -> None:
+def test_start_fails_without_the_ndbcluster_engine(site: Site) -> None:
     host = site.hosts["n1"]
-    host.on_spawn = lambda process: sql_answers(host, "")
+    host.on_spawn = lambda process: set_ready_data_nodes(host, "")
     rc, reason = site.act(NdbSql, "start", timeout=10)
-    assert (rc, "without the storage engine" in reason) == (ERR_GENERIC, True)
+    assert (rc, "storage engine is not enabled" in reason) == (ERR_GENERIC, True)

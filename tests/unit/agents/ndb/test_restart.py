@@ -1,4 +1,4 @@
-"""How NDB's data nodes begin after a total outage: literal cases, and every order of events on three nodes."""
+"""The NDB election after a total outage: examples, and a state machine that interleaves events on three nodes."""
 
 from __future__ import annotations
 
@@ -10,115 +10,117 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
+from quorate.agents.common.decision import Decision
 from quorate.agents.common.timeline import Survey, Timeline, can_follow
 from quorate.agents.common.timeline import newest as newest_timeline
 from quorate.agents.ndb import sysfile as ndb_sysfile
-from quorate.agents.ndb.election import GONE, RUN, UNREADABLE, WAIT, Decision, Word, decide, forked, forsaken
+from quorate.agents.ndb.election import decide, find_split_brain, peers_not_starting
+from quorate.agents.ndb.state import RUN, UNREACHABLE, UNREADABLE, WAIT, NodeState
 from tests.support.damage import DAMAGES
 from tests.support.fake_host import FakeFiles
 from tests.support.ndb_files import sysfile
 
 NODES = ("n1", "n2", "n3")
 ONE_GROUP = (NODES,)
-RUNS, DIED = Word(RUN), Word(GONE)
+RUNS, DIED = NodeState(RUN), NodeState(UNREACHABLE)
 
 
-def at(newest: int, given_up: str = "", **down: int) -> Word:
-    """A stopped node whose data go to checkpoint *newest*, made without those in *down*."""
-    return Word(WAIT, newest, down, frozenset(given_up.split()))
+def at(newest: int, given_up: str = "", **down: int) -> NodeState:
+    """Return the state of a stopped node at GCI *newest*, which was completed without the nodes in *down*."""
+    return NodeState(WAIT, newest, down, frozenset(given_up.split()))
 
 
-def decision(me: str, said: dict[str, Word], quorate: bool = True, **timelines: Any) -> Decision:
-    return decide(me, ONE_GROUP, said, quorate=quorate, **timelines)
+def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **timelines: Any) -> Decision:
+    return decide(me, ONE_GROUP, states, quorate=quorate, **timelines)
 
 
-# --- literal cases
+# --- examples
 
 
 @pytest.mark.parametrize(
-    ("said", "action", "without"),
+    ("states", "action", "without"),
     [
-        # All are here: NDB finds the newest data itself, and forms a new cluster of empty directories.
-        ({"n1": at(9), "n2": at(8), "n3": at(7)}, "start", ()),
-        ({"n1": at(0), "n2": at(0), "n3": at(0)}, "start", ()),
+        # All are present: NDB finds the newest data itself, or creates a cluster if all are empty.
+        ({"n1": at(9), "n2": at(8), "n3": at(7)}, "bootstrap", ()),
+        ({"n1": at(0), "n2": at(0), "n3": at(0)}, "bootstrap", ()),
         ({"n1": at(0), "n2": at(9), "n3": at(UNREADABLE)}, "wait", ()),
-        # Somebody serves.
+        # A peer is running.
         ({"n1": at(9), "n2": RUNS}, "join", ()),
         ({"n1": at(0), "n2": at(5), "n3": RUNS}, "join", ()),
-        # Who stays away was down before the others.
-        ({"n1": at(90, n3=20), "n2": at(90, n3=20)}, "start", ("n3",)),
-        ({"n1": at(50), "n2": at(90, n3=20)}, "start", ("n3",)),
-        ({"n1": at(90, n2=70, n3=20)}, "start", ("n2", "n3")),
-        ({"n1": at(0), "n2": at(90, n1=70, n3=20)}, "start", ("n3",)),
-        # It may have come back by way of one that outlived these data, and has none of its own to tell.
+        # The absent node went down before the others.
+        ({"n1": at(90, n3=20), "n2": at(90, n3=20)}, "bootstrap", ("n3",)),
+        ({"n1": at(50), "n2": at(90, n3=20)}, "bootstrap", ("n3",)),
+        ({"n1": at(90, n2=70, n3=20)}, "bootstrap", ("n2", "n3")),
+        ({"n1": at(0), "n2": at(90, n1=70, n3=20)}, "bootstrap", ("n3",)),
+        # n3 may have rejoined through n1, which is now empty and cannot rule that out.
         ({"n1": at(0), "n2": at(90, n3=20)}, "wait", ()),
-        # Who stays away was there to the end.
+        # The absent node took part in the newest checkpoint.
         ({"n1": at(90), "n2": at(90)}, "wait", ()),
         ({"n1": at(90), "n2": at(95, n1=90)}, "wait", ()),
         ({"n1": at(90, n2=70)}, "wait", ()),
-        # It has been waited for, by one of them.
-        ({"n1": at(90), "n2": at(90, given_up="n3")}, "start", ("n3",)),
+        # One node's timeout or approval is enough, if it covers every absent node.
+        ({"n1": at(90), "n2": at(90, given_up="n3")}, "bootstrap", ("n3",)),
         ({"n1": at(90, given_up="n3")}, "wait", ()),
-        ({"n1": at(90, given_up="n2 n3")}, "start", ("n2", "n3")),
-        # It has only just died: Pacemaker is about to start it.
+        ({"n1": at(90, given_up="n2 n3")}, "bootstrap", ("n2", "n3")),
+        # n3 has just crashed, and Pacemaker is about to restart it.
         ({"n1": at(90), "n2": at(90, given_up="n3"), "n3": DIED}, "wait", ()),
-        # Nobody knows what a directory that cannot be read says of the others.
+        # An unreadable system file proves nothing.
         ({"n1": at(UNREADABLE), "n2": at(90, n3=20)}, "wait", ()),
-        # Nobody here has data: the missing one may, and no waiting changes that.
+        # The absent node may have the only data, so no timeout applies.
         ({"n1": at(0), "n2": at(0, given_up="n3")}, "wait", ()),
-        # Its own word has not come back.
+        # The node's own state is not visible yet.
         ({"n2": at(9), "n3": at(9)}, "wait", ()),
     ],
 )
-def test_decisions(said: dict[str, Word], action: str, without: tuple[str, ...]) -> None:
-    found = decision("n1", said)
-    assert (found.action, found.without) == (action, without)
+def test_decisions(states: dict[str, NodeState], action: str, without: tuple[str, ...]) -> None:
+    result = decision("n1", states)
+    assert (result.action, result.without) == (action, without)
 
 
-def test_only_what_was_not_proven_is_called_missing() -> None:
+def test_only_a_forced_start_is_unproven() -> None:
     assert not decision("n1", {"n1": at(90, n3=20), "n2": at(90, n3=20)}).unproven
     assert decision("n1", {"n1": at(90, given_up="n3"), "n2": at(90)}).unproven
 
 
-def test_without_quorum_nobody_begins_but_joining_is_free() -> None:
+def test_bootstrap_needs_quorum_but_join_does_not() -> None:
     assert decision("n1", {"n1": at(9), "n2": at(9), "n3": at(9)}, quorate=False).action == "wait"
     assert decision("n1", {"n1": at(9), "n2": RUNS}, quorate=False).action == "join"
 
 
-def test_two_that_went_on_without_each_other_are_left_to_the_operator() -> None:
-    said = {"n1": at(200, n2=100), "n2": at(150, n1=100), "n3": at(150, n1=100)}
-    assert forked(said) == ("n1", "n2")
-    found = decision("n3", said)
-    assert found.action == "refuse"
-    assert "n1 and n2" in found.why
-    # One of them was only started again, and has nothing of its own.
-    assert forked({"n1": at(200, n2=100), "n2": at(100, n1=60)}) is None
-    assert forked({"n1": at(200, n2=100), "n2": at(101, n1=60)}) is None
+def test_split_brain_needs_the_operator() -> None:
+    states = {"n1": at(200, n2=100), "n2": at(150, n1=100), "n3": at(150, n1=100)}
+    assert find_split_brain(states) == ("n1", "n2")
+    result = decision("n3", states)
+    assert result.action == "refuse"
+    assert "n1 and n2" in result.reason
+    # n2 completed no checkpoint after n1 recorded it as down, apart from the one in progress.
+    assert find_split_brain({"n1": at(200, n2=100), "n2": at(100, n1=60)}) is None
+    assert find_split_brain({"n1": at(200, n2=100), "n2": at(101, n1=60)}) is None
 
 
-def test_each_group_needs_somebody_with_data() -> None:
+def test_each_node_group_needs_a_node_with_data() -> None:
     groups = (("n1", "n2"), ("n3", "n4"))
-    said = {"n1": at(9, n3=5, n4=5), "n2": at(9, n3=5, n4=5)}
-    found = decide("n1", groups, said, quorate=True)
-    assert (found.action, found.why) == ("wait", "none of n3, n4 is available with data")
-    said["n3"] = at(9, n4=5)
-    said["n1"] = said["n2"] = at(9, n4=5)
-    assert decide("n1", groups, said, quorate=True).without == ("n4",)
+    states = {"n1": at(9, n3=5, n4=5), "n2": at(9, n3=5, n4=5)}
+    result = decide("n1", groups, states, quorate=True)
+    assert (result.action, result.reason) == ("wait", "none of n3, n4 is available with data")
+    states["n3"] = at(9, n4=5)
+    states["n1"] = states["n2"] = at(9, n4=5)
+    assert decide("n1", groups, states, quorate=True).without == ("n4",)
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("states", "expected"),
     [({"n2": at(1)}, True), ({"n2": at(1), "n3": at(2)}, False), ({"n2": at(1), "n3": DIED}, True), ({}, True)],
 )
-def test_who_is_waited_for_in_vain(said: dict[str, Word], expected: bool) -> None:
-    assert forsaken("n1", NODES, {"n1": at(3), **said}) is expected
+def test_peers_not_starting(states: dict[str, NodeState], expected: bool) -> None:
+    assert peers_not_starting("n1", NODES, {"n1": at(3), **states}) is expected
 
 
 names = st.sampled_from(NODES)
-words = st.one_of(
+node_states = st.one_of(
     st.just(RUNS),
     st.builds(
-        lambda newest, down, given_up, take: Word(WAIT, newest, down, frozenset(given_up), take),
+        lambda newest, down, given_up, attempt: NodeState(WAIT, newest, down, frozenset(given_up), attempt),
         st.integers(-1, 9),
         st.dictionaries(names, st.integers(0, 9)),
         st.sets(names),
@@ -127,19 +129,24 @@ words = st.one_of(
 )
 
 
-@given(words)
-def test_a_word_comes_back(word: Word) -> None:
-    back = Word.decode(word.encode())
-    assert back is not None
-    assert back.encode() == word.encode()
-    assert (back.phase, back.down, back.given_up, back.take) == (word.phase, word.down, word.given_up, word.take)
+@given(node_states)
+def test_state_encoding_round_trips(state: NodeState) -> None:
+    decoded = NodeState.decode(state.encode())
+    assert decoded is not None
+    assert decoded.encode() == state.encode()
+    assert (decoded.phase, decoded.down, decoded.given_up, decoded.attempt) == (
+        state.phase,
+        state.down,
+        state.given_up,
+        state.attempt,
+    )
 
 
 @pytest.mark.parametrize(
     "text",
     [
         "",
-        "gone",
+        "unreachable",
         "run:1:2",
         "wait",
         "wait:1:2:3",
@@ -150,15 +157,15 @@ def test_a_word_comes_back(word: Word) -> None:
         "go:1:2::",
     ],
 )
-def test_what_nobody_wrote_is_nothing(text: str) -> None:
-    assert Word.decode(text) is None
+def test_malformed_state_is_ignored(text: str) -> None:
+    assert NodeState.decode(text) is None
 
 
-# --- every order of events
+# --- state machine
 
 
 class Cluster:
-    """Data nodes that serve together. *last* is each node's last checkpoint, as they know it."""
+    """A running NDB cluster. *last* is its record of each node's last checkpoint."""
 
     def __init__(self, checkpoint: int, commits: frozenset[int], last: dict[str, int]) -> None:
         self.checkpoint = checkpoint
@@ -168,15 +175,15 @@ class Cluster:
 
 
 class Node:
-    """*stage* is how far the node's start is; *checkpoint*, *down* and *commits* are on its disk."""
+    """A model node. *stage* is the progress of its start; *checkpoint*, *down* and *commits* are on its disk."""
 
     def __init__(self) -> None:
         self.stage = "off"
         self.checkpoint = 0
         self.down: dict[str, int] = {}
         self.commits: frozenset[int] = frozenset()
-        self.seen = 0
-        self.take = 0
+        self.delivered = 0
+        self.attempt = 0
         self.given_up: frozenset[str] = frozenset()
         self.timeline: Timeline = ()
         self.damage = ""
@@ -197,108 +204,107 @@ class Node:
 
 
 class Restarts(RuleBasedStateMachine):
-    """Three data nodes, each acting on what has been delivered to it so far of one totally ordered list of writes.
+    """Three data nodes, each acting on its own prefix of one totally ordered log of attrd writes.
 
-    The agent's protocol around ``decide``: a word says what the disk holds when nothing changes it, and nothing is
-    decided before it has come back. NDB's part: data nodes that wait begin when each that nobody excuses is among them,
-    with the newest of their data; who comes later is brought up to date, and has nothing to start from until that is
-    done. A crash leaves the last word standing until Pacemaker has cleaned up.
+    The agent publishes the position of a stopped node, and decides only once that write is visible. NDB starts from
+    the newest data when every node that is not excluded is waiting. A later node copies the data, and cannot be
+    restored until it has finished. After a crash, the state stays published until Pacemaker stops the resource.
     """
 
-    hears_itself = True
+    waits_for_own_write = True
 
     def __init__(self) -> None:
         super().__init__()
-        self.log: list[tuple[str, Word | None]] = []
+        self.log: list[tuple[str, NodeState | None]] = []
         self.nodes = {name: Node() for name in NODES}
         self.clusters: list[Cluster] = []
         self.next = 0
-        self.written_off: frozenset[int] = frozenset()
+        self.accepted_loss: frozenset[int] = frozenset()
 
     @initialize(up=st.booleans())
     def begin(self, up: bool) -> None:
         if up:
             for _ in range(4):
-                self.go_on(list(NODES), True)
+                self.advance(list(NODES), True)
             assert self.clusters[0].members == set(NODES)
             self.commit()
             self.checkpoints()
 
-    # what everybody hears
+    # attrd
 
-    def write(self, name: str, word: Word | None) -> None:
-        self.log.append((name, word))
+    def write(self, name: str, state: NodeState | None) -> None:
+        self.log.append((name, state))
 
-    def view(self, name: str) -> dict[str, Word]:
-        said: dict[str, Word] = {}
-        for writer, word in self.log[: self.nodes[name].seen]:
-            if word is None:
-                said.pop(writer, None)
+    def view(self, name: str) -> dict[str, NodeState]:
+        states: dict[str, NodeState] = {}
+        for writer, state in self.log[: self.nodes[name].delivered]:
+            if state is None:
+                states.pop(writer, None)
             else:
-                said[writer] = word
+                states[writer] = state
         for node in NODES:
-            if node != name and self.home(node):
-                said[node] = RUNS
-            elif node in said and said[node].phase == RUN:
-                said[node] = DIED
-        if self.hears_itself and name in said and said[name].take != self.nodes[name].take:
-            del said[name]
-        return said
+            if node != name and self.cluster_of(node):
+                states[node] = RUNS
+            elif node in states and states[node].phase == RUN:
+                states[node] = DIED
+        if self.waits_for_own_write and name in states and states[name].attempt != self.nodes[name].attempt:
+            del states[name]
+        return states
 
-    def home(self, name: str) -> Cluster | None:
+    def cluster_of(self, name: str) -> Cluster | None:
         return next((cluster for cluster in self.clusters if name in cluster.members), None)
 
     @rule(name=names, some=st.integers(1, 4), everything=st.booleans())
-    def hear(self, name: str, some: int, everything: bool) -> None:
+    def deliver(self, name: str, some: int, everything: bool) -> None:
         node = self.nodes[name]
-        node.seen = len(self.log) if everything else min(len(self.log), node.seen + some)
+        node.delivered = len(self.log) if everything else min(len(self.log), node.delivered + some)
 
     # a start
 
-    @rule(order=st.lists(names, min_size=1, max_size=4), hears=st.booleans())
-    def go_on(self, order: list[str], hears: bool) -> None:
-        """Each of *order* in turn does what comes next for it, with all the news or with what it knew."""
-        steps = {"off": self.speak, "spoken": self.decide, "joining": self.join, "crashed": self.clean_up}
+    @rule(order=st.lists(names, min_size=1, max_size=4), up_to_date=st.booleans())
+    def advance(self, order: list[str], up_to_date: bool) -> None:
+        """Run the next step of each node in *order*. With *up_to_date*, deliver all writes to it first."""
+        steps = {"off": self.publish, "published": self.decide, "joining": self.join, "crashed": self.clean_up}
         for name in order:
-            if hears:
-                self.nodes[name].seen = len(self.log)
+            if up_to_date:
+                self.nodes[name].delivered = len(self.log)
             step = steps.get(self.nodes[name].stage)
             if step:
                 step(name)
-            self.gather()
+            self.start_if_complete()
 
-    def speak(self, name: str) -> None:
+    def publish(self, name: str) -> None:
         node = self.nodes[name]
         self.next += 1
-        node.take, node.given_up = self.next, frozenset()
-        node.stage = "spoken"
-        self.write(name, Word(WAIT, node.read_checkpoint(), node.down, take=node.take))
+        node.attempt, node.given_up = self.next, frozenset()
+        node.stage = "published"
+        self.write(name, NodeState(WAIT, node.read_checkpoint(), node.down, attempt=node.attempt))
 
     @rule(name=names)
     def give_up(self, name: str) -> None:
-        """It has waited long enough for whom it has not heard."""
+        """Expire absent_node_timeout on node *name*."""
         node = self.nodes[name]
         silent = frozenset(NODES) - self.view(name).keys() - {name}
-        if node.stage == "spoken" and len(silent) == 1:
+        if node.stage == "published" and len(silent) == 1:
             node.given_up = silent
-            self.write(name, Word(WAIT, node.read_checkpoint(), node.down, node.given_up, node.take))
+            self.write(name, NodeState(WAIT, node.read_checkpoint(), node.down, node.given_up, node.attempt))
 
     def decide(self, name: str) -> None:
         node = self.nodes[name]
         states = self.view(name)
         timelines = {other: self.nodes[other].timeline for other in states}
-        survey = Survey(3, timelines, {other: state.newest for other, state in states.items() if state.newest > 0})
-        found = decision(name, states, diverged=survey.diverged, timeline_is_current=survey.is_current)
-        if found.action == "join":
+        survey = Survey(3, timelines, {other: state.gci for other, state in states.items() if state.gci > 0})
+        result = decision(name, states, diverged=survey.diverged, timeline_is_current=survey.is_current)
+        if result.action == "join":
             target = newest_timeline(timelines[other] for other in states if states[other].phase == RUN)
             if not node.checkpoint or can_follow(node.timeline, None if node.damage else node.checkpoint, target):
                 node.stage, node.timeline = "joining", target
-        elif found.action == "start":
+        elif result.action == "bootstrap":
             node.stage = "waiting"
-            node.without = frozenset(found.without)
-            node.timeline = survey.fork(found.without) if found.unproven else survey.timeline
-            if found.unproven:
-                self.written_off |= self.on_disk(*found.without) - self.on_disk(*({*NODES} - {*found.without}))
+            node.without = frozenset(result.without)
+            node.timeline = survey.fork(result.without) if result.unproven else survey.timeline
+            if result.unproven:
+                self.accepted_loss |= self.on_disk(*result.without) - self.on_disk(*({*NODES} - {*result.without}))
 
     @rule(name=names, damage=st.sampled_from(sorted(DAMAGES)))
     def crash_and_damage_system_file(self, name: str, damage: str) -> None:
@@ -306,22 +312,22 @@ class Restarts(RuleBasedStateMachine):
         if self.nodes[name].checkpoint:
             self.nodes[name].damage = damage
 
-    def gather(self) -> None:
-        """NDB begins when everybody is there that nobody excuses."""
+    def start_if_complete(self) -> None:
+        """Model NDB's system restart, which begins once every node that is not excluded is waiting."""
         waiting = {name for name in NODES if self.nodes[name].stage == "waiting"}
-        excused = frozenset().union(*(self.nodes[name].without for name in waiting))
-        if not waiting or set(NODES) - waiting - excused:
+        excluded = frozenset().union(*(self.nodes[name].without for name in waiting))
+        if not waiting or set(NODES) - waiting - excluded:
             return
         running = next((cluster for cluster in self.clusters if cluster.members), None)
         if running:
-            # It finds them, and joins.
+            # The waiting nodes find the running cluster and join it.
             for name in waiting:
                 self.nodes[name].stage = "joining"
             return
         assert not any(self.nodes[name].damage for name in waiting), "NDB may erase a directory that it cannot read"
         first = max(sorted(waiting), key=lambda name: self.nodes[name].checkpoint)
         newest = self.nodes[first]
-        lost = self.on_disk(*NODES) - newest.commits - self.written_off
+        lost = self.on_disk(*NODES) - newest.commits - self.accepted_loss
         assert not lost, f"{first} starts at {newest.checkpoint}, and {sorted(lost)} is on a disk"
         last = {name: newest.down.get(name, newest.checkpoint) for name in NODES}
         cluster = Cluster(newest.checkpoint, newest.commits, last)
@@ -341,15 +347,15 @@ class Restarts(RuleBasedStateMachine):
         node = self.nodes[name]
         cluster = next((cluster for cluster in self.clusters if cluster.members), None)
         if cluster is None:
-            # They are gone: it says again what it holds.
-            self.speak(name)
+            # The cluster is gone, so repeat the election.
+            self.publish(name)
             return
-        # From now until it has everything, its disk is nothing to start from.
+        # The node cannot be restored until the copy has finished.
         node.checkpoint, node.down, node.commits, node.damage = 0, {}, frozenset(), ""
         node.stage = "copying"
 
-    @rule(name=names, said=st.booleans())
-    def copied(self, name: str, said: bool) -> None:
+    @rule(name=names, published=st.booleans())
+    def finish_copy(self, name: str, published: bool) -> None:
         node = self.nodes[name]
         cluster = next((cluster for cluster in self.clusters if cluster.members), None)
         if node.stage == "copying" and cluster:
@@ -357,10 +363,10 @@ class Restarts(RuleBasedStateMachine):
             node.timeline = newest_timeline(self.nodes[member].timeline for member in cluster.members)
             node.stage = "running"
             self.checkpoints()
-            if said:
+            if published:
                 self.write(name, RUNS)
 
-    # life and death
+    # commits and crashes
 
     @rule()
     def commit(self) -> None:
@@ -380,16 +386,16 @@ class Restarts(RuleBasedStateMachine):
                 node.checkpoint, node.commits = cluster.checkpoint, cluster.commits
                 node.down = {other: last for other, last in cluster.last.items() if other not in cluster.members}
 
-    @rule(dying=st.lists(names, min_size=1, max_size=3, unique=True), machine=st.booleans())
-    def crash(self, dying: list[str], machine: bool) -> None:
-        """One after the other; with its *machine* goes what a node had said."""
+    @rule(dying=st.lists(names, min_size=1, max_size=3, unique=True), power_loss=st.booleans())
+    def crash(self, dying: list[str], power_loss: bool) -> None:
+        """Crash the nodes in order. A *power_loss* also removes their published states."""
         for name in dying:
             node = self.nodes[name]
             for cluster in self.clusters:
                 cluster.members.discard(name)
             if node.stage != "off":
                 node.stage = "crashed"
-            if machine:
+            if power_loss:
                 self.clean_up(name)
         if not any(cluster.members for cluster in self.clusters):
             for node in self.nodes.values():
@@ -400,22 +406,22 @@ class Restarts(RuleBasedStateMachine):
         self.write(name, None)
         self.nodes[name].stage = "off"
 
-    # what must hold
+    # invariants
 
     @invariant()
     def one_cluster(self) -> None:
         assert sum(bool(cluster.members) for cluster in self.clusters) <= 1
 
     def teardown(self) -> None:
-        """However it came here: stop all, start all, and they serve together, except for a diverged node."""
+        """Check liveness: after a full stop and start from any state, every node that has not diverged is running."""
         for name in NODES:
             self.nodes[name].damage = ""
             self.crash([name], True)
         for _ in range(5):
-            self.go_on(list(NODES), True)
+            self.advance(list(NODES), True)
             for name in NODES:
-                self.copied(name, True)
-        serving = [name for name in NODES if self.home(name)]
+                self.finish_copy(name, True)
+        serving = [name for name in NODES if self.cluster_of(name)]
         assert len(serving) >= 2
         for name in set(NODES).difference(serving):
             assert self.nodes[name].timeline != self.nodes[serving[0]].timeline
@@ -426,7 +432,7 @@ TestEveryOrderOfEvents = Restarts.TestCase
 
 
 def walk(seed: int) -> None:
-    """Forty events in a random order that outages are frequent in."""
+    """Run forty random events, with frequent outages."""
     rng = random.Random(seed)
     machine = Restarts()
     machine.begin(rng.random() < 0.5)
@@ -434,15 +440,15 @@ def walk(seed: int) -> None:
         some = rng.choices(NODES, k=rng.randint(1, 4))
         event = rng.choice("hhgggggcCkrxd")
         if event == "h":
-            machine.hear(some[0], len(some), rng.random() < 0.5)
+            machine.deliver(some[0], len(some), rng.random() < 0.5)
         elif event == "g":
-            machine.go_on(some, rng.random() < 0.7)
+            machine.advance(some, rng.random() < 0.7)
         elif event == "c":
             machine.commit()
         elif event == "C":
             machine.checkpoints()
         elif event == "k":
-            machine.copied(some[0], rng.random() < 0.5)
+            machine.finish_copy(some[0], rng.random() < 0.5)
         elif event == "d":
             machine.crash_and_damage_system_file(some[0], rng.choice(sorted(DAMAGES)))
         elif event == "x":
@@ -458,7 +464,7 @@ def test_a_thousand_histories_with_outages() -> None:
         walk(seed)
 
 
-def test_the_machine_knows_a_lost_commit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_model_detects_a_lost_commit(monkeypatch: pytest.MonkeyPatch) -> None:
     def last_one_stays_away() -> Restarts:
         machine = Restarts()
         machine.begin(True)
@@ -466,28 +472,30 @@ def test_the_machine_knows_a_lost_commit(monkeypatch: pytest.MonkeyPatch) -> Non
         machine.commit()
         machine.checkpoints()
         machine.crash(["n2", "n3"], True)
-        machine.go_on(["n1"] * 3, True)
+        machine.advance(["n1"] * 3, True)
         return machine
 
-    assert last_one_stays_away().nodes["n1"].stage == "spoken"
-    monkeypatch.setitem(globals(), "decision", lambda me, said, **_: Decision("start", "", tuple({*NODES} - {*said})))
+    assert last_one_stays_away().nodes["n1"].stage == "published"
+    monkeypatch.setitem(
+        globals(), "decision", lambda me, states, **_: Decision("bootstrap", "", tuple({*NODES} - {*states}))
+    )
     with pytest.raises(AssertionError, match="is on a disk"):
         last_one_stays_away()
 
 
-def test_a_history_that_was_written_off_is_not_taken_up_again() -> None:
+def test_abandoned_timeline_is_never_resumed() -> None:
     machine = Restarts()
     machine.begin(True)
-    # n3 goes on alone, and its machine is lost.
+    # n3 continues alone, then loses power.
     machine.crash(["n1", "n2"], True)
     for _ in range(5):
         machine.commit()
         machine.checkpoints()
     machine.crash(["n3"], True)
-    # The others have waited for it, and go on.
-    machine.go_on(["n1", "n2"] * 2, True)
+    # The others time out and force a start.
+    machine.advance(["n1", "n2"] * 2, True)
     machine.give_up("n1")
-    machine.go_on(["n1", "n2"], True)
+    machine.advance(["n1", "n2"], True)
     assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "off"]
     for _ in range(2):
         machine.commit()
@@ -495,13 +503,13 @@ def test_a_history_that_was_written_off_is_not_taken_up_again() -> None:
     # All power is lost, and n3 comes back with the others.
     machine.crash(list(NODES), True)
     history = machine.nodes["n1"].commits
-    machine.go_on(list(NODES) * 2, True)
-    assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "spoken"]
+    machine.advance(list(NODES) * 2, True)
+    assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "published"]
     assert machine.clusters[-1].commits == history
 
 
-def test_one_that_was_left_behind_begins_nothing_though_it_hears_nobody() -> None:
-    """Its disk says that the others had gone before it, and they were given it up since."""
+def test_excluded_node_does_not_start_alone() -> None:
+    """Its system file shows that the others went down first, but they have since forced a start without it."""
     machine = Restarts()
     machine.begin(True)
     for name in NODES[:2]:
@@ -509,32 +517,32 @@ def test_one_that_was_left_behind_begins_nothing_though_it_hears_nobody() -> Non
         machine.commit()
         machine.checkpoints()
     machine.crash(["n3"], True)
-    machine.go_on(["n1", "n2"] * 2, True)
+    machine.advance(["n1", "n2"] * 2, True)
     machine.give_up("n1")
-    machine.go_on(["n1", "n2"], True)
+    machine.advance(["n1", "n2"], True)
     for _ in range(9):
         machine.commit()
         machine.checkpoints()
     machine.crash(["n1", "n2"], True)
-    machine.go_on(["n3"] * 3, True)
-    assert machine.nodes["n3"].stage == "spoken"
-    machine.go_on(["n1", "n2"] * 2, True)
-    assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "spoken"]
+    machine.advance(["n3"] * 3, True)
+    assert machine.nodes["n3"].stage == "published"
+    machine.advance(["n1", "n2"] * 2, True)
+    assert [machine.nodes[name].stage for name in NODES] == ["running", "running", "published"]
 
 
-def test_one_that_came_back_by_way_of_a_node_that_is_empty_now_is_waited_for() -> None:
-    """n2 saw n1 go, and not that it joined n3 afterwards; n3 could tell, but was being brought up to date itself."""
+def test_node_that_rejoined_through_a_now_empty_node_is_awaited() -> None:
+    """n2 recorded n1 as down, and missed that it rejoined n3. n3 lost that record in an interrupted node restart."""
     machine = Restarts()
     machine.begin(True)
     for name in ("n1", "n2"):
         machine.crash([name], True)
         machine.checkpoints()
-    machine.go_on(["n1"] * 3, True)
-    machine.copied("n1", True)
+    machine.advance(["n1"] * 3, True)
+    machine.finish_copy("n1", True)
     machine.commit()
     machine.checkpoints()
     machine.crash(["n3"], True)
-    machine.go_on(["n3"] * 3, True)
+    machine.advance(["n3"] * 3, True)
     machine.crash(["n1", "n3"], True)
-    machine.go_on(["n2", "n3"] * 3, True)
-    assert [machine.nodes[name].stage for name in NODES] == ["off", "spoken", "spoken"]
+    machine.advance(["n2", "n3"] * 3, True)
+    assert [machine.nodes[name].stage for name in NODES] == ["off", "published", "published"]

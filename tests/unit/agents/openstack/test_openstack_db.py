@@ -1,4 +1,4 @@
-"""Which databases an OpenStack service is configured for, and that no word of its password gets out."""
+"""Parsing and checking an OpenStack service's database URLs, without leaking the password."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def conf(url: str) -> str:
     return f"[DEFAULT]\ndebug = false\n[database]\nconnection = {url}\n"
 
 
-def test_both_of_nova_s_databases_in_order() -> None:
+def test_connections_are_returned_in_section_order() -> None:
     text = (
         "[database]\nconnection = mysql+pymysql://nova:p1@10.0.0.1/nova?charset=utf8\n"
         "[api_database]\nconnection=mysql+pymysql://nova_api:p2@db.example:3307/nova_api\n"
@@ -53,11 +53,11 @@ def test_a_percent_encoded_password() -> None:
         "[other]\nconnection = mysql://u:p@h/d\n",
     ],
 )
-def test_where_no_mysql_is_named_there_is_nothing_to_ask(text: str) -> None:
+def test_configuration_without_a_mysql_url_has_no_connections(text: str) -> None:
     assert connections(text, SECTIONS) == []
 
 
-def test_a_later_line_wins_and_comments_are_none() -> None:
+def test_last_setting_wins_and_comments_are_ignored() -> None:
     text = "[database]\n#connection = mysql://a:b@c/d\nconnection = mysql://u:p@h1/d\nconnection = mysql://u:p@h2/d\n"
     assert [c.host for c in connections(text, SECTIONS)] == ["h2"]
 
@@ -68,7 +68,7 @@ def problem(text: str, *, deep: bool, mode: int = 0o640) -> str:
     return database_problem(host, "/etc/keystone/keystone.conf", SECTIONS, 1.0, deep)
 
 
-def test_a_good_greeting_is_no_problem() -> None:
+def test_handshake_passes_the_shallow_check() -> None:
     host = FakeHost()
     host.files.put("/c", conf(f"mysql://u:{SECRET}@127.0.0.1/d"), 0o640)
     host.sockets["127.0.0.1", 3306] = lambda: _greeting(host)
@@ -82,16 +82,16 @@ def test_a_good_greeting_is_no_problem() -> None:
         ("2001:db8::1   STREAM db\n", "2001:db8::1"),
     ],
 )
-def test_a_name_is_looked_up_in_the_time_there_is(found: str, address: str) -> None:
+def test_host_name_is_resolved_with_a_timeout(found: str, address: str) -> None:
     host = FakeHost()
     host.files.put("/c", conf(f"mysql://u:{SECRET}@db.example/d"), 0o640)
     host.commands["getent"] = Result(0, found, "")
     host.sockets[address, 3306] = lambda: _greeting(host)
     assert database_problem(host, "/c", SECTIONS, 1.0, False) == ""
-    # What `run` returns when the time is over.
+    # Exit code 124 is a timeout.
     host.commands["getent"] = Result(124, "", "")
     where = "the database d at db.example:3306 ([database])"
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} has a name that cannot be resolved"
+    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} has a host name that cannot be resolved"
 
 
 def _greeting(host: FakeHost):  # type: ignore[no-untyped-def]
@@ -102,30 +102,33 @@ def _greeting(host: FakeHost):  # type: ignore[no-untyped-def]
     return sock
 
 
-def test_a_front_end_that_closes_and_a_database_that_hangs() -> None:
+def test_closed_connection_and_hung_database_are_reported() -> None:
     host = FakeHost()
     host.files.put("/c", conf(f"mysql://u:{SECRET}@127.0.0.1/d"), 0o640)
     where = "the database d at 127.0.0.1:3306 ([database])"
     host.serve(("127.0.0.1", 3306), closes=True)
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} closes the connection without a greeting"
+    assert (
+        database_problem(host, "/c", SECTIONS, 1.0, False)
+        == f"{where} closed the connection before the MySQL handshake"
+    )
     host.serve(("127.0.0.1", 3306))
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} does not greet within 1 s"
+    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} sent no MySQL handshake within 1 s"
 
 
 @pytest.mark.parametrize("deep", [False, True])
 @pytest.mark.parametrize(
     "url",
     [
-        # Port 9 is 'discard': nobody listens there.
+        # Nothing listens on port 9 (discard).
         f"mysql+pymysql://u:{SECRET}@127.0.0.1:9/d",
         f"mysql+pymysql://u:{SECRET}@no-such-host.invalid/d",
         f"mysql+pymysql://u:x%2F{SECRET}@127.0.0.1:9/d",
     ],
 )
-def test_no_reason_holds_the_password(url: str, deep: bool) -> None:
-    said = problem(conf(url), deep=deep)
-    assert said
-    assert SECRET not in said
+def test_reason_never_contains_the_password(url: str, deep: bool) -> None:
+    reason = problem(conf(url), deep=deep)
+    assert reason
+    assert SECRET not in reason
 
 
 @pytest.mark.parametrize(
@@ -135,30 +138,29 @@ def test_no_reason_holds_the_password(url: str, deep: bool) -> None:
         f"mysql+pymysql://u:{SECRET}/rest@127.0.0.1:9/d",
         f"mysql+pymysql://u:{SECRET}?rest@127.0.0.1:9/d",
         f"mysql+pymysql://u:{SECRET}#rest@127.0.0.1:9/d",
-        # One whose characters urlsplit refuses, quoting the whole.
+        # urlsplit rejects these characters, and its error quotes the credentials.
         f"mysql+pymysql://u:{SECRET}\u2100@127.0.0.1:9/d",
         f"mysql+pymysql://u:{SECRET}[@127.0.0.1:9/d",
         "mysql+pymysql://u:p@127.0.0.1:99999/d",
         "mysql+pymysql://u:p@a..b/d",
     ],
 )
-def test_a_url_that_cannot_be_read_is_no_crash_and_tells_nothing(url: str) -> None:
-    # ValueErrors of urlsplit, of .port and of the name's encoding get out as an
-    # internal error whose reason (and traceback, in the log) quotes a part of the password.
+def test_malformed_url_neither_raises_nor_leaks_the_password(url: str) -> None:
+    # Regression: a ValueError became an internal error whose message and traceback quoted the password.
     assert SECRET not in problem(conf(url), deep=False)
 
 
 def test_numbers_of_a_password_are_not_quoted_as_a_port() -> None:
-    # read as host 'u', port 4711.
+    # urlsplit would parse this as host 'u', port 4711.
     assert "4711" not in problem(conf("mysql+pymysql://u:4711/rest@127.0.0.1:9/d"), deep=False)
 
 
-def test_the_file_itself() -> None:
+def test_deep_check_reports_an_unusable_config_file() -> None:
     assert "its mode is 0644" in problem(conf("mysql://u:p@127.0.0.1:9/d"), deep=True, mode=0o644)
-    said = database_problem(FakeHost(), "/none", SECTIONS, 1.0, True)
-    assert said == "its configuration /none cannot be read: no such file or directory"
+    reason = database_problem(FakeHost(), "/none", SECTIONS, 1.0, True)
+    assert reason == "its configuration /none cannot be read: no such file or directory"
 
 
-def test_a_file_that_cannot_be_used_excuses_no_hanging_service() -> None:
+def test_shallow_check_ignores_an_unusable_config_file() -> None:
     assert problem(conf("mysql://u:p@127.0.0.1:9/d"), deep=False, mode=0o644) == ""
     assert database_problem(FakeHost(), "/none", SECTIONS, 1.0, False) == ""

@@ -1,4 +1,4 @@
-"""keystone and nova-api: which failure is the service's and which is its database's."""
+"""The OpenStack agents, and how they distinguish a failed service from a failed database."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ class Machine:
 
 @pytest.fixture(params=[Keystone, NovaApi], ids=lambda a: a.name)
 def machine(request: pytest.FixtureRequest) -> Machine:
-    made = Machine(request.param)
-    assert made.act("start") == (SUCCESS, "")
-    return made
+    node = Machine(request.param)
+    assert node.act("start") == (SUCCESS, "")
+    return node
 
 
-def test_a_whole_life(machine: Machine) -> None:
+def test_start_monitor_stop(machine: Machine) -> None:
     assert machine.host.spawned[0][:3] == ["/usr/bin/uwsgi_python3", "--http-socket", f"0.0.0.0:{machine.port[1]}"]
     assert machine.act("monitor") == (SUCCESS, "")
     assert machine.act("stop") == (SUCCESS, "")
@@ -57,8 +57,8 @@ def test_a_shallow_monitor_does_not_touch_the_database(machine: Machine) -> None
     assert machine.host.connections == [machine.port]
 
 
-@pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 503 Unavailable\r\n\r\n",)], ids=["silent", "503"])
-def test_no_good_answer_with_the_database_gone_is_degraded(machine: Machine, answers: tuple[bytes, ...]) -> None:
+@pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 503 Unavailable\r\n\r\n",)], ids=["timeout", "503"])
+def test_failed_check_is_degraded_if_the_database_is_down(machine: Machine, answers: tuple[bytes, ...]) -> None:
     machine.host.serve(machine.port, *answers)
     rc, reason = machine.act("monitor")
     assert rc == DEGRADED
@@ -67,14 +67,14 @@ def test_no_good_answer_with_the_database_gone_is_degraded(machine: Machine, ans
     assert "sesame" not in reason
 
 
-@pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 500 Oops\r\n\r\n",)], ids=["silent", "500"])
-def test_no_good_answer_with_the_database_up_is_failed(machine: Machine, answers: tuple[bytes, ...]) -> None:
+@pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 500 Oops\r\n\r\n",)], ids=["timeout", "500"])
+def test_failed_check_is_a_failure_if_the_database_is_up(machine: Machine, answers: tuple[bytes, ...]) -> None:
     machine.host.serve(machine.port, *answers)
-    machine.host.sockets[DATABASE] = lambda: greets(machine.host)
+    machine.host.sockets[DATABASE] = lambda: mysql_handshake(machine.host)
     assert machine.act("monitor")[0] == ERR_GENERIC
 
 
-def greets(host: FakeHost):  # type: ignore[no-untyped-def]
+def mysql_handshake(host: FakeHost):  # type: ignore[no-untyped-def]
     from tests.support.fake_host import FakeSocket
 
     sock = FakeSocket(host.clock, [b"J\0\0\0\x0a10.11"])
@@ -96,10 +96,9 @@ def test_a_stopped_process_is_failed_whatever_the_database_does(machine: Machine
 
 @pytest.mark.parametrize("fault", ["mode", "gone"])
 def test_a_hung_service_is_failed_when_only_its_configuration_cannot_be_read(machine: Machine, fault: str) -> None:
-    # only a database that is seen to be gone excuses the service. Today a
-    # hung service stays 'degraded' for ever once its file's mode is 0644, or the file is away.
+    # Regression: a hung service stayed degraded forever if its file was world-readable or missing.
     machine.host.serve(machine.port)
-    machine.host.sockets[DATABASE] = lambda: greets(machine.host)
+    machine.host.sockets[DATABASE] = lambda: mysql_handshake(machine.host)
     if fault == "mode":
         machine.host.files.modes[machine.config] = 0o644
     else:
@@ -111,15 +110,15 @@ def test_a_deep_monitor_with_the_database_gone_is_degraded(machine: Machine) -> 
     machine.host.files.put(machine.config, CONF.replace("127.0.0.1", "127.0.0.1:9"), 0o640)
     rc, reason = machine.act("monitor", depth=10)
     assert rc == DEGRADED
-    assert reason.startswith("the service answers, but the database ")
+    assert reason.startswith("The API responds, but the database ")
     assert "sesame" not in reason
 
 
-def test_nova_asks_for_its_api_database_first() -> None:
+def test_nova_checks_its_api_database_first() -> None:
     assert NovaApi.database_sections == ("api_database", "database")
 
 
-def test_what_validation_refuses(machine: Machine) -> None:
+def test_validation_errors(machine: Machine) -> None:
     assert machine.act("validate-all") == (SUCCESS, "")
     machine.host.files.modes[machine.config] = 0o644
     assert machine.act("validate-all")[0] == ERR_PERM
@@ -130,7 +129,7 @@ def test_what_validation_refuses(machine: Machine) -> None:
     assert machine.act("validate-all", binary="/none")[0] == ERR_INSTALLED
 
 
-def test_a_start_while_the_database_is_gone_is_a_start() -> None:
+def test_start_succeeds_while_the_database_is_down() -> None:
     machine = Machine(Keystone)
     machine.host.on_spawn = lambda process: machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n")
     assert machine.act("start") == (SUCCESS, "")

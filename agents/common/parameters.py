@@ -1,0 +1,66 @@
+"""Parameter declarations that several agents share."""
+
+from __future__ import annotations
+
+from quorate.lib.ocf.declare import Parameter
+
+MYSQL_USER = Parameter("user", default="mysql", shortdesc="User", longdesc="The system user that the server runs as.")
+MYSQL_SOCKET = Parameter(
+    "socket",
+    default="/run/mysqld/mysqld.sock",
+    shortdesc="UNIX socket",
+    longdesc="The server's UNIX socket, which the monitor connects to.",
+)
+MYSQL_OPTIONS = Parameter(
+    "options",
+    default="",
+    shortdesc="Additional server options",
+    longdesc="Command-line options for the server, separated by spaces. Do not put secrets here: every local user "
+    "can read a command line.",
+)
+BLOCK_PORT = Parameter(
+    "block_port",
+    "boolean",
+    "true",
+    reloadable=True,
+    shortdesc="Reject clients during start and stop",
+    longdesc="The service opens its port before it can respond. If true, an iptables rule rejects new connections "
+    "from other hosts during start and stop, so that clients fail over at once instead of waiting. This has no "
+    "effect if iptables is not installed.",
+)
+
+
+def port_parameter(name: str, default: int, shortdesc: str, longdesc: str) -> Parameter:
+    """Declare a TCP port. The one named ``port`` is the service's own, so it must be unique among resources."""
+    return Parameter(
+        name,
+        "integer",
+        str(default),
+        shortdesc=shortdesc,
+        longdesc=longdesc,
+        unique_group="address" if name == "port" else "",
+        minimum=1,
+        maximum=65535,
+    )
+
+
+def check_timeout_parameter(
+    default: str = "5s", longdesc: str = "How long the monitor waits for a response before it reports a failure."
+) -> Parameter:
+    """Declare ``check_timeout``, the time limit of one health check."""
+    return Parameter(
+        "check_timeout",
+        "time",
+        default,
+        shortdesc="Health check timeout",
+        longdesc=longdesc,
+        minimum=1,
+        maximum=300,
+        reloadable=True,
+    )
+
+
+def log_parameter(default: str, what: str, *, reloadable: bool = True) -> Parameter:
+    """Declare ``log``. *what* begins its description, e.g. "Apache's error log"."""
+    longdesc = f"{what}. Its last lines are reported if a start fails."
+    return Parameter("log", default=default, shortdesc="Log file", longdesc=longdesc, reloadable=reloadable)

@@ -1,0 +1,110 @@
+"""Query and configure the local MariaDB server over its UNIX socket."""
+
+from __future__ import annotations
+
+from quorate.agents.galera.state import NO_UUID
+from quorate.lib.probes import mysql
+from quorate.lib.probes.tcp import HealthCheckError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.host import Host
+
+STATUS_QUERY = (
+    "SHOW GLOBAL STATUS WHERE Variable_name IN"
+    " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid')"
+)
+# With a suspect timeout of 2 s, this leaves time for one keepalive even if the host stalls for 1.5 s.
+KEEPALIVES_PER_TIMEOUT = 5
+# The shortest evs.keepalive_period that Galera accepts, in seconds.
+MIN_KEEPALIVE_PERIOD = 0.1
+
+
+class NotServing(HealthCheckError):
+    """The server responds, but rejects application queries. *uuid* is its cluster state UUID."""
+
+    def __init__(self, detail: str, uuid: str) -> None:
+        super().__init__(detail)
+        self.uuid = uuid
+
+
+class NotPrimary(NotServing):
+    """The server is outside the primary component."""
+
+
+class Disconnected(NotPrimary):
+    """The server has left the cluster until it is restarted, e.g. because it could not apply a write set."""
+
+
+class NotReady(NotServing):
+    """The server is in the primary component, but ``wsrep_ready`` is off."""
+
+
+class GaleraClient:
+    """A client that logs in as database *user* with unix_socket authentication."""
+
+    def __init__(self, host: Host, socket: str, user: str) -> None:
+        self._host = host
+        self._socket = socket
+        self._user = user
+
+    def variables(self, query: str, deadline: Deadline) -> dict[str, str]:
+        """Run a *query* that returns name and value columns. Raises HealthCheckError."""
+        return {row[0]: row[1] for row in mysql.query(self._host, self._socket, self._user, query, deadline)}
+
+    def cluster_uuid(self, deadline: Deadline) -> str:
+        """Return the cluster state UUID, whatever the server's state. Raises HealthCheckError."""
+        return self.variables(STATUS_QUERY, deadline).get("wsrep_cluster_state_uuid", NO_UUID)
+
+    def require_serving(self, deadline: Deadline) -> str:
+        """Return the cluster state UUID. Raises NotServing, or HealthCheckError if the query fails."""
+        status = self.variables(STATUS_QUERY, deadline)
+        uuid = status.get("wsrep_cluster_state_uuid", NO_UUID)
+        component = status.get("wsrep_cluster_status", "")
+        if component != "Primary":
+            error_type = Disconnected if component == "Disconnected" else NotPrimary
+            raise error_type(f"Node is outside the primary component ({component or 'wsrep is off'})", uuid)
+        if status.get("wsrep_ready") != "ON":
+            state = status.get("wsrep_local_state_comment", "unknown")
+            raise NotReady(f"Server is not ready for queries (wsrep_ready is OFF, state {state})", uuid)
+        return uuid
+
+    def is_disconnected(self, deadline: Deadline) -> bool:
+        """Return whether ``wsrep_cluster_status`` is Disconnected, as it is after a failed IST."""
+        try:
+            self.require_serving(deadline)
+        except HealthCheckError as error:
+            return isinstance(error, Disconnected)
+        return False
+
+    def set_suspect_timeout(self, seconds: float, deadline: Deadline) -> None:
+        """Set ``evs.suspect_timeout`` and the periods that depend on it. Raises HealthCheckError.
+
+        When a member is killed, all commits block for this time (Galera's default is 5 s), even though its connections
+        are closed, and then for up to one ``evs.join_retrans_period`` (1 s).
+
+        A timeout of 1 s caused false evictions and outages of several seconds, because a joiner sends only one
+        keepalive per second until it is up. So did host stalls a little shorter than the timeout. Galera detects a
+        stall of 1.5 s or more, and then suspects no member.
+        """
+        period = max(seconds / KEEPALIVES_PER_TIMEOUT, MIN_KEEPALIVE_PERIOD)
+        settings = {"keepalive_period": period, "join_retrans_period": period, "suspect_timeout": seconds}
+        options = ";".join(f"evs.{name}=PT{value:.3f}S" for name, value in settings.items())
+        variables = ", ".join(f"GLOBAL wsrep_provider_evs_{name}={value:.3f}" for name, value in settings.items())
+        self._set_provider_options(options, variables, deadline)
+
+    def evict(self, member: str, deadline: Deadline) -> None:
+        """Evict the member with this UUID. An empty one clears the evict list. Raises HealthCheckError."""
+        self._set_provider_options(f"evs.evict={member}", f"GLOBAL wsrep_provider_evs_evict='{member}'", deadline)
+
+    def _set_provider_options(self, options: str, variables: str, deadline: Deadline) -> None:
+        """Try both syntaxes: MariaDB 11.8 has one variable per option, and rejects ``wsrep_provider_options``."""
+        errors = []
+        for statement in (f"SET GLOBAL wsrep_provider_options='{options}'", f"SET {variables}"):
+            try:
+                mysql.query(self._host, self._socket, self._user, statement, deadline)
+                return
+            except HealthCheckError as error:
+                errors.append(error)
+        raise errors[0]

@@ -1,0 +1,99 @@
+"""Determine the position (cluster UUID and seqno) of a stopped server's datadir."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from signal import SIGKILL
+
+from quorate.agents.galera.datadir import Datadir, parse_position
+from quorate.agents.galera.state import (
+    INCOMPLETE_SST,
+    INTERRUPTED_DDL,
+    NO_UUID,
+    NORMAL,
+    RECOVERED,
+    SAFE_TO_BOOTSTRAP,
+    STANDALONE,
+    UNKNOWN,
+    WAIT,
+    NodeState,
+)
+from quorate.lib.ocf.log import Log
+from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.system.host import TIMED_OUT, Result
+
+# Exit codes that say nothing about the data: timed out, killed (e.g. out of memory), or not executable.
+INTERRUPTED_EXIT_CODES = (TIMED_OUT, -SIGKILL, 126, 127)
+
+
+class UnreadableData(OcfError):
+    """``--wsrep-recover`` exited by itself without reporting a position."""
+
+
+def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Log) -> NodeState:
+    """Return the WAIT state for *datadir*. Call *wsrep_recover* unless ``grastate.dat`` records a clean shutdown.
+
+    Raises:
+        UnreadableData: InnoDB recovery failed, and nothing suggests that an SST is wanted.
+        OcfError: The recovery was interrupted. The data may still be intact, and the newest.
+    """
+    grastate = datadir.grastate()
+    # Galera removes the UUID from the file during DDL and during an SST.
+    intact = grastate is not None and grastate.uuid != NO_UUID
+    if grastate and not intact and datadir.joining:
+        return NodeState(WAIT, condition=INCOMPLETE_SST)
+    cluster = grastate.uuid if grastate and intact else datadir.last_cluster()
+    try:
+        if grastate and grastate.seqno >= 0:
+            uuid, seqno = grastate.uuid, grastate.seqno
+        else:
+            uuid, seqno = _parse_recovery(wsrep_recover(), cluster)
+    except UnreadableData as error:
+        if intact or datadir.disk_full or cluster == NO_UUID:
+            raise
+        log.warning(f"start: {error.reason}")
+        return _unreadable_member(datadir, cluster)
+    if seqno < 0 and grastate and (interrupted_bootstrap := datadir.pending_bootstrap()):
+        uuid, seqno = interrupted_bootstrap
+        intact = intact and seqno >= 0
+    if seqno < 0:
+        return _without_position(datadir, cluster if intact else NO_UUID)
+    if grastate is None and datadir.joining and uuid == cluster:
+        # InnoDB's files may have arrived before the rest of an SST.
+        return NodeState(WAIT, condition=INCOMPLETE_SST)
+    if grastate is None:
+        return NodeState(WAIT, uuid, seqno, RECOVERED, datadir.view())
+    if grastate.safe:
+        return NodeState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP, datadir.view())
+    return NodeState(WAIT, uuid, seqno, NORMAL if intact else INTERRUPTED_DDL, datadir.view())
+
+
+def _without_position(datadir: Datadir, cluster: str) -> NodeState:
+    """Classify a datadir in which InnoDB has no position. *cluster* is the UUID in ``grastate.dat``, if any."""
+    if not datadir.has_user_data():
+        return NodeState(WAIT, condition=INCOMPLETE_SST if datadir.joining and not datadir.initialised else NORMAL)
+    if cluster == NO_UUID:
+        return NodeState(WAIT, condition=STANDALONE)
+    return _unreadable_member(datadir, cluster)
+
+
+def _unreadable_member(datadir: Datadir, cluster: str) -> NodeState:
+    """Classify data that belongs to *cluster* but has no readable seqno."""
+    if datadir.joining:
+        return NodeState(WAIT, condition=INCOMPLETE_SST)
+    return NodeState(WAIT, cluster, condition=UNKNOWN)
+
+
+def _parse_recovery(result: Result, cluster: str) -> tuple[str, int]:
+    for line in reversed((result.err + result.out).splitlines()):
+        _, marker, value = line.partition("Recovered position:")
+        if marker:
+            uuid, _, seqno = value.strip().partition(":")
+            if position := parse_position(uuid, seqno.partition(",")[0]):
+                return position
+    if result.rc in INTERRUPTED_EXIT_CODES:
+        raise OcfError(
+            ERR_GENERIC,
+            f"InnoDB crash recovery did not finish ({result.last_line()}): increase the start timeout or the memory",
+        )
+    raise UnreadableData(ERR_GENERIC, f"--wsrep-recover found no position: {result.last_line()} (cluster {cluster})")

@@ -1,0 +1,243 @@
+"""The Galera agent's node attributes and marker files.
+
+The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one value, so that it changes atomically:
+
+* ``wait:UUID:SEQNO:CONDITION[/VIEW]``: the server is stopped, and its datadir is at this position.
+* ``boot:UUID:SEQNO:CONDITION[/VIEW]``: the node won the election and is bootstrapping a primary component.
+* ``join:UUID``: the server was started as a joiner, so its position is changing.
+* ``sync:UUID``: the server is in the primary component and is receiving an IST or SST.
+* ``run:UUID``: the server is a member of the primary component.
+* ``non-primary:UUID``: the server cannot be joined, and its position cannot be read until it is stopped.
+
+``quorate-RESOURCE-crashed`` holds the member UUID of this node's last server that exited without leaving the cluster.
+``quorate-RESOURCE-evicted`` lists the member UUIDs that this node last removed from its view.
+
+Markers in ``/run/quorate``:
+
+* ``RESOURCE.crashed``: the monotonic time and member UUID of that exit.
+* ``RESOURCE.flow-control``: the flow control counters at the last depth-10 monitor.
+
+:class:`DatadirMarkers` lists the persistent markers. See also :mod:`quorate.agents.common.state`.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.common.state import DatabaseStore, parse_integer
+from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.probes.tcp import accepts, refuses
+
+# Depth-0 monitors import this module, so it uses Literal types instead of enums.
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from typing import Final, Literal
+
+    from quorate.lib.system.host import Files
+
+    Phase = Literal["wait", "boot", "join", "sync", "run", "non-primary", "unreachable"]
+    DatadirCondition = Literal[
+        "safe-to-bootstrap",
+        "normal",
+        "disk-full",
+        "interrupted-ddl",
+        "incomplete-sst",
+        "recovered",
+        "standalone",
+        "unknown",
+    ]
+    Marker = Literal["cluster", "joining", "position", "view"]
+
+NO_UUID = "00000000-0000-0000-0000-000000000000"
+# Seconds allowed for connecting to a peer's group communication port.
+PEER_CONNECT_TIMEOUT = 1.0
+
+WAIT: Final = "wait"
+BOOT: Final = "boot"
+JOIN: Final = "join"
+SYNC: Final = "sync"
+RUN: Final = "run"
+NON_PRIMARY: Final = "non-primary"
+# Never published. Readers substitute it for RUN if the node's group port does not accept connections.
+UNREACHABLE: Final = "unreachable"
+_PUBLISHED_PHASES: tuple[Phase, ...] = (WAIT, BOOT, JOIN, SYNC, RUN, NON_PRIMARY)
+
+SAFE_TO_BOOTSTRAP: Final = "safe-to-bootstrap"
+NORMAL: Final = "normal"
+DISK_FULL: Final = "disk-full"
+INTERRUPTED_DDL: Final = "interrupted-ddl"
+INCOMPLETE_SST: Final = "incomplete-sst"
+RECOVERED: Final = "recovered"
+STANDALONE: Final = "standalone"
+UNKNOWN: Final = "unknown"
+CONDITIONS: dict[DatadirCondition, str] = {
+    SAFE_TO_BOOTSTRAP: "safe_to_bootstrap: 1",
+    NORMAL: "safe_to_bootstrap: 0",
+    DISK_FULL: "disk full",
+    INTERRUPTED_DDL: "crashed during a DDL statement",
+    INCOMPLETE_SST: "incomplete SST",
+    RECOVERED: "read from InnoDB, because grastate.dat is missing or damaged",
+    STANDALONE: "databases without Galera history",
+    UNKNOWN: "position unknown",
+}
+
+
+class NodeState:
+    """The state that one node publishes.
+
+    *uuid* is the cluster state UUID. *seqno* is -1 if the datadir has no position. *view* holds the shortened member
+    UUIDs of a crashed server's last primary component, its own first.
+    """
+
+    __slots__ = ("condition", "phase", "seqno", "uuid", "view")
+
+    def __init__(
+        self,
+        phase: Phase,
+        uuid: str = NO_UUID,
+        seqno: int = -1,
+        condition: DatadirCondition = NORMAL,
+        view: tuple[str, ...] = (),
+    ) -> None:
+        self.phase = phase
+        self.uuid = uuid
+        self.seqno = seqno
+        self.condition = condition
+        self.view = view
+
+    @property
+    def at_rest(self) -> bool:
+        """Whether the datadir is not changing: the server is stopped, or is only about to bootstrap."""
+        return self.phase in (WAIT, BOOT)
+
+    @property
+    def fresh(self) -> bool:
+        """Whether the datadir belongs to no cluster."""
+        return self.uuid == NO_UUID
+
+    @property
+    def empty(self) -> bool:
+        """Whether the datadir is known to have nothing that an SST could destroy."""
+        return self.fresh and self.condition not in (STANDALONE, UNKNOWN)
+
+    @property
+    def comparable(self) -> bool:
+        """Whether the server is stopped at a known seqno."""
+        return self.at_rest and not self.fresh and self.condition != UNKNOWN
+
+    def encode(self) -> str:
+        if not self.at_rest:
+            return f"{self.phase}:{self.uuid}"
+        view = f"/{','.join(self.view)}" if self.view else ""
+        return f"{self.phase}:{self.uuid}:{self.seqno}:{self.condition}{view}"
+
+    @classmethod
+    def decode(cls, text: str) -> NodeState | None:
+        """Parse an attribute value. Return None if it is malformed. An unrecognised condition becomes UNKNOWN."""
+        fields = text.split(":")
+        phase = next((each for each in _PUBLISHED_PHASES if each == fields[0]), None)
+        if phase is None:
+            return None
+        if phase not in (WAIT, BOOT):
+            return cls(phase, fields[1]) if len(fields) == 2 else None
+        if len(fields) != 4 or (seqno := parse_integer(fields[2])) is None:
+            return None
+        name, _, view = fields[3].partition("/")
+        condition: DatadirCondition = next((each for each in CONDITIONS if each == name), UNKNOWN)
+        return cls(phase, fields[1], seqno, condition, tuple(view.split(",")) if view else ())
+
+
+class GaleraStore(DatabaseStore):
+    """Access to the node attributes, and to the markers in ``/run/quorate``."""
+
+    def node_states(self) -> dict[str, NodeState]:
+        """Return the published state of each configured node. RUN is verified by connecting to the group port."""
+        peers = self.peers()
+        states = {}
+        for node, text in self.published().items():
+            state = NodeState.decode(text)
+            if state is None or node not in peers:
+                continue
+            if state.phase == RUN and not self.group_port_accepts(node):
+                state = NodeState(UNREACHABLE, state.uuid)
+            states[node] = state
+        return states
+
+    def group_port_accepts(self, node: str) -> bool:
+        return accepts(self._host, (self.peers()[node], self._params.number("group_port")), PEER_CONNECT_TIMEOUT)
+
+    def group_port_refuses(self, node: str) -> bool:
+        """Return whether *node* is reachable but has no server. A partitioned node times out instead."""
+        return refuses(self._host, (self.peers()[node], self._params.number("group_port")), PEER_CONNECT_TIMEOUT)
+
+    def record_crash(self, member: str) -> None:
+        """Record and publish that the server with UUID *member* exited without leaving. May raise OSError."""
+        self._host.files.make_dir(RUN_DIR, 0o700)
+        self._host.files.write(self._marker("crashed"), f"{self._host.clock.monotonic():.3f} {member}\n".encode())
+        self._host.attributes.set(f"{self.attribute}-crashed", member)
+
+    def last_crash(self) -> tuple[float, str] | None:
+        """Return the seconds since the recorded crash and the member UUID, or None if there is no record."""
+        try:
+            time, _, member = self._host.files.read(self._marker("crashed")).decode().strip().partition(" ")
+            return self._host.clock.monotonic() - float(time), member
+        except (OSError, ValueError):
+            return None
+
+    def forget_crash(self) -> None:
+        self._host.files.remove(self._marker("crashed"))
+
+    def crashed_members(self) -> dict[str, str]:
+        """Return ``{node: member UUID}`` of each node's last crashed server."""
+        return self._host.attributes.all(f"{self.attribute}-crashed")
+
+    def publish_evicted(self, members: Iterable[str]) -> None:
+        self._host.attributes.set(f"{self.attribute}-evicted", ",".join(members))
+
+    def evicted_members(self) -> dict[str, list[str]]:
+        """Return ``{node: member UUIDs that it has evicted}``."""
+        return {node: text.split(",") for node, text in self._host.attributes.all(f"{self.attribute}-evicted").items()}
+
+    def update_flow_control(self, paused_ns: int, sent: int) -> tuple[float, int, int] | None:
+        """Store the counters. Return the seconds since the last call and each counter's increase, if known."""
+        files, path, now = self._host.files, self._marker("flow-control"), self._host.clock.time()
+        try:
+            previous = files.read(path).split() if files.exists(path) else []
+            files.write(path, f"{now:.3f} {paused_ns} {sent}".encode())
+            return now - float(previous[0]), paused_ns - int(previous[1]), sent - int(previous[2])
+        except (OSError, IndexError, ValueError):
+            return None
+
+
+class DatadirMarkers:
+    """The markers that survive a reboot. They are beside the datadir, because an SST empties it.
+
+    * ``DATADIR.cluster``: the UUID of the cluster in which the server last ran.
+    * ``DATADIR.joining``: the UUID of the cluster being joined. While it exists, the data may be an incomplete SST.
+    * ``DATADIR.position``: the UUID and seqno of a bootstrap that has not finished.
+    * ``DATADIR.view``: a copy of ``gvwstate.dat``, taken before a stop.
+    """
+
+    def __init__(self, files: Files, datadir: str) -> None:
+        self._files = files
+        self._datadir = datadir
+
+    def exists(self, marker: Marker) -> bool:
+        return self._files.exists(f"{self._datadir}.{marker}")
+
+    def read(self, marker: Marker) -> str:
+        return read_text(self._files, f"{self._datadir}.{marker}")
+
+    def write(self, marker: Marker, text: str) -> None:
+        self._files.write(f"{self._datadir}.{marker}", text.encode())
+
+    def remove(self, *markers: Marker) -> None:
+        for marker in markers:
+            self._files.remove(f"{self._datadir}.{marker}")
+
+
+def read_text(files: Files, path: str) -> str:
+    """Return the content of a state file, or an empty string if it is missing or unreadable."""
+    try:
+        return files.read(path).decode("utf-8", "replace")
+    except OSError:
+        return ""

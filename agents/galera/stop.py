@@ -1,0 +1,122 @@
+"""After a stop: evict a crashed server from its peers' view without waiting for ``evs.suspect_timeout``.
+
+While a dead member is in the view, no commit succeeds, and if its node rejoins, the peers return errors to clients.
+Galera cannot tell a dead server from a slow one, but Pacemaker can:
+
+1. The stop action publishes the member UUID of the crashed server.
+2. On the post-stop notification, each peer evicts that member (``evs.evict``) and publishes that it has done so.
+3. The next start waits for these confirmations, or for Galera's own timeout, before it joins.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import OcfError
+from quorate.lib.system.deadline import Deadline
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from quorate.agents.galera.client import GaleraClient
+    from quorate.agents.galera.datadir import Datadir
+    from quorate.agents.galera.state import GaleraStore
+    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.log import Log
+
+# All in seconds. VIEW_CHANGE_TIMEOUT is the time that the survivors need to agree on a new view.
+GALERA_DEFAULT_SUSPECT_TIMEOUT = 5.0
+VIEW_CHANGE_TIMEOUT = 1.5
+POLL_INTERVAL = 0.05
+
+
+def report_crash(store: GaleraStore, datadir: Datadir, log: Log) -> None:
+    """Publish the stopped server's member UUID, if it did not leave the cluster cleanly. Never raises."""
+    try:
+        if member := datadir.member():
+            store.record_crash(member)
+    except OSError as error:
+        log.warning(f"stop: cannot record the unclean shutdown: {error.filename}: {error.strerror}")
+    except OcfError as error:
+        log.info(f"stop: {error.reason}")
+
+
+def confirm_eviction(store: GaleraStore, running: Iterable[str], suspect_timeout: float) -> bool:
+    """Return whether this node may rejoin, and if so delete its crash record.
+
+    It may once all *running* peers have evicted its crashed server, or Galera must have timed it out.
+    *suspect_timeout* is in seconds, with 0 for Galera's default.
+    """
+    crash = store.last_crash()
+    if crash is None:
+        return True
+    age, member = crash
+    # A negative age means that the record predates a reboot.
+    if 0 <= age < (suspect_timeout or GALERA_DEFAULT_SUSPECT_TIMEOUT) + VIEW_CHANGE_TIMEOUT:
+        evicted = store.evicted_members()
+        if not member or any(member not in evicted.get(name, ()) for name in running):
+            return False
+    store.forget_crash()
+    return True
+
+
+class Evictor:
+    """Handles clone notifications on a surviving node. Errors are logged, never raised."""
+
+    def __init__(self, context: Context, store: GaleraStore, datadir: Datadir, client: GaleraClient) -> None:
+        self._clock = context.host.clock
+        self._log = context.log
+        self._store = store
+        self._datadir = datadir
+        self._client = client
+
+    def after_peers_stopped(self, nodes: Iterable[str]) -> None:
+        """Evict those of *nodes* whose server crashed, and publish the confirmation."""
+        try:
+            published = self._store.crashed_members()
+            crashed = {node: published[node] for node in nodes if node in published}
+            if crashed and self._evict(crashed):
+                self._store.publish_evicted(crashed.values())
+        except (OSError, OcfError) as error:
+            self._log.warning(f"notify: cannot evict crashed members; Galera will time them out: {error}")
+
+    def before_peer_starts(self) -> None:
+        """Clear the evict list, if any server has crashed.
+
+        Members share their evict lists. While one has an entry, a join takes 6 s and blocks commits (Galera 26.4.23).
+        """
+        try:
+            if self._store.crashed_members():
+                self._clear_evict_list(Deadline(self._clock, VIEW_CHANGE_TIMEOUT))
+        except OcfError as error:
+            self._log.info(f"notify: {error.reason}")
+
+    def _evict(self, crashed: dict[str, str]) -> bool:
+        """Evict *crashed* (``{node: member UUID}``). Return whether they are all out of the view."""
+        members = self._datadir.members()
+        in_view = {node: member for node, member in crashed.items() if member in members}
+        # Evicting half or more would leave a minority primary, although the others may have committed more.
+        if not members or 2 * len(in_view) >= len(members):
+            return False
+        deadline = Deadline(self._clock, VIEW_CHANGE_TIMEOUT)
+        try:
+            for member in in_view.values():
+                self._client.evict(member, deadline)
+        except HealthCheckError as error:
+            self._log.info(f"notify: cannot evict crashed members; Galera will time them out: {error}")
+            return False
+        while set(in_view.values()) & set(self._datadir.members()):
+            if deadline.passed():
+                return False
+            self._clock.sleep(POLL_INTERVAL)
+        # Every survivor runs this, so another one may have evicted them first.
+        if in_view:
+            self._log.info(f"notify: evicted the crashed server on {', '.join(in_view)}")
+        self._clear_evict_list(deadline)
+        return True
+
+    def _clear_evict_list(self, deadline: Deadline) -> None:
+        with suppress(HealthCheckError):
+            self._client.evict("", deadline)

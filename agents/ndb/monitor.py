@@ -1,0 +1,91 @@
+"""Depth-10 checks of a data node: rolling restart after a configuration change, and certificate expiry.
+
+A data node reads its configuration only when it starts, so the agent records a digest of it then. Once the current
+digest differs and all data nodes are started, the first outdated node in ``peers`` fails its monitor, and Pacemaker
+restarts it. This repeats until every node is up to date.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.ndb import config
+from quorate.agents.ndb.client import STARTED
+from quorate.lib.rc import DEGRADED, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.ndb.client import ManagementClient
+    from quorate.agents.ndb.state import DataNodeStore
+    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.ocf.params import Params
+    from quorate.lib.system.deadline import Deadline
+
+CERTIFICATE_NAMES = ("ndb-mgm-server", "ndb-data-node", "ndb-api")
+SECONDS_PER_DAY = 86400
+
+
+def current_config_digest(client: ManagementClient, params: Params, deadline: Deadline) -> str:
+    """Return a digest of the cluster configuration, ``binary`` and ``options``. Raises HealthCheckError."""
+    import hashlib
+
+    # Always use the first data node's section, so that digests can be compared between nodes.
+    lines = client.show_config(config.FIRST_DATA_ID, deadline)
+    lines += [text for name in ("binary", "options") if (text := params.given.get(name))]
+    return hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
+
+
+def check_restart_due(
+    client: ManagementClient, store: DataNodeStore, params: Params, log: Log, deadline: Deadline
+) -> bool:
+    """Return whether this node is next in a rolling restart. Raises HealthCheckError or OcfError.
+
+    If no digest was recorded at the start, record and publish the current one.
+    """
+    current = current_config_digest(client, params, deadline)
+    statuses = client.data_node_statuses(deadline)
+    recorded = store.config_digest()
+    if not recorded:
+        store.save_config_digest(current)
+        store.publish_running()
+    if recorded in ("", current):
+        return False
+    names = config.names_by_id(config.FIRST_DATA_ID, store.peers())
+    if any(statuses[node_id].status != STARTED for node_id in names if node_id in statuses):
+        log.info("monitor: configuration changed; the rolling restart waits until all data nodes are started")
+        return False
+    up_to_date, me = store.nodes_running_with(current), store.node()
+    next_node = next((node for node in names.values() if node not in up_to_date), me)
+    if next_node != me:
+        log.info(f"monitor: configuration changed; {next_node} is next in the rolling restart")
+    return next_node == me
+
+
+def check_certificates(context: Context, params: Params, deadline: Deadline) -> None:
+    """Raise OcfError(DEGRADED) if an NDB certificate on this host expires within ``certificate_days``.
+
+    Open connections survive the expiry, so it would go unnoticed until a node has to restart. By default, a data
+    node's certificate is valid for only about four months.
+    """
+    directory, days = params.text("certificates"), params.number("certificate_days")
+    paths = [path for name in CERTIFICATE_NAMES if context.host.files.exists(path := f"{directory}/{name}-cert")]
+    expiring = [path for path in paths if _expires_within(context, path, days, params.text("user"), deadline)]
+    if expiring:
+        raise OcfError(
+            DEGRADED,
+            f"{' and '.join(expiring)} will expire within {days} days or has expired: "
+            "renew it with ndb_sign_keys and restart the node that uses it",
+        )
+
+
+def _expires_within(context: Context, path: str, days: int, user: str, deadline: Deadline) -> bool:
+    try:
+        certificate = context.host.files.read(path)
+    except OSError as error:
+        context.log.info(f"monitor: {path} cannot be checked: {error.strerror}")
+        return False
+    argv = ["openssl", "x509", "-noout", "-checkend", str(days * SECONDS_PER_DAY)]
+    result = context.host.run(argv, timeout=deadline.at_most(5.0), user=user, stdin=certificate)
+    if result.rc and "will expire" not in result.out:
+        context.log.info(f"monitor: {path} cannot be checked: {result.last_line()}")
+        return False
+    return result.rc != 0
