@@ -56,7 +56,7 @@ DATABASE_ABSENT_NODE_TIMEOUT = absent_node_timeout_parameter(
 )
 
 # The characters allowed in a host name or IPv4 address.
-ADDRESS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-"
+ADDRESS_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-"
 
 
 def parse_peers(text: str) -> dict[str, str]:
@@ -64,7 +64,7 @@ def parse_peers(text: str) -> dict[str, str]:
     peers: dict[str, str] = {}
     for pair in text.split():
         name, equals, address = pair.partition("=")
-        if not (name and equals and address) or address.strip(ADDRESS):
+        if not (name and equals and address) or address.strip(ADDRESS_CHARACTERS):
             raise OcfError(ERR_CONFIGURED, f"Parameter peers must contain name=address pairs, not '{pair}'")
         if name in peers:
             raise OcfError(ERR_CONFIGURED, f"Parameter peers lists {name} twice")
@@ -97,30 +97,9 @@ class Clustered(Daemon):
             self.host.alone(peers[0])
             return peers[0]
 
-    def attribute(self) -> str:
-        return StateStore(self.context).attribute
-
-    def publish(self, value: str) -> None:
-        StateStore(self.context).publish(value)
-
-    def published_states(self) -> dict[str, str]:
-        return StateStore(self.context).published()
-
-    def clear_node_state(self) -> None:
-        StateStore(self.context).clear()
-
-    def disconnected_path(self) -> str:
-        return StateStore(self.context).disconnected_path
-
-    def track_disconnection(self) -> float:
-        return StateStore(self.context).track_disconnection()
-
-    def mark_connected(self, value: str) -> None:
-        StateStore(self.context).mark_connected(value)
-
     def before_stop(self) -> None:
         # Clear the state first, so that no peer joins a service that is about to stop.
-        self.clear_node_state()
+        StateStore(self.context).clear()
 
     def mark_publish_pending(self) -> None:
         StateStore(self.context).mark_publish_pending()

@@ -1,8 +1,8 @@
 """The node attribute and the marker files that every clustered agent has.
 
 * The private node attribute ``quorate-RESOURCE`` holds the node's state. Each agent defines its values.
-* ``/run/quorate/RESOURCE.untold`` exists while the service is running but that has not been published.
-* ``/run/quorate/RESOURCE.outside`` holds the Unix time at which the service was first seen outside its cluster.
+* ``/run/quorate/RESOURCE.publish-pending`` exists while the service is running but that has not been published.
+* ``/run/quorate/RESOURCE.disconnected`` holds the Unix time at which the service was first seen outside its cluster.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ class StateStore:
         self._context = context
         self._host = context.host
         self.attribute = f"quorate-{context.instance}"
-        self.disconnected_path = self._marker("outside")
-        self._pending_path = self._marker("untold")
+        self._disconnected_path = self._marker("disconnected")
+        self._pending_path = self._marker("publish-pending")
 
     def _marker(self, name: str) -> str:
         return f"{RUN_DIR}/{self._context.instance}.{name}"
@@ -64,15 +64,15 @@ class StateStore:
         self._host.files.remove(self._pending_path)
 
     def is_disconnected(self) -> bool:
-        return self._host.files.exists(self.disconnected_path)
+        return self._host.files.exists(self._disconnected_path)
 
     def track_disconnection(self) -> float:
         """Return the seconds since the service was first seen outside its cluster. The first call starts the timer."""
         now = self._host.clock.time()
         try:
-            return now - float(self._host.files.read(self.disconnected_path))
+            return now - float(self._host.files.read(self._disconnected_path))
         except (OSError, ValueError):
-            self._host.files.write(self.disconnected_path, b"%.3f\n" % now)
+            self._host.files.write(self._disconnected_path, b"%.3f\n" % now)
             return 0.0
 
     def mark_connected(self, value: str) -> None:
@@ -86,7 +86,10 @@ class StateStore:
                 # Keep the marker, so that the next monitor retries.
                 self._context.log.warning(f"monitor: {error.reason}")
                 return
-        self._host.files.remove(self.disconnected_path)
+        self.clear_disconnection()
+
+    def clear_disconnection(self) -> None:
+        self._host.files.remove(self._disconnected_path)
 
 
 class DatabaseStore(StateStore):

@@ -177,6 +177,8 @@ def render(peers: Mapping[str, str], settings: Settings) -> str:
     slots = [
         address for address in (*peers.values(), *map(_api_host, settings.api_hosts)) for _ in range(API_SLOTS_PER_HOST)
     ]
+    if settings.api_hosts and "127.0.0.1" in slots and len(set(slots)) > 1:
+        raise ValueError("api_hosts is invalid: NDB does not allow mixing 127.0.0.1 with other addresses")
     if FIRST_API_ID + len(slots) - 1 > MAX_NODE_ID:
         raise ValueError(f"api_hosts has too many entries: NDB node ids end at {MAX_NODE_ID}")
     for number, address in enumerate(slots, FIRST_API_ID):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Clustered
+from quorate.agents.common.state import StateStore
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.state import RUN, NodeState
 from quorate.lib.ocf.declare import Action
@@ -56,7 +57,8 @@ class RabbitMQ(Clustered):
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
-        self.state = NodeState(self.host, context.instance, params.text("home"), self.attribute())
+        self._store = StateStore(context)
+        self.state = NodeState(self.host, context.instance, params.text("home"), self._store.attribute)
         self._broker: Broker | None = None
 
     @property
@@ -110,7 +112,7 @@ class RabbitMQ(Clustered):
             self.on_running()
         except Exception:
             # The peers must not wait for this node: Pacemaker retries its start only after theirs have returned.
-            self.clear_node_state()
+            self._store.clear()
             raise
 
     def boot_log(self, lines: int) -> list[str]:
@@ -120,7 +122,7 @@ class RabbitMQ(Clustered):
 
     def on_running(self) -> None:
         self.state.clear_election_markers()
-        self.host.files.remove(self.disconnected_path())
+        self._store.clear_disconnection()
         self._absent_peers().reset()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
@@ -204,7 +206,7 @@ class RabbitMQ(Clustered):
             if overload := describe_overload(self.host, self.pid_record(), since):
                 if self.context.probe:
                     # Makes the next successful monitor publish that the broker is running.
-                    self.track_disconnection()
+                    self._store.track_disconnection()
                 return OcfError(DEGRADED, f"{overload}: {error.detail}")
         return super().diagnose(error)
 
@@ -233,11 +235,11 @@ class RabbitMQ(Clustered):
         if rc == SUCCESS:
             self._clear_failed()
             self.state.clear_election_markers()
-            if self.host.files.exists(self.disconnected_path()):
+            if self._store.is_disconnected():
                 from quorate.agents.rabbitmq.queue_check import repair_mirrors_after_pause
 
-                paused_for = self.track_disconnection()
-                self.mark_connected(RUN)
+                paused_for = self._store.track_disconnection()
+                self._store.mark_connected(RUN)
                 self.log.info(f"monitor: broker resumed after being paused for {paused_for:.0f} s")
                 repair_mirrors_after_pause(self.broker, self.may_change)
         return rc
@@ -246,7 +248,7 @@ class RabbitMQ(Clustered):
         """Record a failed monitor and return the error to report, which is OCF_DEGRADED during a tolerated pause."""
         from quorate.agents.rabbitmq.monitor import tolerated_pause
 
-        pause = tolerated_pause(self.broker, self.track_disconnection)
+        pause = tolerated_pause(self.broker, self._store.track_disconnection)
         if pause:
             self._clear_failed()
         elif self.context.recurring:

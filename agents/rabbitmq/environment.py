@@ -6,7 +6,7 @@ is untrusted: root must not modify anything at the paths it names.
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import ADDRESS
+from quorate.agents.common.clustered import ADDRESS_CHARACTERS
 from quorate.lib.ocf.daemon import BASE_PATH
 from quorate.lib.rc import ERR_ARGS, OcfError
 
@@ -59,7 +59,7 @@ class NodeEnv:
 def is_node_name(name: str) -> bool:
     """Whether *name* is ``prefix@host``, and safe in a path, a node attribute and an Erlang atom."""
     prefix, _, host = name.partition("@")
-    return bool(prefix and host) and len(name) < 256 and not (prefix + host).strip(ADDRESS + "_")
+    return bool(prefix and host) and len(name) < 256 and not (prefix + host).strip(ADDRESS_CHARACTERS + "_")
 
 
 def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:

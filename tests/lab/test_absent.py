@@ -318,7 +318,7 @@ def test_all_killed_within_a_change_of_tables(lab: Lab, password: str) -> None:
         kill(lab, *lab.nodes)
         assert isinstance(changing.exception(60), pymysql.err.Error)
     found, took = await_database(lab, lab.nodes, password, 180)
-    torn = [node for node in lab.nodes if log(lab, node, "killed within a change of tables")]
+    torn = [node for node in lab.nodes if log(lab, node, "crashed during a DDL statement")]
     print(f"all databases killed while tables changed ({', '.join(torn)} torn): back after {took:.1f} s")
     assert torn, "no server was hit within a change: nothing is shown"
     assert found == 200

@@ -107,7 +107,7 @@ def test_without_its_database_an_api_is_degraded_and_left_alone(lab: Lab, name: 
         deep = act(lab, name, "monitor", depth=10)
         assert shallow.rc == SUCCESS, shallow.err
         assert deep.rc == DEGRADED
-        assert "the service answers, but the database" in reason(deep)
+        assert "The API responds, but the database" in reason(deep)
         for secret in lab.secrets.values():
             assert secret not in deep.err
         # Longer than the interval of the deep monitor (30 s) and its run.
@@ -133,7 +133,7 @@ def test_bad_input_is_one_sentence_and_changes_nothing(shared_lab: Lab) -> None:
             ERR_CONFIGURED,
             "parameter mirror must be one of all, exactly, none, not 'some'",
         ),
-        ("galera", {"peers": "n1"}, ERR_CONFIGURED, "parameter peers must hold name=address pairs, not 'n1'"),
+        ("galera", {"peers": "n1"}, ERR_CONFIGURED, "Parameter peers must contain name=address pairs, not 'n1'"),
         ("galera", {"peers": ""}, ERR_CONFIGURED, "parameter peers is required and has no value"),
         ("dashboard", {"binary": "/none"}, ERR_INSTALLED, "/none is not installed on this host (parameter binary)"),
     ):
@@ -218,8 +218,8 @@ def test_no_secret_in_a_process_list_a_log_or_the_cib(lab: Lab) -> None:
 def test_a_galera_server_that_serves_says_what_it_lacks(maintenance: Lab) -> None:
     assert act(maintenance, "galera", "monitor", depth=10).rc == SUCCESS
     for variable, expected in (
-        ("read_only", "the server takes no writes (read_only)"),
-        ("wsrep_desync", "the server may lag behind the others (wsrep_desync)"),
+        ("read_only", "read_only is ON: the server rejects writes"),
+        ("wsrep_desync", "wsrep_desync is ON: the server may lag behind the cluster"),
     ):
         maintenance.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=ON"])
         try:

@@ -300,7 +300,7 @@ def test_sentinel_check_leaves_wsrep_states_to_the_monitor(cluster: FakeCluster)
     assert "did not answer" in problem
     assert not healthy
     assert len(cluster.history) == published
-    assert "/run/quorate/galera.outside" not in node.host.files.content
+    assert "/run/quorate/galera.disconnected" not in node.host.files.content
 
 
 def test_disconnected_server_fails_at_once_unless_the_disk_is_full(cluster: FakeCluster) -> None:

@@ -165,7 +165,7 @@ def test_sentinel_leaves_a_paused_broker_to_the_monitor(cluster: FakeCluster) ->
     node.host.serve(("127.0.0.1", 5672), AMQP_START)
     assert (check(), agent.is_healthy()) == ("", True)
     # The monitor has yet to publish that the broker has resumed.
-    node.host.files.put("/run/quorate/rabbitmq.outside", "1")
+    node.host.files.put("/run/quorate/rabbitmq.disconnected", "1")
     assert (check(), agent.is_healthy()) == ("", False)
     # The broker accepts connections but does not respond.
     node.host.serve(("127.0.0.1", 5672))

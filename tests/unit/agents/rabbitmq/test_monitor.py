@@ -569,7 +569,7 @@ def test_mirrors_are_repaired_after_a_pause(cluster: FakeCluster) -> None:
     node = started(cluster)
     node.running = BROKERS
     node.queues = [mirrored("q", slave_pids=["a"], synchronised_slave_pids=["a"])]
-    node.host.files.put("/run/quorate/rabbitmq.outside", f"{cluster.clock.time():.3f}")
+    node.host.files.put("/run/quorate/rabbitmq.disconnected", f"{cluster.clock.time():.3f}")
     publish_states(cluster, n2=RUN, n3=RUN)
     node.host.ran.clear()
     assert node.act("monitor") == (SUCCESS, "")

@@ -157,5 +157,5 @@ def test_bad_peers_are_refused(text: str, expected: str) -> None:
     with pytest.raises(OcfError) as refused:
         parse_peers(text)
     assert refused.value.rc == ERR_CONFIGURED
-    assert refused.value.reason.startswith("parameter peers ")
+    assert refused.value.reason.startswith("Parameter peers ")
     assert expected in refused.value.reason
