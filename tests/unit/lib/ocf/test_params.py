@@ -151,7 +151,7 @@ def test_peers_keep_their_order() -> None:
 
 @pytest.mark.parametrize(
     ("text", "expected"),
-    [("n1", "'n1'"), ("n1=", "'n1='"), ("=10.0.0.1", "'=10.0.0.1'"), ("n1=a n1=b", "names n1 twice")],
+    [("n1", "'n1'"), ("n1=", "'n1='"), ("=10.0.0.1", "'=10.0.0.1'"), ("n1=a n1=b", "lists n1 twice")],
 )
 def test_bad_peers_are_refused(text: str, expected: str) -> None:
     with pytest.raises(OcfError) as refused:
