@@ -1,4 +1,4 @@
-"""``quorate rabbitmq``: what an operator does to a RabbitMQ cluster once in its life."""
+"""``quorate rabbitmq``: one-off administration of a RabbitMQ cluster."""
 
 from __future__ import annotations
 
@@ -10,21 +10,23 @@ import click
 from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.docker import engine
-from quorate.lib.admin.rabbitmq import forget as forgetting
 from quorate.lib.admin.rabbitmq import oslo
 from quorate.lib.admin.rabbitmq.collect import read_broker
 from quorate.lib.admin.rabbitmq.ctl import Ctl, Run, local
+from quorate.lib.admin.rabbitmq.forget import check_removal, remove_member
 from quorate.lib.admin.rabbitmq.plan import STRATEGIES, plan
 from quorate.lib.admin.rabbitmq.render import render
 from quorate.lib.errors import Failed, Problem
 
-LAB = click.option("--lab", "lab_name", metavar="NAME", help="Ask the brokers of this lab.")
-VIA = click.option("--via", metavar="COMMAND", help="Run commands behind this one: 'ssh n1', 'docker exec rabbitmq'.")
+LAB = click.option("--lab", "lab_name", metavar="NAME", help="Use the brokers of lab NAME.")
+VIA = click.option(
+    "--via", metavar="COMMAND", help="Prefix each command with COMMAND, such as 'ssh n1' or 'docker exec rabbitmq'."
+)
 
 
 @click.group()
 def rabbitmq() -> None:
-    """RabbitMQ: plan the way from mirrored to quorum queues, and forget a member for good.
+    """Plan a migration to quorum queues, or remove a RabbitMQ member.
 
     \b
     Examples:
@@ -36,13 +38,20 @@ def rabbitmq() -> None:
 @rabbitmq.command("migrate-plan")
 @LAB
 @VIA
-@click.option("--node", metavar="NODE", help="Ask this broker, by its node's name.  [default: this machine's own]")
-@click.option("--strategy", type=click.Choice(list(STRATEGIES)), default="stop", show_default=True)
+@click.option("--node", metavar="NODE", help="Host or Erlang name of the broker to query.  [default: the local broker]")
 @click.option(
-    "--oslo", "version", default=oslo.NEWEST, show_default=True, metavar="VERSION", help="The services' oslo.messaging."
+    "--strategy", type=click.Choice(list(STRATEGIES)), default="stop", show_default=True, help="Migration strategy."
 )
-@click.option("--streams/--no-streams", default=True, show_default=True, help="Fanouts as one stream each.")
-@click.option("--json", "as_json", is_flag=True, help="As JSON, for a program.")
+@click.option(
+    "--oslo",
+    "version",
+    default=oslo.NEWEST,
+    show_default=True,
+    metavar="VERSION",
+    help="The oslo.messaging version that the services use.",
+)
+@click.option("--streams/--no-streams", default=True, show_default=True, help="Use streams for fanout queues.")
+@click.option("--json", "as_json", is_flag=True, help="Print the plan as JSON.")
 def migrate_plan(
     lab_name: str | None,
     via: str | None,
@@ -52,10 +61,10 @@ def migrate_plan(
     streams: bool,
     as_json: bool,
 ) -> int:
-    """Read a live cluster, change nothing, and print the steps from mirrored to quorum queues.
+    """Print the steps to migrate a live cluster from mirrored to quorum queues. Changes nothing.
 
-    With the strategy `stop` everything is stopped once. With `new-vhost` project after project moves to a new vhost,
-    and each is interrupted only by its own restart.
+    The `stop` strategy stops all OpenStack services once. The `new-vhost` strategy moves one project at a time to a
+    new virtual host, so each project is down only while it restarts.
 
     \b
     Examples:
@@ -64,26 +73,26 @@ def migrate_plan(
       quorate rabbitmq migrate-plan --lab quorate --json
 
     \b
-    Exit codes: 0 the plan can be begun, or there is nothing to move; 1 something blocks it;
-    2 bad input; 3 there is no rabbitmqctl.
+    Exit codes: 0 ready to migrate, or nothing to migrate; 1 blocking findings;
+    2 invalid input; 3 rabbitmqctl not found.
     """
     oslo.parse_version(version)
-    run, erlang = _door(lab_name, via, node)
-    made = plan(read_broker(Ctl(run, erlang)), strategy, version, streams=streams)
-    click.echo(json.dumps(made.as_json(), indent=2) if as_json else render(made), nl=as_json)
-    return 1 if made.blocked else 0
+    run, erlang_name = _connect(lab_name, via, node)
+    migration = plan(read_broker(Ctl(run, erlang_name)), strategy, version, streams=streams)
+    click.echo(json.dumps(migration.as_json(), indent=2) if as_json else render(migration), nl=as_json)
+    return 1 if migration.blocked else 0
 
 
 @rabbitmq.command()
 @LAB
 @VIA
-@click.option("--yes", is_flag=True, help="Do it. Without it, only say what would be done.")
+@click.option("--yes", is_flag=True, help="Remove the member. The default is a dry run.")
 @click.argument("node")
 def forget(lab_name: str | None, via: str | None, yes: bool, node: str) -> int:
-    """Remove NODE from the RabbitMQ cluster for good, when that loses nothing.
+    """Permanently remove NODE from the RabbitMQ cluster, if no data would be lost.
 
-    It must be down in RabbitMQ's eyes and in Pacemaker's, most of the other members must run, and no queue may have
-    its only copy or its majority there. Otherwise it is refused, with the reason.
+    Both RabbitMQ and Pacemaker must report its broker as down, a majority of the other members must be running, and
+    no queue may lose its only replica or its majority.
 
     \b
     Examples:
@@ -92,35 +101,35 @@ def forget(lab_name: str | None, via: str | None, yes: bool, node: str) -> int:
       quorate rabbitmq forget rabbit@n3 --via 'ssh root@n1' --yes
 
     \b
-    Exit codes: 0 done, or it could be; 1 refused; 2 bad input; 3 rabbitmqctl or crm_mon is missing.
+    Exit codes: 0 removed, or safe to remove; 1 refused; 2 invalid input; 3 rabbitmqctl or crm_mon not found.
     """
-    run, _ = _door(lab_name, via, None, without=node.rpartition("@")[2])
-    decision = forgetting.look(run, node)
+    run, _ = _connect(lab_name, via, None, without=node.rpartition("@")[2])
+    decision = check_removal(run, node)
     if decision.refusal:
-        raise Failed(f"{decision.member} is not forgotten: {decision.refusal}")
+        raise Failed(f"cannot remove {decision.member}: {decision.refusal}")
     if not yes:
         click.echo(f"would run: {decision.command}")
-        click.echo(f"{len(decision.shrinks)} queues lose the member; --yes does it")
+        click.echo(f"{len(decision.affected_queues)} queue(s) would lose a replica; use --yes to proceed")
         return 0
-    forgetting.carry_out(run, decision)
-    click.echo(f"{decision.member} is forgotten; {len(decision.shrinks)} queues had a member there")
+    remove_member(run, decision)
+    click.echo(f"removed {decision.member}; {len(decision.affected_queues)} queue(s) had a replica there")
     if decision.rejoins:
-        click.echo("should it come back, the agent moves its data directory aside, and it joins as a new member")
+        click.echo("if the node returns, the agent moves its data directory aside and joins it as a new member")
     else:
-        click.echo(f"before it may come back: move its data directory aside, or it insists on being a member ({node})")
+        click.echo(f"move the data directory on {node} aside before starting it again: it still lists the old cluster")
     return 0
 
 
-def _door(lab_name: str | None, via: str | None, node: str | None, without: str = "") -> tuple[Run, str]:
-    """How the broker is reached, and its Erlang name when it is not the machine's own."""
+def _connect(lab_name: str | None, via: str | None, node: str | None, without: str = "") -> tuple[Run, str]:
+    """Return a command runner for the broker's host, and the Erlang node name to query (empty for the default)."""
     if lab_name is None:
-        return local(_words(via)), "" if not node else node if "@" in node else f"rabbit@{node}"
+        return local(_split_via(via)), "" if not node else node if "@" in node else f"rabbit@{node}"
     if via is not None:
-        raise Problem("--via and --lab exclude each other: a lab's brokers are asked in their containers")
+        raise Problem("--via and --lab are mutually exclusive")
     return command_runner(open_lab(lab_name, engine.connect()), node or "", without=without), ""
 
 
-def _words(via: str | None) -> list[str]:
+def _split_via(via: str | None) -> list[str]:
     try:
         return shlex.split(via or "")
     except ValueError as error:

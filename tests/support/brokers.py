@@ -1,4 +1,4 @@
-"""Literal RabbitMQ clusters, as values and as what rabbitmqctl prints about them."""
+"""Sample RabbitMQ clusters, as snapshots and as rabbitmqctl output."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ MIRROR = Policy("/", "quorate-mirror", "^(?!amq).*", "queues", {"ha-mode": "all"
 MEMBERS = Members(NODES, NODES, dict.fromkeys(NODES, "3.10.8"), flags=FLAGS)
 
 
-def queue(name: str, vhost: str = "/", **more: Any) -> Queue:
-    return Queue(vhost, name, **{"policy": MIRROR.name, "consumers": 1, **more})
+def queue(name: str, vhost: str = "/", **overrides: Any) -> Queue:
+    return Queue(vhost, name, **{"policy": MIRROR.name, "consumers": 1, **overrides})
 
 
 CLASSIC = Broker(
@@ -38,18 +38,18 @@ CLASSIC = Broker(
     permissions=(Permission("/", "openstack"),),
     clients={("/", "openstack"): 12},
 )
-"""A nova of RabbitMQ 3.10 with mirrored topic queues: two nova-compute, so to say."""
+"""Nova with two nova-compute processes, on RabbitMQ 3.10 with mirrored topic queues."""
 
 
-def with_queue(*queues: Queue, **more: Any) -> Broker:
-    return replace(CLASSIC, queues=(*CLASSIC.queues, *queues), **more)
+def with_queue(*queues: Queue, **overrides: Any) -> Broker:
+    return replace(CLASSIC, queues=(*CLASSIC.queues, *queues), **overrides)
 
 
-def with_members(**more: Any) -> Broker:
-    return replace(CLASSIC, members=replace(MEMBERS, **more))
+def with_members(**overrides: Any) -> Broker:
+    return replace(CLASSIC, members=replace(MEMBERS, **overrides))
 
 
-def status(nodes: Sequence[str] = NODES, running: Sequence[str] = NODES, **more: Any) -> dict[str, Any]:
+def status(nodes: Sequence[str] = NODES, running: Sequence[str] = NODES, **overrides: Any) -> dict[str, Any]:
     return {
         "alarms": [],
         "cluster_name": "rabbit@n1",
@@ -58,38 +58,38 @@ def status(nodes: Sequence[str] = NODES, running: Sequence[str] = NODES, **more:
         "ram_nodes": [],
         "running_nodes": list(running),
         "versions": {name: {"erlang_version": "25", "rabbitmq_version": "3.10.8"} for name in running},
-        **more,
+        **overrides,
     }
 
 
 class Ctl:
-    """A rabbitmqctl that answers from *said*: by command, or by command and vhost. It keeps what it was asked."""
+    """A fake command runner that records its calls. *responses* are keyed by "COMMAND" or "COMMAND VHOST"."""
 
-    def __init__(self, said: Mapping[str, Any]) -> None:
-        self.responses = dict(said)
+    def __init__(self, responses: Mapping[str, Any]) -> None:
+        self.responses = dict(responses)
         self.calls: list[list[str]] = []
 
     def __call__(self, argv: Sequence[str], timeout: float) -> Result:
         assert timeout > 0
         self.calls.append(list(argv))
         if argv[0] != "rabbitmqctl":
-            answer = self.responses[argv[0]]
+            response = self.responses[argv[0]]
         else:
-            words = [word for word in argv[1:] if word not in ("--quiet", "--formatter", "json")]
-            rest = words[words.index("--timeout") + 2 :]
+            args = [arg for arg in argv[1:] if arg not in ("--quiet", "--formatter", "json")]
+            rest = args[args.index("--timeout") + 2 :]
             vhost = rest[rest.index("--vhost") + 1] if "--vhost" in rest else ""
-            answer = self.responses.get(f"{rest[0]} {vhost}", self.responses.get(rest[0], []))
-        if callable(answer):
-            answer = answer(argv)
-        return answer if isinstance(answer, Result) else Result(0, json.dumps(answer), "")
+            response = self.responses.get(f"{rest[0]} {vhost}", self.responses.get(rest[0], []))
+        if callable(response):
+            response = response(argv)
+        return response if isinstance(response, Result) else Result(0, json.dumps(response), "")
 
 
-def answering(**said: Any) -> Ctl:
-    """A whole cluster of three with the vhost /, changed by *said* (names of commands)."""
-    known: dict[str, Any] = {
+def answering(**responses: Any) -> Ctl:
+    """Return a runner for a healthy three-node cluster with vhost /. *responses* override individual commands."""
+    defaults: dict[str, Any] = {
         "cluster_status": status(),
         "list_feature_flags": [{"name": name, "state": state} for name, state in FLAGS.items()],
         "list_vhosts": [{"name": "/"}],
         "list_users": [{"user": "openstack", "tags": []}],
     }
-    return Ctl(known | said)
+    return Ctl(defaults | responses)

@@ -1,6 +1,6 @@
-"""A broker of AMQP 0-9-1 with as much of it as the swarm uses, on a loopback port: exchanges, queues, consumers.
+"""A minimal AMQP 0-9-1 broker on a loopback port, for testing the AMQP scale benchmark.
 
-Queues outlive their connections, as the broker's do. Nothing is persisted, and nobody is checked for a password.
+Queues outlive their connections, as in RabbitMQ. There is no persistence and no authentication.
 """
 
 from __future__ import annotations
@@ -25,7 +25,11 @@ class Queue:
 
 
 class Broker:
-    """*port* is known after :meth:`start`. *mute*: accepts, and says nothing. *refuse*: declarations of that queue."""
+    """A fake cluster. *port* is set by :meth:`start`.
+
+    To inject faults, set *mute* to accept connections without responding, *deaf* to the queues whose
+    messages are dropped, or *refuse* to a queue whose declaration fails.
+    """
 
     def __init__(self) -> None:
         self.queues: dict[str, Queue] = {}
@@ -40,14 +44,14 @@ class Broker:
         self._servers: dict[str, asyncio.Server] = {}
 
     async def start(self, *addresses: str, port: int = 0) -> None:
-        """One cluster with a node at each of *addresses*, all at the same port."""
+        """Listen on the same port at each of *addresses*, one per simulated node."""
         for address in addresses:
             server = await asyncio.start_server(partial(self._accept, address), address, port, backlog=1024)
             self._servers[address] = server
             port = self.port = server.sockets[0].getsockname()[1]
 
     def kill(self, address: str) -> None:
-        """One node dies as under SIGKILL: its connections are reset, and its port is closed."""
+        """Simulate SIGKILL of one node: reset its connections and close its port."""
         self._servers.pop(address).close()
         for peer in list(self.peers):
             if peer.address == address:
@@ -69,8 +73,8 @@ class Broker:
             self.peers.discard(peer)
             writer.transport.abort()
             for queue in self.queues.values():
-                queue.consumers = [one for one in queue.consumers if one[0] is not peer]
-            # What it had taken and not acknowledged goes back.
+                queue.consumers = [item for item in queue.consumers if item[0] is not peer]
+            # Requeue the unacknowledged messages.
             for name, message in peer.unacknowledged.values():
                 if name in self.queues:
                     self.queues[name].messages.append(message)
@@ -88,7 +92,7 @@ class Broker:
                 self.deliver(name)
 
     def cancel(self, name: str) -> None:
-        """Tell the consumers of a queue that it is gone, as the broker does when its node is lost."""
+        """Delete a queue and cancel its consumers, as RabbitMQ does when the queue's node is lost."""
         for peer, tag in self.queues.pop(name).consumers:
             peer.send(spec.Basic.Cancel(tag, True))
 
@@ -127,24 +131,24 @@ class Peer:
             return
         self.send(spec.Connection.Start(0, 9, {"capabilities": {}}, "PLAIN", "en_US"), 0)
         data = b""
-        while more := await self.reader.read(65536):
-            data += more
+        while chunk := await self.reader.read(65536):
+            data += chunk
             while True:
-                taken, one = frame.decode_frame(data)
-                if one is None:
+                consumed, item = frame.decode_frame(data)
+                if item is None:
                     break
-                data = data[taken:]
-                if self._frame(one):
+                data = data[consumed:]
+                if self._frame(item):
                     return
 
-    def _frame(self, one: Any) -> bool:
-        """True when that was the end."""
-        if isinstance(one, frame.Header):
-            self.properties = one.properties
-        elif isinstance(one, frame.Body):
-            self.broker.route(*self.published, self.properties, one.fragment)
-        elif isinstance(one, frame.Method):
-            return self._method(one.method)
+    def _frame(self, item: Any) -> bool:
+        """Handle one frame. Return whether the client has closed the connection."""
+        if isinstance(item, frame.Header):
+            self.properties = item.properties
+        elif isinstance(item, frame.Body):
+            self.broker.route(*self.published, self.properties, item.fragment)
+        elif isinstance(item, frame.Method):
+            return self._method(item.method)
         return False
 
     def _method(self, m: Any) -> bool:
@@ -184,11 +188,11 @@ class Peer:
         return False
 
 
-async def _alone(port: int) -> None:
-    """For measurements by hand: `python fake_broker.py PORT`."""
+async def _serve_forever(port: int) -> None:
+    """Run standalone for manual measurements: ``python fake_broker.py PORT``."""
     await Broker().start("127.0.0.1", port=port)
     await asyncio.Event().wait()
 
 
 if __name__ == "__main__":
-    asyncio.run(_alone(int(sys.argv[1])))
+    asyncio.run(_serve_forever(int(sys.argv[1])))

@@ -1,1 +1,1 @@
-"""RabbitMQ seen from outside: what a cluster holds, and what may be done to it. Not needed on a node."""
+"""Operator tools for RabbitMQ: plan a migration to quorum queues, and remove a member. Not used by the agent."""

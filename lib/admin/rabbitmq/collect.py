@@ -1,4 +1,4 @@
-"""Reading a live cluster with rabbitmqctl's documented commands, all of which print JSON. Changes nothing."""
+"""Read a live cluster's state, using only documented, read-only rabbitmqctl commands with JSON output."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ BINDING_COLUMNS = ("source_name", "destination_name", "destination_kind", "routi
 
 
 def read_broker(ctl: Ctl) -> Broker:
-    """The :class:`Broker` as it is now. Raises what :class:`Ctl` raises."""
+    """Return a snapshot of the cluster. Raises Unavailable or Failed if rabbitmqctl does not work."""
     members = read_members(ctl)
     vhosts = tuple(sorted(text(row, "name") for row in ctl.rows("list_vhosts", "name")))
     users = tuple(sorted(text(row, "user") for row in ctl.rows("list_users")))
@@ -45,37 +45,38 @@ def read_broker(ctl: Ctl) -> Broker:
     topics: list[TopicPermission] = []
     parameters: list[Parameter] = []
     for vhost in vhosts:
-        inside = ("--vhost", vhost)
-        queues += [queue(vhost, row) for row in _queue_rows(ctl, inside)]
-        for row in ctl.rows("list_exchanges", *inside, *EXCHANGE_COLUMNS):
+        vhost_args = ("--vhost", vhost)
+        queues += [queue(vhost, row) for row in _queue_rows(ctl, vhost_args)]
+        for row in ctl.rows("list_exchanges", *vhost_args, *EXCHANGE_COLUMNS):
             if text(row, "name") and not text(row, "name").startswith("amq."):
                 exchanges.append(Exchange(vhost, text(row, "name"), text(row, "type"), flag(row, "durable")))
-        for row in ctl.rows("list_bindings", *inside, *BINDING_COLUMNS):
+        for row in ctl.rows("list_bindings", *vhost_args, *BINDING_COLUMNS):
             if text(row, "source_name") and text(row, "destination_kind") == "queue":
                 bindings.append(
                     Binding(vhost, text(row, "source_name"), text(row, "destination_name"), text(row, "routing_key"))
                 )
-        policies += [policy(vhost, row) for row in ctl.rows("list_policies", *inside)]
-        policies += [policy(vhost, row, operator=True) for row in ctl.rows("list_operator_policies", *inside)]
+        policies += [policy(vhost, row) for row in ctl.rows("list_policies", *vhost_args)]
+        policies += [policy(vhost, row, operator=True) for row in ctl.rows("list_operator_policies", *vhost_args)]
         permissions += [
             Permission(vhost, *(text(row, key) for key in ("user", "configure", "write", "read")))
-            for row in ctl.rows("list_permissions", *inside)
+            for row in ctl.rows("list_permissions", *vhost_args)
         ]
         topics += [
             TopicPermission(vhost, *(text(row, key) for key in ("user", "exchange", "write", "read")))
-            for row in ctl.rows("list_topic_permissions", *inside)
+            for row in ctl.rows("list_topic_permissions", *vhost_args)
         ]
         parameters += [
-            Parameter(vhost, text(row, "component"), text(row, "name")) for row in ctl.rows("list_parameters", *inside)
+            Parameter(vhost, text(row, "component"), text(row, "name"))
+            for row in ctl.rows("list_parameters", *vhost_args)
         ]
     clients = Counter((text(row, "vhost"), text(row, "user")) for row in ctl.rows("list_connections", "vhost", "user"))
     return Broker(
         members,
         vhosts,
         users,
-        tuple(sorted(queues, key=lambda one: (one.vhost, one.name))),
-        tuple(sorted(exchanges, key=lambda one: (one.vhost, one.name))),
-        tuple(sorted(bindings, key=lambda one: (one.vhost, one.source, one.queue, one.key))),
+        tuple(sorted(queues, key=lambda item: (item.vhost, item.name))),
+        tuple(sorted(exchanges, key=lambda item: (item.vhost, item.name))),
+        tuple(sorted(bindings, key=lambda item: (item.vhost, item.source, item.queue, item.key))),
         tuple(policies),
         tuple(permissions),
         tuple(topics),
@@ -86,7 +87,7 @@ def read_broker(ctl: Ctl) -> Broker:
 
 
 def _channels(ctl: Ctl) -> tuple[Channel, ...]:
-    """Those with a prefetch that is for all their consumers together; RabbitMQ 4 does not know that any more."""
+    """Return the channels that use a global prefetch limit. RabbitMQ 4 rejects the column, and so has none."""
     try:
         rows = ctl.rows("list_channels", "vhost", "user", "name", "global_prefetch_count")
     except Failed as failure:
@@ -100,35 +101,35 @@ def _channels(ctl: Ctl) -> tuple[Channel, ...]:
     )
 
 
-def _queue_rows(ctl: Ctl, inside: tuple[str, ...]) -> list[dict[str, object]]:
+def _queue_rows(ctl: Ctl, vhost_args: tuple[str, ...]) -> list[dict[str, object]]:
     try:
-        return ctl.rows("list_queues", *inside, *QUEUE_COLUMNS)
+        return ctl.rows("list_queues", *vhost_args, *QUEUE_COLUMNS)
     except Failed:
-        # Not every version tells the operator's policy of a queue; any other trouble comes again.
-        return ctl.rows("list_queues", *inside, *QUEUE_COLUMNS[:-1])
+        # Some versions have no operator_policy column. Any other error recurs in the retry.
+        return ctl.rows("list_queues", *vhost_args, *QUEUE_COLUMNS[:-1])
 
 
 def read_members(ctl: Ctl) -> Members:
-    """The cluster's members, with their versions and feature flags."""
-    status = ctl.facts("cluster_status")
+    """Return the cluster's members, with their versions and feature flags."""
+    status = ctl.mapping("cluster_status")
     flags = {text(row, "name"): text(row, "state") for row in ctl.rows("list_feature_flags", "name", "state")}
     return members(status, flags)
 
 
 def members(status: Row, flags: Mapping[str, str]) -> Members:
-    """What ``cluster_status`` says."""
-    nodes = {*_words(status.get("disk_nodes")), *_words(status.get("ram_nodes"))}
+    """Parse the output of ``cluster_status``. *flags* maps feature flags to their states."""
+    nodes = {*_strings(status.get("disk_nodes")), *_strings(status.get("ram_nodes"))}
     versions, partitions = status.get("versions"), status.get("partitions")
     return Members(
         tuple(sorted(nodes)),
-        tuple(sorted(_words(status.get("running_nodes")))),
+        tuple(sorted(_strings(status.get("running_nodes")))),
         {
-            node: text(said, "rabbitmq_version")
-            for node, said in sorted((versions if isinstance(versions, dict) else {}).items())
-            if isinstance(said, dict)
+            node: text(data, "rabbitmq_version")
+            for node, data in sorted((versions if isinstance(versions, dict) else {}).items())
+            if isinstance(data, dict)
         },
         tuple(
-            f"{node} does not see {', '.join(_words(others))}"
+            f"{node} cannot reach {', '.join(_strings(others))}"
             for node, others in sorted((partitions if isinstance(partitions, dict) else {}).items())
         ),
         tuple(_alarm(alarm) for alarm in _list(status.get("alarms"))),
@@ -137,7 +138,7 @@ def members(status: Row, flags: Mapping[str, str]) -> Members:
 
 
 def queue(vhost: str, row: Row) -> Queue:
-    """One row of ``list_queues``. What does not apply to a queue is an empty string there."""
+    """Parse a ``list_queues`` row, in which columns that do not apply are empty strings."""
     return Queue(
         vhost,
         text(row, "name"),
@@ -145,7 +146,7 @@ def queue(vhost: str, row: Row) -> Queue:
         flag(row, "durable"),
         flag(row, "auto_delete"),
         flag(row, "exclusive"),
-        table(row.get("arguments")),
+        parse_table(row.get("arguments")),
         text(row, "policy"),
         text(row, "operator_policy"),
         number(row, "messages"),
@@ -154,7 +155,7 @@ def queue(vhost: str, row: Row) -> Queue:
 
 
 def policy(vhost: str, row: Row, *, operator: bool = False) -> Policy:
-    """One row of ``list_policies`` or ``list_operator_policies``; the definition is JSON in a string there."""
+    """Parse a ``list_policies`` or ``list_operator_policies`` row, whose definition may be a string of JSON."""
     definition = row.get("definition")
     if isinstance(definition, str):
         try:
@@ -166,33 +167,33 @@ def policy(vhost: str, row: Row, *, operator: bool = False) -> Policy:
         text(row, "name"),
         text(row, "pattern"),
         text(row, "apply-to") or "all",
-        table(definition),
+        parse_table(definition),
         number(row, "priority"),
         operator,
     )
 
 
-def table(said: object) -> dict[str, object]:
-    """Arguments, in any of the forms in which RabbitMQ's versions print them: an object, pairs, or typed triples."""
-    if isinstance(said, dict):
-        return {str(key): value for key, value in said.items()}
-    found: dict[str, object] = {}
-    for item in _list(said):
+def parse_table(data: object) -> dict[str, object]:
+    """Parse an AMQP table, which RabbitMQ prints as an object, pairs or typed triples, depending on its version."""
+    if isinstance(data, dict):
+        return {str(key): value for key, value in data.items()}
+    table: dict[str, object] = {}
+    for item in _list(data):
         if isinstance(item, list) and len(item) in (2, 3):
-            found[str(item[0])] = item[-1]
+            table[str(item[0])] = item[-1]
         elif isinstance(item, dict):
-            found |= {str(key): value for key, value in item.items()}
-    return found
+            table |= {str(key): value for key, value in item.items()}
+    return table
 
 
 def text(row: Row, key: str) -> str:
-    """A field as text; nothing for null, and for what Erlang calls ``none`` or ``undefined``."""
+    """Return a field as a string. Null and the Erlang atoms ``none`` and ``undefined`` give an empty string."""
     value = row.get(key)
     return "" if value is None or value in ("none", "undefined") else str(value)
 
 
 def number(row: Row, key: str) -> int:
-    """A field as a number; 0 where the broker has none to say (a queue that is down)."""
+    """Return a field as an integer, or 0 if it has no value, as for a queue that is down."""
     value = row.get(key)
     if isinstance(value, int):
         return value
@@ -203,15 +204,15 @@ def flag(row: Row, key: str) -> bool:
     return row.get(key) in (True, "true")
 
 
-def _list(said: object) -> list[object]:
-    return said if isinstance(said, list) else []
+def _list(data: object) -> list[object]:
+    return data if isinstance(data, list) else []
 
 
-def _words(said: object) -> list[str]:
-    return [str(word) for word in _list(said)]
+def _strings(data: object) -> list[str]:
+    return [str(item) for item in _list(data)]
 
 
-def _alarm(said: object) -> str:
-    if isinstance(said, dict):
-        return f"{said.get('resource', said.get('type', 'alarm'))} on {said.get('node', 'a node')}"
-    return str(said)
+def _alarm(data: object) -> str:
+    if isinstance(data, dict):
+        return f"{data.get('resource', data.get('type', 'alarm'))} on {data.get('node', 'a node')}"
+    return str(data)

@@ -1,4 +1,4 @@
-"""rabbitmqctl as a function: on this machine, or behind a prefix such as ``ssh n1`` or ``docker exec rabbitmq``."""
+"""Run rabbitmqctl locally, or through a command prefix such as ``ssh n1`` or ``docker exec rabbitmq``."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from quorate.lib.errors import Failed, Unavailable
 from quorate.lib.system.host import RealHost, Result
 
 Run = Callable[[Sequence[str], float], Result]
-"""Runs a command to its end within so many seconds. How the machine is reached is the caller's business."""
+"""Runs a command on the broker's host, with a timeout in seconds."""
 
 TIMEOUT = 60.0
-"""Seconds for one command, unless more are given: a broker whose queues do not answer takes long to say so."""
-_MISSING = 127
+"""Default seconds per command. Listing unresponsive queues is slow."""
+_COMMAND_NOT_FOUND = 127
 
 
 def local(via: Sequence[str] = ()) -> Run:
-    """Commands on this machine, each behind the words *via*."""
+    """Return a runner that executes commands on this machine, prefixed with *via*."""
     host = RealHost()
 
     def run(argv: Sequence[str], timeout: float) -> Result:
@@ -27,46 +27,46 @@ def local(via: Sequence[str] = ()) -> Run:
 
 
 class Ctl:
-    """Asks one broker, for rows and objects in JSON. *node* is its Erlang name; empty: the machine's own broker."""
+    """rabbitmqctl for the broker with Erlang name *node* (default: the host's own broker)."""
 
     def __init__(self, run: Run, node: str = "", timeout: float = TIMEOUT) -> None:
         self._run = run
         self._timeout = timeout
         self._node = ("--node", node) if node else ()
 
-    def text(self, *words: str) -> str:
-        """Standard output of ``rabbitmqctl *words*``. Raises :class:`Unavailable` or :class:`Failed`."""
-        argv = ["rabbitmqctl", "--quiet", *self._node, "--timeout", f"{self._timeout:.0f}", *words]
+    def text(self, *args: str) -> str:
+        """Run a command and return its output. Raises Unavailable if rabbitmqctl is missing, Failed if it fails."""
+        argv = ["rabbitmqctl", "--quiet", *self._node, "--timeout", f"{self._timeout:.0f}", *args]
         result = self._run(argv, self._timeout + 5)
-        if result.rc == _MISSING:
-            raise Unavailable(f"rabbitmqctl cannot be run: {result.last_line()} (--lab, --node and --via say where)")
+        if result.rc == _COMMAND_NOT_FOUND:
+            raise Unavailable(f"cannot run rabbitmqctl: {result.last_line()} (use --via or --lab for another host)")
         if result.rc:
-            raise Failed(f"rabbitmqctl {words[0]}: {_complaint(result)}")
+            raise Failed(f"rabbitmqctl {args[0]}: {_error_line(result)}")
         return result.out
 
-    def rows(self, *words: str) -> list[dict[str, object]]:
-        """The rows of a ``list_*`` command."""
-        said = self._json(words)
-        if isinstance(said, list) and all(isinstance(row, dict) for row in said):
-            return said
-        raise Failed(f"rabbitmqctl {words[0]}: not a list of rows: {str(said)[:80]}")
+    def rows(self, *args: str) -> list[dict[str, object]]:
+        """Run a ``list_*`` command and return its rows."""
+        data = self._json(args)
+        if isinstance(data, list) and all(isinstance(row, dict) for row in data):
+            return data
+        raise Failed(f"rabbitmqctl {args[0]}: expected a JSON list of objects: {str(data)[:80]}")
 
-    def facts(self, *words: str) -> dict[str, object]:
-        """What a command says about one thing."""
-        said = self._json(words)
-        if isinstance(said, dict):
-            return {str(key): value for key, value in said.items()}
-        raise Failed(f"rabbitmqctl {words[0]}: not an object: {str(said)[:80]}")
+    def mapping(self, *args: str) -> dict[str, object]:
+        """Run a command that prints one JSON object, and return that object."""
+        data = self._json(args)
+        if isinstance(data, dict):
+            return {str(key): value for key, value in data.items()}
+        raise Failed(f"rabbitmqctl {args[0]}: expected a JSON object: {str(data)[:80]}")
 
-    def _json(self, words: Sequence[str]) -> object:
-        text = self.text(*words, "--formatter", "json")
+    def _json(self, args: Sequence[str]) -> object:
+        text = self.text(*args, "--formatter", "json")
         try:
             return json.loads(text or "[]")
         except ValueError:
-            raise Failed(f"rabbitmqctl {words[0]}: not JSON: {text.strip()[:80]!r}") from None
+            raise Failed(f"rabbitmqctl {args[0]}: invalid JSON: {text.strip()[:80]!r}") from None
 
 
-def _complaint(result: Result) -> str:
-    """What went wrong: the line that says so, since help on how to call it may follow."""
+def _error_line(result: Result) -> str:
+    """Return the error message, skipping any usage text that follows it."""
     lines = [line.strip() for line in (result.err + "\n" + result.out).splitlines()]
     return next((line for line in lines if line.startswith("Error")), result.last_line())

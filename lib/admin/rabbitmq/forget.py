@@ -1,7 +1,7 @@
-"""Removing a member from a RabbitMQ cluster for good: whether it may be done, decided purely, and doing it.
+"""Permanently remove a member from a RabbitMQ cluster.
 
-What a member that is gone alone holds cannot be had back: so nothing is forgotten while anybody may still run it, and
-nothing that would leave a queue without a copy or without a majority.
+Data that only the removed member holds cannot be recovered. Removal is therefore refused if the member may still be
+running, or if a queue would lose its last replica or its majority.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from quorate.lib.admin.rabbitmq import pacemaker, shell
 from quorate.lib.admin.rabbitmq.collect import Row, members, text
 from quorate.lib.admin.rabbitmq.ctl import Ctl, Run
-from quorate.lib.admin.rabbitmq.pacemaker import Seen
+from quorate.lib.admin.rabbitmq.pacemaker import PacemakerStatus
 from quorate.lib.admin.rabbitmq.state import Members
 from quorate.lib.errors import Failed, Problem
 
@@ -21,8 +21,8 @@ _DOWN = ("down", "stopped", "crashed", "terminated")
 
 
 @dataclass(frozen=True)
-class Copies:
-    """Where a queue is, as Erlang names. A classic queue has one place, and is *down* when that place is."""
+class QueueReplicas:
+    """The brokers that host a queue, by Erlang name. For a classic queue, only its leader is listed."""
 
     vhost: str
     name: str
@@ -33,13 +33,13 @@ class Copies:
     down: bool = False
 
     @property
-    def words(self) -> str:
+    def label(self) -> str:
         return f"{self.kind} queue {self.name!r} in {self.vhost}" if self.kind != "stream" else f"stream {self.name!r}"
 
 
 @dataclass(frozen=True)
 class Decision:
-    """Whether *member* may be forgotten: *refusal* says why not, or nothing. *shrinks*: queues that lose a member.
+    """Whether *member* may be removed. *refusal* is empty if it may. *affected_queues* have a replica on it.
 
     *rejoins*: Quorate's agent runs the brokers and a majority of them remains, so the agent detects the removal and
     lets the node join as a new member when it returns.
@@ -47,7 +47,7 @@ class Decision:
 
     member: str
     refusal: str
-    shrinks: tuple[str, ...] = ()
+    affected_queues: tuple[str, ...] = ()
     rejoins: bool = False
 
     @property
@@ -55,126 +55,122 @@ class Decision:
         return shell.ctl("forget_cluster_node", self.member)
 
 
-def find_member(told: Members, node: str) -> str:
-    """The member *node* means: an Erlang name, or the name of its host. Raises :class:`Problem`."""
-    found = [name for name in told.nodes if node in (name, _host(name), _host(name).partition(".")[0])]
+def find_member(cluster: Members, node: str) -> str:
+    """Return the Erlang name of the member given as *node*, an Erlang name or a host name. Raises Problem."""
+    found = [name for name in cluster.nodes if node in (name, _host(name), _host(name).partition(".")[0])]
     if len(found) != 1:
-        known = ", ".join(told.nodes) or "none"
-        raise Problem(f"{node} {'names several members' if found else 'is no member'} of the cluster ({known})")
+        known = ", ".join(cluster.nodes) or "none"
+        raise Problem(f"{node} {'matches several members' if found else 'is not a member'} of the cluster ({known})")
     return found[0]
 
 
-def decide(told: Members, seen: Seen, queues: Sequence[Copies], member: str) -> Decision:
-    """Whether *member* may be forgotten now, by RabbitMQ's word (*told*, *queues*) and by Pacemaker's (*seen*)."""
-    refusal = _alive(told, seen, member) or _few(told, seen, member)
+def decide(cluster: Members, status: PacemakerStatus, queues: Sequence[QueueReplicas], member: str) -> Decision:
+    """Decide whether *member* may be removed now. Each ``_check_*`` rule returns a refusal or an empty string."""
+    refusal = _check_member_down(cluster, status, member) or _check_majority(cluster, status, member)
     for queue in () if refusal else queues:
-        refusal = refusal or _needs(queue, member)
-    shrinks = tuple(queue.words for queue in queues if member in queue.members)
-    rejoins = bool(seen.ours) and 2 * (len(told.nodes) - 1) > len(seen.nodes)
-    return Decision(member, refusal, shrinks, rejoins)
+        refusal = refusal or _check_queue(queue, member)
+    affected_queues = tuple(queue.label for queue in queues if member in queue.members)
+    rejoins = bool(status.quorate_resources) and 2 * (len(cluster.nodes) - 1) > len(status.nodes)
+    return Decision(member, refusal, affected_queues, rejoins)
 
 
-def _alive(told: Members, seen: Seen, member: str) -> str:
-    """What speaks for its running still."""
-    node = _node(seen, member)
-    if member in told.running:
-        return f"{member} runs: stop it first"
-    if not seen.dc:
-        return "Pacemaker has nobody who decides just now, and cannot tell whether the node is down"
-    if node in seen.unclean:
-        return f"Pacemaker has lost node {node} and not fenced it: its broker may still run"
-    for resource, where, role in seen.resources:
-        if node and where == node:
-            return f"Pacemaker has the resource {resource} as {role} on node {node}: stop or ban it there first"
+def _check_member_down(cluster: Members, status: PacemakerStatus, member: str) -> str:
+    node = _pacemaker_node(status, member)
+    if member in cluster.running:
+        return f"{member} is still running: stop it first"
+    if not status.has_dc:
+        return "Pacemaker has no DC and cannot confirm that the node is down: retry after the election"
+    if node in status.unclean:
+        return f"node {node} is UNCLEAN, so its broker may still be running: fence it first"
+    for resource, location, role in status.resources:
+        if node and location == node:
+            return f"resource {resource} is {role} on node {node}: stop or ban it there first"
     return ""
 
 
-def _few(told: Members, seen: Seen, member: str) -> str:
-    """What the cluster lacks to decide such a thing."""
-    others = [name for name in told.nodes if name != member]
-    running = [name for name in others if name in told.running]
-    if not seen.quorate:
-        return "Pacemaker's partition has no quorum: the others may be the ones that run"
-    if told.partitions:
-        return f"the brokers are partitioned ({told.partitions[0]}): heal that first"
+def _check_majority(cluster: Members, status: PacemakerStatus, member: str) -> str:
+    others = [name for name in cluster.nodes if name != member]
+    running = [name for name in others if name in cluster.running]
+    if not status.quorate:
+        return "this Pacemaker partition has no quorum, so the member may be running in another partition"
+    if cluster.partitions:
+        return f"the brokers are partitioned ({cluster.partitions[0]}): heal that first"
     if not others:
         return f"{member} is the only member: there would be no cluster left"
     if 2 * len(running) <= len(others):
-        return f"only {len(running)} of the {len(others)} other members run, and no majority of them"
+        return f"only {len(running)} of the {len(others)} other members are running: start a majority first"
     return ""
 
 
-def _needs(queue: Copies, member: str) -> str:
-    """Why *queue* needs *member*; empty if it does not."""
+def _check_queue(queue: QueueReplicas, member: str) -> str:
     if member not in queue.members:
         return ""
-    rest = [name for name in queue.members if name != member]
-    online = [name for name in queue.online if name in rest]
+    others = [name for name in queue.members if name != member]
+    online = [name for name in queue.online if name in others]
     if queue.kind == "classic":
-        alone = queue.durable and queue.down
-        return f"the {queue.words} is on {member} alone: its messages would be lost" if alone else ""
-    if not rest:
-        return f"the {queue.words} has its only copy on {member}: its messages would be lost"
-    # The change itself has to be agreed on by a majority of the members as they are now.
+        would_be_lost = queue.durable and queue.down
+        return f"the {queue.label} exists only on {member}: its messages would be lost" if would_be_lost else ""
+    if not others:
+        return f"the {queue.label} has its only replica on {member}: its messages would be lost"
+    # A membership change must be committed by a majority of the current members.
     if 2 * len(online) <= len(queue.members):
         return (
-            f"the {queue.words} has only {len(online)} of its {len(queue.members)} members online beside {member}, "
-            "and no majority without it"
+            f"the {queue.label} has only {len(online)} of its {len(queue.members)} members online without {member}, "
+            "which is not a majority"
         )
     return ""
 
 
-def copies(vhost: str, row: Row) -> Copies:
-    """One row of ``list_queues`` with :data:`COLUMNS`."""
+def parse_replicas(vhost: str, row: Row) -> QueueReplicas:
+    """Parse a ``list_queues`` row with :data:`COLUMNS`."""
     kind = text(row, "type").removeprefix("rabbit_").removesuffix("_queue") or "classic"
     if kind == "classic":
-        place = _place(text(row, "pid"))
+        node = _node_of_pid(text(row, "pid"))
         down = text(row, "state") in _DOWN
-        here = (place,) if place else ()
+        nodes = (node,) if node else ()
         durable = row.get("durable") in (True, "true")
-        return Copies(vhost, text(row, "name"), kind, here, () if down else here, durable, down)
+        return QueueReplicas(vhost, text(row, "name"), kind, nodes, () if down else nodes, durable, down)
     lists = [row.get(key) for key in ("members", "online")]
-    found = [tuple(str(name) for name in one) if isinstance(one, list) else () for one in lists]
-    return Copies(vhost, text(row, "name"), kind, found[0], found[1])
+    found = [tuple(str(name) for name in value) if isinstance(value, list) else () for value in lists]
+    return QueueReplicas(vhost, text(row, "name"), kind, found[0], found[1])
 
 
-def gather(ctl: Ctl) -> tuple[Members, tuple[Copies, ...]]:
-    """What RabbitMQ says. Raises what :class:`Ctl` raises."""
-    told = members(ctl.facts("cluster_status"), {})
+def _read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
+    cluster = members(ctl.mapping("cluster_status"), {})
     vhosts = [text(row, "name") for row in ctl.rows("list_vhosts", "name")]
     rows = [(vhost, row) for vhost in vhosts for row in ctl.rows("list_queues", "--vhost", vhost, *COLUMNS)]
-    return told, tuple(copies(vhost, row) for vhost, row in rows)
+    return cluster, tuple(parse_replicas(vhost, row) for vhost, row in rows)
 
 
-def look(run: Run, node: str) -> Decision:
-    """Whether *node* may be forgotten, as things are now."""
-    told, queues = gather(Ctl(run))
-    return decide(told, pacemaker.ask(run), queues, find_member(told, node))
+def check_removal(run: Run, node: str) -> Decision:
+    """Query RabbitMQ and Pacemaker, and decide whether *node* may be removed. Changes nothing."""
+    cluster, queues = _read_cluster(Ctl(run))
+    return decide(cluster, pacemaker.read_status(run), queues, find_member(cluster, node))
 
 
-def carry_out(run: Run, decision: Decision) -> None:
-    """Forget the member, and see that it is gone. Raises :class:`Failed` when refused, or when it is not gone."""
+def remove_member(run: Run, decision: Decision) -> None:
+    """Run ``forget_cluster_node`` and verify the result. Raises Failed if removal was refused or is incomplete."""
     if decision.refusal:
-        raise Failed(f"{decision.member} is not forgotten: {decision.refusal}")
+        raise Failed(f"cannot remove {decision.member}: {decision.refusal}")
     ctl = Ctl(run)
     ctl.text("forget_cluster_node", decision.member)
-    told, queues = gather(ctl)
-    if decision.member in told.nodes:
-        raise Failed(f"{decision.member} is still a member although rabbitmqctl forget_cluster_node said nothing")
-    left = [queue.words for queue in queues if queue.kind != "classic" and decision.member in queue.members]
-    if left:
+    cluster, queues = _read_cluster(ctl)
+    if decision.member in cluster.nodes:
+        raise Failed(f"{decision.member} is still a member although rabbitmqctl forget_cluster_node succeeded")
+    not_shrunk = [queue.label for queue in queues if queue.kind != "classic" and decision.member in queue.members]
+    if not_shrunk:
         raise Failed(
-            f"{decision.member} is forgotten, but the {left[0]} still has it as a member: "
+            f"{decision.member} was removed, but the {not_shrunk[0]} still has it as a member: "
             f"run rabbitmq-queues shrink {decision.member}"
         )
 
 
-def _node(seen: Seen, member: str) -> str:
-    return next((name for name in seen.nodes if _same(name, member)), "")
+def _pacemaker_node(status: PacemakerStatus, member: str) -> str:
+    return next((name for name in status.nodes if _is_host_of(name, member)), "")
 
 
-def _place(pid: str) -> str:
-    """The node in an Erlang pid as RabbitMQ prints it, ``<rabbit@n1.1700000000.453.0>``."""
+def _node_of_pid(pid: str) -> str:
+    """Extract the node from an Erlang pid such as ``<rabbit@n1.1700000000.453.0>``."""
     return pid.strip("<>").rsplit(".", 3)[0] if "@" in pid else ""
 
 
@@ -182,7 +178,7 @@ def _host(member: str) -> str:
     return member.partition("@")[2]
 
 
-def _same(node: str, member: str) -> bool:
-    """Whether Pacemaker's *node* is where *member* is: one of the names may be the longer, with a domain."""
+def _is_host_of(node: str, member: str) -> bool:
+    """Return whether *member* runs on Pacemaker node *node*. Either name may include a domain."""
     host = _host(member)
     return node == host or node.partition(".")[0] == host.partition(".")[0]

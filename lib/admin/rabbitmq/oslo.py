@@ -1,6 +1,6 @@
-"""What oslo.messaging makes of its options: the names of its queues, and what to set for quorum queues, by version.
+"""oslo.messaging's queue names, and the options that each of its versions needs for quorum queues.
 
-Source: oslo.messaging's own configuration reference and driver (``impl_rabbit``); *since* is the first release.
+Source: oslo.messaging's configuration reference and its ``impl_rabbit`` driver.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from quorate.lib.version import version_tuple
 
 SECTION = "oslo_messaging_rabbit"
 NEWEST = "17.3"
-"""The version that is taken for granted when none is named."""
-QUORUM_SINCE, TRANSIENT_SINCE, PTHREAD, NO_PTHREAD = (12, 13), (14, 7), (10, 1), (18, 0)
+"""The version assumed by default."""
+QUORUM_SINCE, TRANSIENT_SINCE, PTHREAD_SINCE, PTHREAD_REMOVED_IN = (12, 13), (14, 7), (10, 1), (18, 0)
 
 _REPLY = re.compile(r"reply_.+")
 _FANOUT = re.compile(r".+_fanout(_.+)?")
@@ -24,9 +24,9 @@ TOPIC, REPLY, FANOUT, OTHER = "topic", "reply", "fanout", "other"
 
 
 def role(queue: Queue) -> str:
-    """What *queue* is to oslo.messaging: a service's or a notification's ``topic``, a ``reply``, a ``fanout``.
+    """Classify *queue* as an oslo.messaging ``topic`` (RPC or notification), ``reply`` or ``fanout`` queue.
 
-    ``other``: never one of its own, since it makes no exclusive ones and leaves no name to the broker.
+    Exclusive and server-named queues are ``other``, because oslo.messaging never creates them.
     """
     if queue.exclusive or queue.name.startswith("amq."):
         return OTHER
@@ -37,11 +37,11 @@ def role(queue: Queue) -> str:
 
 @dataclass(frozen=True)
 class Setting:
-    """A line of a service's configuration file, and why. *value* None: the option must not be there."""
+    """An option in a service's configuration file. A *value* of None means that it must be removed."""
 
     option: str
     value: str | None
-    why: str
+    reason: str
     section: str = SECTION
 
     def line(self) -> str:
@@ -49,55 +49,52 @@ class Setting:
 
 
 def parse_version(text: str) -> tuple[int, ...]:
-    """``14.7.0`` as numbers. Raises :class:`Problem` for what is none, and for one that has no quorum queues."""
-    found = version_tuple(text)
-    if len(found) < 2:
-        raise Problem(f"--oslo {text}: a version of oslo.messaging looks like 14.7.0")
-    if found < QUORUM_SINCE:
-        raise Problem(f"--oslo {text}: quorum queues came with oslo.messaging 12.13.0; upgrade OpenStack first")
-    return found
+    """Parse a version such as ``14.7.0``. Raises Problem if it is invalid or too old for quorum queues."""
+    result = version_tuple(text)
+    if len(result) < 2:
+        raise Problem(f"--oslo {text}: expected an oslo.messaging version such as 14.7.0")
+    if result < QUORUM_SINCE:
+        raise Problem(f"--oslo {text}: quorum queues require oslo.messaging 12.13.0; upgrade OpenStack first")
+    return result
 
 
-def transient(version: tuple[int, ...]) -> bool:
-    """Whether reply and fanout queues can be replicated."""
+def replicates_transient_queues(version: tuple[int, ...]) -> bool:
+    """Return whether this version can replicate reply and fanout queues."""
     return version >= TRANSIENT_SINCE
 
 
 def settings(version: tuple[int, ...], *, streams: bool) -> tuple[Setting, ...]:
-    """The options for quorum queues; with *streams*, fanouts become one stream each instead of a queue per process."""
-    found = [
-        Setting(
-            "rabbit_ha_queues", "false", "with rabbit_quorum_queue it is a configuration error, and no service starts"
-        ),
+    """Return the options for quorum queues. With *streams*, each fanout uses one stream, not a queue per process."""
+    result = [
+        Setting("rabbit_ha_queues", "false", "services do not start if both this and rabbit_quorum_queue are set"),
         Setting("rabbit_quorum_queue", "true", "topic and notification queues become quorum queues"),
-        Setting("amqp_durable_queues", "true", "quorum queues are durable, and so must their exchanges be"),
-        Setting("amqp_auto_delete", "false", "the broker refuses a quorum queue that deletes itself"),
+        Setting("amqp_durable_queues", "true", "quorum queues are durable, so their exchanges must be too"),
+        Setting("amqp_auto_delete", "false", "quorum queues do not support auto-delete"),
     ]
-    if transient(version):
-        found += [
+    if replicates_transient_queues(version):
+        result += [
             Setting(
                 "rabbit_transient_quorum_queue",
                 "true",
-                "reply queues, too: they live as long as their process, and RabbitMQ gives up queues that are "
-                "neither durable nor exclusive",
+                "also for reply queues: RabbitMQ has deprecated transient non-exclusive queues",
             ),
             Setting(
                 "use_queue_manager",
                 "true",
-                "names stay the same over a restart: each new name of a quorum queue costs an Erlang atom for good",
+                "reuses queue names after a restart: each new quorum queue name permanently uses an Erlang atom",
             ),
         ]
         if streams:
-            found += [
+            result += [
                 Setting("rabbit_stream_fanout", "true", "one stream for each fanout instead of a queue per process"),
-                Setting("rabbit_qos_prefetch_count", "10", "a stream is not consumed without a limit: 0 is an error"),
+                Setting("rabbit_qos_prefetch_count", "10", "stream consumers require a non-zero prefetch limit"),
             ]
-    found += [
-        Setting("heartbeat_timeout_threshold", "60", "a broker that is silent for longer is given up"),
-        Setting("heartbeat_rate", "3", "looked at every 20 s of those 60"),
+    result += [
+        Setting("heartbeat_timeout_threshold", "60", "seconds without a heartbeat before reconnecting"),
+        Setting("heartbeat_rate", "3", "heartbeat checks per timeout: one every 20 s"),
     ]
-    if PTHREAD <= version < NO_PTHREAD:
-        found.append(
+    if PTHREAD_SINCE <= version < PTHREAD_REMOVED_IN:
+        result.append(
             Setting("heartbeat_in_pthread", "false", "a native thread misbehaves in services that use eventlet")
         )
-    return tuple(found)
+    return tuple(result)

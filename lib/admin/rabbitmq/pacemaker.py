@@ -1,4 +1,4 @@
-"""What Pacemaker says about the brokers: from ``crm_mon``'s XML, without anything of ours."""
+"""Read the state of the nodes and RabbitMQ resources from ``crm_mon``'s XML output."""
 
 from __future__ import annotations
 
@@ -11,41 +11,41 @@ from quorate.lib.errors import Failed, Unavailable
 
 COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")
 TIMEOUT = 15.0
-_BROKER = "rabbitmq"
-"""A part of the name of every agent that runs RabbitMQ: ours, and the two of resource-agents."""
-_OURS = "quorate:rabbitmq"
-_MISSING = 127
+_AGENT_SUBSTRING = "rabbitmq"
+"""Matches Quorate's RabbitMQ agent and the two in resource-agents."""
+_QUORATE_AGENT = "quorate:rabbitmq"
+_COMMAND_NOT_FOUND = 127
 
 
 @dataclass(frozen=True)
-class Seen:
-    """*nodes* are Pacemaker's, *online* and *unclean* (lost, and not fenced yet) those of them that are.
+class PacemakerStatus:
+    """Pacemaker's view of the cluster. *unclean* nodes are lost and not yet fenced.
 
-    *resources* are the brokers' instances that are not stopped, as (id, node, role); *ours* the ids of those that
-    Quorate's agent runs. *dc*: there is one who decides.
+    *resources* are the active RabbitMQ instances, as (id, node, role). *quorate_resources* are the ids of those that
+    use ``ocf:quorate:rabbitmq``.
     """
 
-    dc: bool
+    has_dc: bool
     quorate: bool
     nodes: tuple[str, ...]
     online: frozenset[str]
     unclean: frozenset[str]
     resources: tuple[tuple[str, str, str], ...]
-    ours: tuple[str, ...] = ()
+    quorate_resources: tuple[str, ...] = ()
 
 
-def ask(run: Run) -> Seen:
-    """Pacemaker's view now. Raises :class:`Unavailable` where there is no crm_mon, :class:`Failed` if it is silent."""
+def read_status(run: Run) -> PacemakerStatus:
+    """Run crm_mon. Raises Unavailable if it is not installed, and Failed if it fails."""
     result = run(COMMAND, TIMEOUT)
-    if result.rc == _MISSING:
-        raise Unavailable("crm_mon cannot be run here: Pacemaker has to be asked whether the node is down")
+    if result.rc == _COMMAND_NOT_FOUND:
+        raise Unavailable("cannot run crm_mon: it must confirm that the node is down (use --via for another host)")
     if result.rc:
-        raise Failed(f"Pacemaker does not tell whether the node is down: {result.last_line()}")
+        raise Failed(f"cannot confirm that the node is down: {result.last_line()}")
     return parse(result.out)
 
 
-def parse(text: str) -> Seen:
-    """The :class:`Seen` in the XML of crm_mon. Raises :class:`Failed`."""
+def parse(text: str) -> PacemakerStatus:
+    """Parse crm_mon's XML output. Raises Failed."""
     try:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
@@ -53,22 +53,26 @@ def parse(text: str) -> Seen:
     dc = root.find("summary/current_dc")
     nodes = root.findall("nodes/node")
     resources = [
-        (one.get("id", ""), node.get("name", ""), one.get("role", ""))
-        for one in root.iter("resource")
-        if _BROKER in one.get("resource_agent", "") and one.get("role") != "Stopped"
-        for node in one.findall("node")
+        (element.get("id", ""), node.get("name", ""), element.get("role", ""))
+        for element in root.iter("resource")
+        if _AGENT_SUBSTRING in element.get("resource_agent", "") and element.get("role") != "Stopped"
+        for node in element.findall("node")
     ]
-    ours = {one.get("id", "") for one in root.iter("resource") if one.get("resource_agent", "").endswith(_OURS)}
-    return Seen(
+    quorate_resources = {
+        element.get("id", "")
+        for element in root.iter("resource")
+        if element.get("resource_agent", "").endswith(_QUORATE_AGENT)
+    }
+    return PacemakerStatus(
         dc is not None and dc.get("present") == "true",
         dc is not None and dc.get("with_quorum") == "true",
         tuple(node.get("name", "") for node in nodes),
-        _those(nodes, "online"),
-        _those(nodes, "unclean"),
+        _names_with(nodes, "online"),
+        _names_with(nodes, "unclean"),
         tuple(resources),
-        tuple(sorted({id_ for id_, _, _ in resources} & ours)),
+        tuple(sorted({id_ for id_, _, _ in resources} & quorate_resources)),
     )
 
 
-def _those(nodes: Sequence[ElementTree.Element], flag: str) -> frozenset[str]:
+def _names_with(nodes: Sequence[ElementTree.Element], flag: str) -> frozenset[str]:
     return frozenset(node.get("name", "") for node in nodes if node.get(flag) == "true")

@@ -1,4 +1,4 @@
-"""The projects of OpenStack, as a broker and as systemd know them."""
+"""Map OpenStack projects to their exchanges and systemd units."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ UNITS = {
     "aodh": "aodh-*",
     "ceilometer": "ceilometer-*",
 }
-"""Projects by their exchange (``control_exchange``), with the systemd units that they run, in the order of moving."""
+"""systemd unit patterns by project exchange (``control_exchange``), in migration order."""
 
 
-def found(broker: Broker, vhosts: Iterable[str]) -> tuple[str, ...]:
-    """The OpenStack projects whose exchanges are there, in the order in which they are moved."""
-    inside = set(vhosts)
-    names = {exchange.name for exchange in broker.exchanges if exchange.vhost in inside}
+def detect(broker: Broker, vhosts: Iterable[str]) -> tuple[str, ...]:
+    """Return the projects that have an exchange in *vhosts*, in migration order."""
+    selected = set(vhosts)
+    names = {exchange.name for exchange in broker.exchanges if exchange.vhost in selected}
     return tuple(name for name in UNITS if name in names)

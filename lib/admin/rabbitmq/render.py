@@ -1,4 +1,4 @@
-"""A plan as text for a person, in lines of at most :data:`WIDTH` characters; commands are never broken."""
+"""Render a migration plan as text. Prose is wrapped at :data:`WIDTH` characters; commands are never wrapped."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ WIDTH = 110
 
 
 def render(plan: Plan) -> str:
-    """The whole plan; ends with a newline."""
+    """Return the plan as text that ends with a newline."""
     return "\n".join([*_head(plan), *_findings(plan), *_steps(plan)]) + "\n"
 
 
@@ -25,26 +25,26 @@ def _head(plan: Plan) -> Iterator[str]:
             f"queues, {vhost.streams} streams; {vhost.messages} messages, {vhost.clients} connections"
         )
         if (vhost.quorum_after, vhost.streams_after) != (vhost.quorum, vhost.streams):
-            yield f"      afterwards: {vhost.quorum_after} quorum queues, {vhost.streams_after} streams"
+            yield f"      after migration: {vhost.quorum_after} quorum queues, {vhost.streams_after} streams"
 
 
 def _findings(plan: Plan) -> Iterator[str]:
-    blocking = sum(1 for one in plan.findings if one.level == BLOCK)
+    blocking = sum(1 for finding in plan.findings if finding.level == BLOCK)
     if plan.findings:
         yield ""
-        yield f"Findings ({blocking} that block)" if blocking else "Findings (none blocks)"
-    for one in plan.findings:
-        yield from _wrapped(f"{one.where}: {one.what}", f"  {one.level:<5}  ", 9)
-        if one.do:
-            yield from _wrapped(one.do, "         -> ", 12)
+        yield f"Findings ({blocking} blocking)"
+    for finding in plan.findings:
+        yield from _wrapped(f"{finding.where}: {finding.message}", f"  {finding.level:<5}  ", 9)
+        if finding.remedy:
+            yield from _wrapped(finding.remedy, "         -> ", 12)
 
 
 def _steps(plan: Plan) -> Iterator[str]:
     yield ""
     if not plan.steps:
-        yield "Nothing to move: no classic queue of oslo.messaging, and no policy that mirrors."
+        yield "Nothing to migrate: there are no classic oslo.messaging queues and no mirroring policies."
         return
-    yield f"Steps (strategy {plan.strategy})" + (": not before what blocks is settled" if plan.blocked else "")
+    yield f"Steps (strategy {plan.strategy})" + (": resolve the blocking findings first" if plan.blocked else "")
     for number, step in enumerate(plan.steps, 1):
         yield ""
         yield from _wrapped(step.title, f"{number:>2}. ", 4)
@@ -52,19 +52,19 @@ def _steps(plan: Plan) -> Iterator[str]:
 
 
 def _step(step: Step) -> Iterator[str]:
-    yield from _wrapped(step.why, "    ", 4)
+    yield from _wrapped(step.reason, "    ", 4)
     yield from _wrapped(step.where, "    on: ", 8)
     section = ""
     for setting in step.settings:
         if setting.section != section:
             section = setting.section
             yield f"      [{section}]"
-        yield from _wrapped(setting.why, f"      {setting.line():<44}  # ", 54)
+        yield from _wrapped(setting.reason, f"      {setting.line():<44}  # ", 54)
     yield from (f"      {line}" for line in step.commands)
-    yield from _wrapped(step.interrupts, "    interrupts: ", 8)
-    if step.lasts:
-        yield from _wrapped(step.lasts, "    lasts: ", 8)
-    for title, lines in (("check", step.check), ("back", step.back)):
+    yield from _wrapped(step.impact, "    impact: ", 8)
+    if step.duration:
+        yield from _wrapped(step.duration, "    duration: ", 8)
+    for title, lines in (("check", step.check), ("rollback", step.rollback)):
         for line in lines:
             yield f"    {title}: {line}"
             title = " " * len(title)

@@ -1,25 +1,15 @@
-"""Commands as a person pastes them into a shell: every word quoted that needs it."""
+"""Format rabbitmqctl commands, quoted so that they can be pasted into a shell."""
 
 from __future__ import annotations
 
 import json
 import shlex
-from urllib.parse import quote as percent
 
 from quorate.lib.admin.rabbitmq.state import Permission, Policy, TopicPermission
 
 
-def quote(word: str) -> str:
-    return shlex.quote(word)
-
-
-def url(vhost: str) -> str:
-    """A vhost's name as the last part of a ``transport_url``."""
-    return percent(vhost, safe="")
-
-
-def ctl(*words: str) -> str:
-    return shlex.join(["rabbitmqctl", *words])
+def ctl(*args: str) -> str:
+    return shlex.join(["rabbitmqctl", *args])
 
 
 def set_permissions(permission: Permission, vhost: str) -> str:

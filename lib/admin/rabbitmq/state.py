@@ -1,4 +1,4 @@
-"""What a RabbitMQ cluster holds, as values: the input of every decision about it."""
+"""An immutable snapshot of a RabbitMQ cluster."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Definition = Mapping[str, object]
 
 @dataclass(frozen=True)
 class Queue:
-    """One queue. *kind* is RabbitMQ's type: ``classic``, ``quorum`` or ``stream``; *policy* the one that applies."""
+    """A queue. *kind* is ``classic``, ``quorum`` or ``stream``. *policy* names the policy in effect."""
 
     vhost: str
     name: str
@@ -30,7 +30,7 @@ class Queue:
 
 @dataclass(frozen=True)
 class Exchange:
-    """One exchange, the broker's own (``amq.*`` and the default one) left out. *kind*: ``topic``, ``fanout`` …"""
+    """An exchange other than the built-in ones. *kind* is its type, such as ``topic`` or ``fanout``."""
 
     vhost: str
     name: str
@@ -40,7 +40,7 @@ class Exchange:
 
 @dataclass(frozen=True)
 class Binding:
-    """From an exchange to a queue, with its routing *key*. Those of the default exchange are left out."""
+    """A binding from exchange *source* to a queue, with its routing *key*. Default bindings are omitted."""
 
     vhost: str
     source: str
@@ -50,7 +50,7 @@ class Binding:
 
 @dataclass(frozen=True)
 class Policy:
-    """One policy; an *operator* policy is the administrator's own, merged over the ordinary one."""
+    """A policy. An *operator* policy is merged over the regular one."""
 
     vhost: str
     name: str
@@ -68,7 +68,7 @@ class Policy:
 
 @dataclass(frozen=True)
 class Permission:
-    """What *user* may do in *vhost*: three regular expressions over names."""
+    """A user's permissions in a vhost, as regular expressions over resource names."""
 
     vhost: str
     user: str
@@ -79,7 +79,7 @@ class Permission:
 
 @dataclass(frozen=True)
 class TopicPermission:
-    """What *user* may write to and read from the topic *exchange* of *vhost*: expressions over routing keys."""
+    """A user's permissions on a topic exchange, as regular expressions over routing keys."""
 
     vhost: str
     user: str
@@ -90,7 +90,7 @@ class TopicPermission:
 
 @dataclass(frozen=True)
 class Parameter:
-    """A runtime parameter of a vhost: a shovel or a federation's upstream."""
+    """A runtime parameter of a vhost, such as a shovel or a federation upstream."""
 
     vhost: str
     component: str
@@ -99,7 +99,7 @@ class Parameter:
 
 @dataclass(frozen=True)
 class Channel:
-    """A channel whose prefetch limit is *global* to all its consumers, by the *name* that the broker gives it."""
+    """A channel with a global prefetch limit, which all its consumers share."""
 
     vhost: str
     user: str
@@ -109,7 +109,7 @@ class Channel:
 
 @dataclass(frozen=True)
 class Members:
-    """The cluster itself. Nodes are Erlang names (``rabbit@n1``); *versions* and *flags* by name; *alarms* in words."""
+    """Cluster membership by Erlang node name (``rabbit@n1``). *partitions* and *alarms* are readable messages."""
 
     nodes: tuple[str, ...]
     running: tuple[str, ...]
@@ -120,13 +120,13 @@ class Members:
 
     @property
     def version(self) -> tuple[int, ...]:
-        """The oldest version that runs, as numbers; empty if none was told."""
+        """The oldest running version, or an empty tuple if none is known."""
         return min((version_tuple(text) for text in self.versions.values() if version_tuple(text)), default=())
 
 
 @dataclass(frozen=True)
 class Broker:
-    """Everything that the plan of a migration depends on. *clients* counts the connections of each (vhost, user)."""
+    """The input of a migration plan. *clients* counts the connections per (vhost, user)."""
 
     members: Members
     vhosts: tuple[str, ...] = ()
@@ -141,15 +141,8 @@ class Broker:
     channels: tuple[Channel, ...] = ()
     clients: Mapping[tuple[str, str], int] = field(default_factory=dict)
 
-    def policy_of(self, queue: Queue) -> Policy | None:
-        """The ordinary policy that applies to *queue*."""
-        for policy in self.policies:
-            if not policy.operator and (policy.vhost, policy.name) == (queue.vhost, queue.policy):
-                return policy
-        return None
-
-    def limits_of(self, queue: Queue) -> dict[str, object]:
-        """What *queue* was asked to be, under the policies' names: its arguments first, then its policies."""
+    def settings_of(self, queue: Queue) -> dict[str, object]:
+        """Return the effective settings of *queue* under their policy key names. Arguments override policies."""
         merged: dict[str, object] = {}
         for policy in self.policies:
             name = queue.operator_policy if policy.operator else queue.policy
@@ -158,5 +151,5 @@ class Broker:
         return merged | {key.removeprefix("x-"): value for key, value in queue.arguments.items()}
 
     def mirrored(self, queue: Queue) -> bool:
-        """Whether *queue* is a classic queue that a policy mirrors. (An exclusive one never is.)"""
-        return queue.kind == "classic" and not queue.exclusive and "ha-mode" in self.limits_of(queue)
+        """Return whether a policy mirrors *queue*. Exclusive queues are never mirrored."""
+        return queue.kind == "classic" and not queue.exclusive and "ha-mode" in self.settings_of(queue)

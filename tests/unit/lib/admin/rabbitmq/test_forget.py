@@ -1,4 +1,4 @@
-"""Forgetting a member: refused unless it is down for sure and nothing depends on it."""
+"""A member is removed only if it is confirmed to be down and no queue depends on it."""
 
 from __future__ import annotations
 
@@ -15,20 +15,22 @@ from hypothesis import strategies as st
 from quorate.cli import rabbitmq as command
 from quorate.cli.main import main, quorate_command
 from quorate.lib.admin.rabbitmq import forget
-from quorate.lib.admin.rabbitmq.forget import Copies, copies, decide, find_member
-from quorate.lib.admin.rabbitmq.pacemaker import Seen, ask, parse
+from quorate.lib.admin.rabbitmq.forget import QueueReplicas, decide, find_member, parse_replicas
+from quorate.lib.admin.rabbitmq.pacemaker import PacemakerStatus, parse, read_status
 from quorate.lib.admin.rabbitmq.state import Members
 from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.system.host import Result
 from tests.support.brokers import NODES, Ctl, answering, status
 
 N3 = "rabbit@n3"
-TOLD = Members(NODES, NODES[:2])
-SEEN = Seen(True, True, ("n1", "n2", "n3"), frozenset({"n1", "n2"}), frozenset(), (("rabbitmq", "n1", "Started"),))
-WHOLE = Copies("/", "conductor", "quorum", NODES, NODES[:2])
+MEMBERS = Members(NODES, NODES[:2])
+PACEMAKER = PacemakerStatus(
+    True, True, ("n1", "n2", "n3"), frozenset({"n1", "n2"}), frozenset(), (("rabbitmq", "n1", "Started"),)
+)
+QUEUE = QueueReplicas("/", "conductor", "quorum", NODES, NODES[:2])
 
 
-def mon(online: str = "false", unclean: str = "false", role: str = "Stopped", quorum: str = "true") -> str:
+def crm_mon_xml(online: str = "false", unclean: str = "false", role: str = "Stopped", quorum: str = "true") -> str:
     node = '<node name="n3" id="3" cached="true"/>' if role != "Stopped" else ""
     return f"""<pacemaker-result api-version="2.25" request="crm_mon">
   <summary><current_dc present="true" name="n1" id="1" with_quorum="{quorum}"/></summary>
@@ -49,9 +51,9 @@ def mon(online: str = "false", unclean: str = "false", role: str = "Stopped", qu
 </pacemaker-result>"""
 
 
-def test_pacemakers_view() -> None:
-    seen = parse(mon(online="true", role="Started"))
-    assert seen == Seen(
+def test_crm_mon_output_is_parsed() -> None:
+    pacemaker = parse(crm_mon_xml(online="true", role="Started"))
+    assert pacemaker == PacemakerStatus(
         True,
         True,
         ("n1", "n2", "n3"),
@@ -60,79 +62,93 @@ def test_pacemakers_view() -> None:
         (("rabbitmq", "n1", "Started"), ("rabbitmq", "n3", "Started")),
         ("rabbitmq",),
     )
-    assert parse(mon(unclean="true", quorum="false")) == replace(
-        seen, quorate=False, online=SEEN.online, unclean=frozenset({"n3"}), resources=SEEN.resources
+    assert parse(crm_mon_xml(unclean="true", quorum="false")) == replace(
+        pacemaker, quorate=False, online=PACEMAKER.online, unclean=frozenset({"n3"}), resources=PACEMAKER.resources
     )
 
 
 @pytest.mark.parametrize(
-    ("result", "kind", "sentence"),
+    ("result", "kind", "message"),
     [
-        (Result(127, "", "crm_mon: not found"), Unavailable, "crm_mon cannot be run here"),
-        (Result(102, "", "crm_mon: Not connected"), Failed, "does not tell whether the node is down: crm_mon: Not"),
+        (Result(127, "", "crm_mon: not found"), Unavailable, "cannot run crm_mon"),
+        (Result(102, "", "crm_mon: Not connected"), Failed, "cannot confirm that the node is down: crm_mon: Not"),
         (Result(0, "Cluster Summary:", ""), Failed, "crm_mon printed no XML"),
     ],
 )
-def test_a_pacemaker_that_does_not_tell(result: Result, kind: type[Exception], sentence: str) -> None:
-    with pytest.raises(kind, match=sentence):
-        ask(lambda argv, timeout: result)
+def test_crm_mon_errors(result: Result, kind: type[Exception], message: str) -> None:
+    with pytest.raises(kind, match=message):
+        read_status(lambda argv, timeout: result)
 
 
 # --- the decision
 
 
-def test_a_member_that_is_down_and_not_needed_may_go() -> None:
-    decision = decide(TOLD, SEEN, (WHOLE, Copies("/", "a", "classic", (NODES[0],), (NODES[0],))), N3)
+def test_stopped_member_may_be_removed() -> None:
+    decision = decide(MEMBERS, PACEMAKER, (QUEUE, QueueReplicas("/", "a", "classic", (NODES[0],), (NODES[0],))), N3)
     assert decision.refusal == ""
     assert decision.command == "rabbitmqctl forget_cluster_node rabbit@n3"
-    assert decision.shrinks == ("quorum queue 'conductor' in /",)
+    assert decision.affected_queues == ("quorum queue 'conductor' in /",)
 
 
 FIVE = tuple(f"rabbit@n{number}" for number in range(1, 6))
-REFUSED: list[tuple[Members, Seen, tuple[Copies, ...], str]] = [
-    (replace(TOLD, running=NODES), SEEN, (), "rabbit@n3 runs: stop it first"),
-    (TOLD, replace(SEEN, dc=False), (), "nobody who decides"),
-    (TOLD, replace(SEEN, unclean=frozenset({"n3"})), (), "lost node n3 and not fenced it"),
+REFUSED: list[tuple[Members, PacemakerStatus, tuple[QueueReplicas, ...], str]] = [
+    (replace(MEMBERS, running=NODES), PACEMAKER, (), "rabbit@n3 is still running: stop it first"),
+    (MEMBERS, replace(PACEMAKER, has_dc=False), (), "has no DC"),
+    (MEMBERS, replace(PACEMAKER, unclean=frozenset({"n3"})), (), "node n3 is UNCLEAN"),
     (
-        TOLD,
-        replace(SEEN, resources=(("rabbitmq", "n3", "Starting"),)),
+        MEMBERS,
+        replace(PACEMAKER, resources=(("rabbitmq", "n3", "Starting"),)),
         (),
-        "Pacemaker has the resource rabbitmq as Starting on node n3",
+        "resource rabbitmq is Starting on node n3",
     ),
-    (TOLD, replace(SEEN, quorate=False), (), "no quorum"),
-    (replace(TOLD, partitions=("rabbit@n1 does not see rabbit@n2",)), SEEN, (), "partitioned"),
-    (Members((N3,), ()), SEEN, (), "the only member"),
-    (replace(TOLD, running=NODES[:1]), SEEN, (), "only 1 of the 2 other members run"),
-    (Members(FIVE, FIVE[:2]), SEEN, (), "only 2 of the 4 other members run"),
-    (TOLD, SEEN, (WHOLE, replace(WHOLE, name="x", members=(N3,), online=())), "queue 'x' in / has its only copy"),
+    (MEMBERS, replace(PACEMAKER, quorate=False), (), "no quorum"),
+    (replace(MEMBERS, partitions=("rabbit@n1 cannot reach rabbit@n2",)), PACEMAKER, (), "partitioned"),
+    (Members((N3,), ()), PACEMAKER, (), "the only member"),
+    (replace(MEMBERS, running=NODES[:1]), PACEMAKER, (), "only 1 of the 2 other members are running"),
+    (Members(FIVE, FIVE[:2]), PACEMAKER, (), "only 2 of the 4 other members are running"),
     (
-        TOLD,
-        SEEN,
-        (replace(WHOLE, online=NODES[:1]),),
-        "'conductor' in / has only 1 of its 3 members online beside rabbit@n3",
+        MEMBERS,
+        PACEMAKER,
+        (QUEUE, replace(QUEUE, name="x", members=(N3,), online=())),
+        "queue 'x' in / has its only replica",
     ),
-    (TOLD, SEEN, (replace(WHOLE, members=NODES[1:], online=NODES[1:2]),), "only 1 of its 2 members online"),
-    (TOLD, SEEN, (Copies("", "s", "stream", (N3,), ()),), "stream 's' has its only copy"),
-    (TOLD, SEEN, (Copies("/", "a", "classic", (N3,), (), down=True),), "classic queue 'a' in / is on rabbit@n3 alone"),
+    (
+        MEMBERS,
+        PACEMAKER,
+        (replace(QUEUE, online=NODES[:1]),),
+        "'conductor' in / has only 1 of its 3 members online without rabbit@n3",
+    ),
+    (MEMBERS, PACEMAKER, (replace(QUEUE, members=NODES[1:], online=NODES[1:2]),), "only 1 of its 2 members online"),
+    (MEMBERS, PACEMAKER, (QueueReplicas("", "s", "stream", (N3,), ()),), "stream 's' has its only replica"),
+    (
+        MEMBERS,
+        PACEMAKER,
+        (QueueReplicas("/", "a", "classic", (N3,), (), down=True),),
+        "classic queue 'a' in / exists only on rabbit@n3",
+    ),
 ]
 
 
-@pytest.mark.parametrize(("told", "seen", "queues", "sentence"), REFUSED, ids=[case[3] for case in REFUSED])
-def test_refusals(told: Members, seen: Seen, queues: tuple[Copies, ...], sentence: str) -> None:
-    assert sentence in decide(told, seen, queues, N3).refusal
+@pytest.mark.parametrize(("members", "pacemaker", "queues", "message"), REFUSED, ids=[case[3] for case in REFUSED])
+def test_refusals(
+    members: Members, pacemaker: PacemakerStatus, queues: tuple[QueueReplicas, ...], message: str
+) -> None:
+    assert message in decide(members, pacemaker, queues, N3).refusal
 
 
-def test_a_queue_that_dies_with_its_node_keeps_nobody() -> None:
-    assert not decide(TOLD, SEEN, (Copies("/", "a", "classic", (N3,), (), durable=False, down=True),), N3).refusal
+def test_transient_queue_does_not_prevent_removal() -> None:
+    assert not decide(
+        MEMBERS, PACEMAKER, (QueueReplicas("/", "a", "classic", (N3,), (), durable=False, down=True),), N3
+    ).refusal
 
 
-def test_pacemakers_names_may_be_the_short_ones() -> None:
+def test_pacemaker_may_use_short_host_names() -> None:
     member = "rabbit@n3.example.org"
-    told = Members(("rabbit@n1.example.org", "rabbit@n2.example.org", member), ())
-    told = replace(told, running=told.nodes[:2])
-    assert not decide(told, SEEN, (), member).refusal
-    seen = replace(SEEN, resources=(("rabbitmq", "n3", "Started"),))
-    assert "on node n3" in decide(told, seen, (), member).refusal
+    members = Members(("rabbit@n1.example.org", "rabbit@n2.example.org", member), ())
+    members = replace(members, running=members.nodes[:2])
+    assert not decide(members, PACEMAKER, (), member).refusal
+    pacemaker = replace(PACEMAKER, resources=(("rabbitmq", "n3", "Started"),))
+    assert "on node n3" in decide(members, pacemaker, (), member).refusal
 
 
 @settings(max_examples=80)
@@ -142,24 +158,24 @@ def test_pacemakers_names_may_be_the_short_ones() -> None:
     st.sets(st.sampled_from(FIVE), min_size=1),
     st.booleans(),
 )
-def test_what_may_go_leaves_a_majority_of_the_cluster_and_of_each_queue(
-    running: set[str], online: set[str], places: set[str], unclean: bool
+def test_removal_leaves_a_majority_of_the_cluster_and_of_each_queue(
+    running: set[str], online: set[str], replicas: set[str], unclean: bool
 ) -> None:
-    told = Members(FIVE, tuple(sorted(running)))
-    queue = Copies("/", "q", "quorum", tuple(sorted(places)), tuple(sorted(online & running & places)))
-    seen = replace(SEEN, unclean=frozenset({"n3"} if unclean else ()))
-    if decide(told, seen, (queue,), N3).refusal:
+    members = Members(FIVE, tuple(sorted(running)))
+    queue = QueueReplicas("/", "q", "quorum", tuple(sorted(replicas)), tuple(sorted(online & running & replicas)))
+    pacemaker = replace(PACEMAKER, unclean=frozenset({"n3"} if unclean else ()))
+    if decide(members, pacemaker, (queue,), N3).refusal:
         return
     assert N3 not in running
     assert not unclean
     assert len(running - {N3}) >= 3
-    if N3 in places:
+    if N3 in replicas:
         left = set(queue.online) - {N3}
-        assert len(left) > len(places) / 2
-        assert left <= places - {N3}
+        assert len(left) > len(replicas) / 2
+        assert left <= replicas - {N3}
 
 
-# --- what RabbitMQ says
+# --- parsing
 
 
 @pytest.mark.parametrize(
@@ -167,136 +183,134 @@ def test_what_may_go_leaves_a_majority_of_the_cluster_and_of_each_queue(
     [
         (
             {"name": "q", "type": "quorum", "members": list(NODES), "online": [NODES[0]], "pid": "rabbit@n1"},
-            Copies("/", "q", "quorum", NODES, NODES[:1]),
+            QueueReplicas("/", "q", "quorum", NODES, NODES[:1]),
         ),
         (
             {"name": "c", "type": "classic", "durable": True, "state": "down", "pid": "<rabbit@n3.a.org.16.4.0>"},
-            Copies("/", "c", "classic", ("rabbit@n3.a.org",), (), down=True),
+            QueueReplicas("/", "c", "classic", ("rabbit@n3.a.org",), (), down=True),
         ),
         (
             {"name": "c", "type": "classic", "durable": False, "state": "running", "pid": "<rabbit@n1.16.4.0>"},
-            Copies("/", "c", "classic", ("rabbit@n1",), ("rabbit@n1",), durable=False),
+            QueueReplicas("/", "c", "classic", ("rabbit@n1",), ("rabbit@n1",), durable=False),
         ),
-        ({"name": "c", "type": "", "state": "", "pid": ""}, Copies("/", "c", "classic", (), (), durable=False)),
+        ({"name": "c", "type": "", "state": "", "pid": ""}, QueueReplicas("/", "c", "classic", (), (), durable=False)),
     ],
 )
-def test_rows(row: dict[str, Any], expected: Copies) -> None:
-    assert copies("/", row) == expected
+def test_rows(row: dict[str, Any], expected: QueueReplicas) -> None:
+    assert parse_replicas("/", row) == expected
 
 
 @pytest.mark.parametrize("name", ["n3", "rabbit@n3"])
 def test_a_member_by_either_name(name: str) -> None:
-    assert find_member(TOLD, name) == N3
+    assert find_member(MEMBERS, name) == N3
 
 
-def test_who_is_no_member() -> None:
-    with pytest.raises(Problem, match=r"n9 is no member of the cluster \(rabbit@n1, rabbit@n2, rabbit@n3\)"):
-        find_member(TOLD, "n9")
-    with pytest.raises(Problem, match="n1 names several members"):
+def test_unknown_or_ambiguous_member() -> None:
+    with pytest.raises(Problem, match=r"n9 is not a member of the cluster \(rabbit@n1, rabbit@n2, rabbit@n3\)"):
+        find_member(MEMBERS, "n9")
+    with pytest.raises(Problem, match="n1 matches several members"):
         find_member(Members(("rabbit@n1", "hare@n1"), ()), "n1")
 
 
-# --- doing it
+# --- the command
 
 ROWS = [{"name": "conductor", "type": "quorum", "members": list(NODES), "online": list(NODES[:2])}]
 
 
-def cluster(**said: Any) -> Ctl:
-    """Three members, n3 down, which a forget_cluster_node takes away."""
+def cluster(**output: Any) -> Ctl:
+    """Return a fake cluster of three members, in which n3 is down until forget_cluster_node removes it."""
     node = answering(
         **{
             "cluster_status": status(running=NODES[:2]),
             "list_queues": ROWS,
-            "crm_mon": Result(0, mon(), ""),
+            "crm_mon": Result(0, crm_mon_xml(), ""),
             "crm_attribute": Result(0, "", ""),
-            **said,
+            **output,
         }
     )
 
-    def forgotten(argv: Sequence[str]) -> Result:
+    def on_forget(argv: Sequence[str]) -> Result:
         node.responses["cluster_status"] = status(NODES[:2], NODES[:2])
         node.responses["list_queues"] = [{**ROWS[0], "members": list(NODES[:2])}]
         return Result(0, "", "")
 
-    node.responses.setdefault("forget_cluster_node", forgotten)
+    node.responses.setdefault("forget_cluster_node", on_forget)
     return node
 
 
-def forgets(node: Ctl) -> list[list[str]]:
+def forget_calls(node: Ctl) -> list[list[str]]:
     return [argv[argv.index("forget_cluster_node") :] for argv in node.calls if "forget_cluster_node" in argv]
 
 
-def invoke(monkeypatch: pytest.MonkeyPatch, node: Ctl, *words: str) -> Any:
+def invoke(monkeypatch: pytest.MonkeyPatch, node: Ctl, *args: str) -> Any:
     monkeypatch.setattr(command, "local", lambda via: node)
-    return CliRunner().invoke(quorate_command, ["rabbitmq", "forget", *words], standalone_mode=False)
+    return CliRunner().invoke(quorate_command, ["rabbitmq", "forget", *args], standalone_mode=False)
 
 
 def test_without_yes_nothing_is_done(monkeypatch: pytest.MonkeyPatch) -> None:
     node = cluster()
-    done = invoke(monkeypatch, node, "n3")
-    assert done.return_value == 0
-    assert "would run: rabbitmqctl forget_cluster_node rabbit@n3" in done.output
-    assert forgets(node) == []
+    result = invoke(monkeypatch, node, "n3")
+    assert result.return_value == 0
+    assert "would run: rabbitmqctl forget_cluster_node rabbit@n3" in result.output
+    assert forget_calls(node) == []
 
 
-def test_with_yes_it_is_done_and_seen(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_removal_is_carried_out_and_verified(monkeypatch: pytest.MonkeyPatch) -> None:
     node = cluster()
-    done = invoke(monkeypatch, node, "n3", "--yes")
-    assert done.return_value == 0
-    assert "rabbit@n3 is forgotten; 1 queues had a member there" in done.output
-    assert forgets(node) == [["forget_cluster_node", N3]]
-    # Looked at again afterwards.
+    result = invoke(monkeypatch, node, "n3", "--yes")
+    assert result.return_value == 0
+    assert "removed rabbit@n3; 1 queue(s) had a replica there" in result.output
+    assert forget_calls(node) == [["forget_cluster_node", N3]]
+    # The status is read again to verify the removal.
     assert sum("cluster_status" in argv for argv in node.calls) == 2
 
 
 def test_forget_writes_nothing_to_the_cib(monkeypatch: pytest.MonkeyPatch) -> None:
     node = cluster()
-    done = invoke(monkeypatch, node, "n3", "--yes")
+    result = invoke(monkeypatch, node, "n3", "--yes")
     assert not [argv for argv in node.calls if "crm_attribute" in argv]
-    assert "the agent moves its data directory aside" in done.output
+    assert "the agent moves its data directory aside" in result.output
 
 
-def test_refused_with_one_sentence_even_with_yes(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    node = cluster(crm_mon=Result(0, mon(online="true", role="Started"), ""))
+def test_yes_does_not_override_a_refusal(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    node = cluster(crm_mon=Result(0, crm_mon_xml(online="true", role="Started"), ""))
     monkeypatch.setattr(command, "local", lambda via: node)
-    with pytest.raises(SystemExit) as end:
+    with pytest.raises(SystemExit) as raised:
         main(["rabbitmq", "forget", "n3", "--yes"])
-    assert end.value.code == 1
-    said = capsys.readouterr().err
-    assert said.startswith("quorate: rabbit@n3 is not forgotten: Pacemaker has the resource rabbitmq as Started on")
-    assert said.count("\n") == 1
-    assert forgets(node) == []
+    assert raised.value.code == 1
+    output = capsys.readouterr().err
+    assert output.startswith("quorate: cannot remove rabbit@n3: resource rabbitmq is Started on")
+    assert output.count("\n") == 1
+    assert forget_calls(node) == []
 
 
 def test_a_refused_decision_is_never_carried_out() -> None:
     node = cluster()
-    with pytest.raises(Failed, match="not forgotten: it runs"):
-        forget.carry_out(node, forget.Decision(N3, "it runs"))
+    with pytest.raises(Failed, match="cannot remove rabbit@n3: it runs"):
+        forget.remove_member(node, forget.Decision(N3, "it runs"))
     assert node.calls == []
 
 
 @pytest.mark.parametrize(
-    ("said", "sentence"),
+    ("output", "message"),
     [
         (Result(64, "", "Error: node is still running"), "forget_cluster_node: Error: node is still running"),
         (Result(0, "", ""), "still a member although"),
     ],
 )
-def test_a_forget_that_did_not_happen(monkeypatch: pytest.MonkeyPatch, said: Result, sentence: str) -> None:
-    done = invoke(monkeypatch, cluster(forget_cluster_node=said), "n3", "--yes")
-    assert isinstance(done.exception, Failed)
-    assert sentence in str(done.exception)
+def test_failed_removal_is_reported(monkeypatch: pytest.MonkeyPatch, output: Result, message: str) -> None:
+    result = invoke(monkeypatch, cluster(forget_cluster_node=output), "n3", "--yes")
+    assert isinstance(result.exception, Failed)
+    assert message in str(result.exception)
 
 
-def test_a_queue_that_keeps_the_member_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_queue_that_still_lists_the_member_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     node = cluster()
 
-    def forgotten(argv: Sequence[str]) -> Result:
+    def on_forget(argv: Sequence[str]) -> Result:
         node.responses["cluster_status"] = status(NODES[:2], NODES[:2])
         return Result(0, json.dumps({"message": ""}), "")
 
-    node.responses["forget_cluster_node"] = forgotten
-    done = invoke(monkeypatch, node, "n3", "--yes")
-    assert "run rabbitmq-queues shrink rabbit@n3" in str(done.exception)
+    node.responses["forget_cluster_node"] = on_forget
+    result = invoke(monkeypatch, node, "n3", "--yes")
+    assert "run rabbitmq-queues shrink rabbit@n3" in str(result.exception)

@@ -1,4 +1,4 @@
-"""Reading a cluster from what rabbitmqctl prints, in the forms of its several versions."""
+"""Parsing the output of rabbitmqctl in the formats of different RabbitMQ versions."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from quorate.lib.admin.rabbitmq.collect import QUEUE_COLUMNS, members, queue, read_broker, table
+from quorate.lib.admin.rabbitmq.collect import QUEUE_COLUMNS, members, parse_table, queue, read_broker
 from quorate.lib.admin.rabbitmq.ctl import Ctl
 from quorate.lib.admin.rabbitmq.state import (
     Binding,
@@ -38,8 +38,8 @@ ROW = {
 }
 
 
-def test_everything_is_read_with_documented_commands_that_change_nothing() -> None:
-    said = answering(
+def test_snapshot_uses_only_read_only_commands() -> None:
+    ctl = answering(
         list_queues=[ROW],
         list_exchanges=[
             {"name": "", "type": "direct", "durable": True},
@@ -64,7 +64,7 @@ def test_everything_is_read_with_documented_commands_that_change_nothing() -> No
         ],
         list_connections=[{"vhost": "/", "user": "openstack"}] * 2 + [{"vhost": "/", "user": "other"}],
     )
-    broker = read_broker(Ctl(said))
+    broker = read_broker(Ctl(ctl))
     assert broker.members.nodes == broker.members.running == NODES
     assert broker.members.version == (3, 10, 8)
     assert broker.members.flags["quorum_queue"] == "enabled"
@@ -82,22 +82,22 @@ def test_everything_is_read_with_documented_commands_that_change_nothing() -> No
     assert broker.parameters == (Parameter("/", "shovel", "s"),)
     assert broker.channels == (Channel("/", "other", "c -> d (1)", 7),)
     assert broker.clients == {("/", "openstack"): 2, ("/", "other"): 1}
-    for argv in said.calls:
-        verb = next(word for word in argv if word.startswith(("list_", "cluster_status")))
+    for argv in ctl.calls:
+        verb = next(arg for arg in argv if arg.startswith(("list_", "cluster_status")))
         assert verb
         assert argv[:2] == ["rabbitmqctl", "--quiet"]
         assert argv[argv.index("--formatter") + 1] == "json"
 
 
-def test_each_vhost_is_asked_and_the_node_named() -> None:
-    said = answering(list_vhosts=[{"name": "/nova"}, {"name": "/"}], **{"list_queues /nova": [ROW]})
-    broker = read_broker(Ctl(said, "rabbit@n2"))
+def test_every_vhost_is_queried_on_the_given_node() -> None:
+    ctl = answering(list_vhosts=[{"name": "/nova"}, {"name": "/"}], **{"list_queues /nova": [ROW]})
+    broker = read_broker(Ctl(ctl, "rabbit@n2"))
     assert broker.vhosts == ("/", "/nova")
-    assert [(one.vhost, one.name) for one in broker.queues] == [("/nova", "conductor")]
-    assert all(argv[2:4] == ["--node", "rabbit@n2"] for argv in said.calls)
+    assert [(item.vhost, item.name) for item in broker.queues] == [("/nova", "conductor")]
+    assert all(argv[2:4] == ["--node", "rabbit@n2"] for argv in ctl.calls)
 
 
-def test_a_version_that_tells_no_operator_policy_is_asked_without() -> None:
+def test_unsupported_operator_policy_column_is_dropped() -> None:
     def rows(argv: Sequence[str]) -> Result:
         if "operator_policy" in argv:
             return Result(64, "", "Error (argument validation): Info key operator_policy is not supported")
@@ -107,7 +107,7 @@ def test_a_version_that_tells_no_operator_policy_is_asked_without() -> None:
     assert QUEUE_COLUMNS[-1] == "operator_policy"
 
 
-def test_a_version_without_a_prefetch_for_whole_channels_has_none() -> None:
+def test_unsupported_global_prefetch_column_means_no_channels() -> None:
     refusal = "Error (argument validation): Info key(s) global_prefetch_count are not supported"
     assert read_broker(Ctl(answering(list_channels=Result(64, "", refusal)))).channels == ()
     with pytest.raises(Failed, match="list_channels: Error: unable to connect"):
@@ -115,40 +115,40 @@ def test_a_version_without_a_prefetch_for_whole_channels_has_none() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "kind", "sentence"),
+    ("data", "kind", "message"),
     [
-        (Result(127, "", "rabbitmqctl: not found"), Unavailable, r"cannot be run: rabbitmqctl: not found"),
+        (Result(127, "", "rabbitmqctl: not found"), Unavailable, r"cannot run rabbitmqctl: rabbitmqctl: not found"),
         (
             Result(69, "", "noise\nError: unable to connect\n\nUsage\n\nrabbitmqctl list_vhosts"),
             Failed,
             "list_vhosts: Error: unable to connect",
         ),
-        (Result(0, "Error: {:badrpc}", ""), Failed, "list_vhosts: not JSON: 'Error: {:badrpc}'"),
-        ({"message": "odd"}, Failed, "list_vhosts: not a list of rows"),
+        (Result(0, "Error: {:badrpc}", ""), Failed, "list_vhosts: invalid JSON: 'Error: {:badrpc}'"),
+        ({"message": "odd"}, Failed, "list_vhosts: expected a JSON list of objects"),
     ],
 )
-def test_a_broker_that_does_not_tell_is_one_sentence(said: object, kind: type[Exception], sentence: str) -> None:
-    with pytest.raises(kind, match=sentence):
-        read_broker(Ctl(answering(list_vhosts=said)))
+def test_rabbitmqctl_errors(data: object, kind: type[Exception], message: str) -> None:
+    with pytest.raises(kind, match=message):
+        read_broker(Ctl(answering(list_vhosts=data)))
 
 
-def test_a_status_that_is_no_object() -> None:
-    with pytest.raises(Failed, match="cluster_status: not an object"):
+def test_status_must_be_an_object() -> None:
+    with pytest.raises(Failed, match="cluster_status: expected a JSON object"):
         read_broker(Ctl(answering(cluster_status=[])))
 
 
-def test_trouble_in_the_status() -> None:
+def test_alarms_and_partitions() -> None:
     alarm = {"node": "rabbit@n3", "resource": "disk", "type": "resource_limit"}
-    told = members(
+    cluster = members(
         status(running=NODES[:2], alarms=[alarm, "file_descriptor_limit"], partitions={"rabbit@n1": ["rabbit@n3"]}), {}
     )
-    assert told.alarms == ("disk on rabbit@n3", "file_descriptor_limit")
-    assert told.partitions == ("rabbit@n1 does not see rabbit@n3",)
-    assert told.running == NODES[:2]
+    assert cluster.alarms == ("disk on rabbit@n3", "file_descriptor_limit")
+    assert cluster.partitions == ("rabbit@n1 cannot reach rabbit@n3",)
+    assert cluster.running == NODES[:2]
 
 
 @pytest.mark.parametrize(
-    "said",
+    "data",
     [
         {"x-expires": 5, "x-queue-type": "quorum"},
         [["x-expires", 5], ["x-queue-type", "quorum"]],
@@ -156,11 +156,11 @@ def test_trouble_in_the_status() -> None:
         [{"x-expires": 5}, {"x-queue-type": "quorum"}],
     ],
 )
-def test_arguments_in_every_form(said: object) -> None:
-    assert table(said) == {"x-expires": 5, "x-queue-type": "quorum"}
+def test_arguments_in_every_form(data: object) -> None:
+    assert parse_table(data) == {"x-expires": 5, "x-queue-type": "quorum"}
 
 
-def test_what_does_not_apply_is_an_empty_string() -> None:
+def test_empty_columns_get_defaults() -> None:
     row = {**ROW, "type": "rabbit_quorum_queue", "messages": "", "consumers": "", "policy": "none", "arguments": ""}
     assert queue("/", row) == Queue("/", "conductor", "quorum")
 
