@@ -156,4 +156,4 @@ def tls_handshake(host: Host, port: int, deadline: Deadline) -> None:
         channel = TlsConnection(connection, context)
         channel.send(AMQP_HEADER)
         if channel.receive(1) != b"\x01":
-            raise HealthCheckError(f"{connection.label} answers over TLS, but not with AMQP's Connection.Start")
+            raise HealthCheckError(f"{connection.label} answers over TLS, but not with AMQP Connection.Start")

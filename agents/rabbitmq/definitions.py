@@ -94,5 +94,5 @@ def replaces_guest(definitions: dict[str, object]) -> bool:
     for user in users if isinstance(users, list) else []:
         value = user.get("tags", "") if isinstance(user, dict) else ""
         names = value.split(",") if isinstance(value, str) else value if isinstance(value, list) else []
-        tags[str(user.get("name")) if isinstance(user, dict) else ""] = [str(word).strip() for word in names]
+        tags[str(user.get("name")) if isinstance(user, dict) else ""] = [str(name).strip() for name in names]
     return GUEST not in tags and any("administrator" in names for names in tags.values())

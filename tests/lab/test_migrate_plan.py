@@ -43,8 +43,8 @@ def test_the_plan_of_the_lab(lab: Lab) -> None:
     if said["version"].startswith("3."):
         assert vhost["mirrored"] > 0
         titles = [step["title"] for step in said["steps"]]
-        assert titles[0] == "Keep a copy of the definitions"
-        assert "Take the mirroring policies away" in titles
+        assert titles[0] == "Back up the definitions"
+        assert "Remove the mirroring policies" in titles
         commands = [line for step in said["steps"] for line in step["commands"]]
         assert "crm resource param rabbitmq set mirror none" in commands
         if vhost["quorum"]:

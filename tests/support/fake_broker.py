@@ -27,7 +27,7 @@ class Queue:
 class Broker:
     """A fake cluster. *port* is set by :meth:`start`.
 
-    To inject faults, set *mute* to accept connections without responding, *deaf* to the queues whose
+    To inject faults, set *unresponsive* to accept connections without responding, *dropping* to the queues whose
     messages are dropped, or *refuse* to a queue whose declaration fails.
     """
 
@@ -37,8 +37,8 @@ class Broker:
         self.exchanges: dict[str, str] = {"": "direct"}
         self.peers: set[Peer] = set()
         self.connections = 0
-        self.mute = False
-        self.deaf: set[str] = set()
+        self.unresponsive = False
+        self.dropping: set[str] = set()
         self.refuse = ""
         self.port = 0
         self._servers: dict[str, asyncio.Server] = {}
@@ -87,7 +87,7 @@ class Broker:
             fanout = self.exchanges.get(exchange) == "fanout"
             names = [name for name, bound in self.bindings[exchange] if fanout or bound == key]
         for name in names:
-            if name not in self.deaf:
+            if name not in self.dropping:
                 self.queues[name].messages.append((properties, body))
                 self.deliver(name)
 
@@ -126,7 +126,7 @@ class Peer:
 
     async def serve(self) -> None:
         await self.reader.readexactly(8)
-        if self.broker.mute:
+        if self.broker.unresponsive:
             await self.reader.read()
             return
         self.send(spec.Connection.Start(0, 9, {"capabilities": {}}, "PLAIN", "en_US"), 0)
@@ -152,7 +152,6 @@ class Peer:
         return False
 
     def _method(self, m: Any) -> bool:
-        broker = self.broker
         match m:
             case spec.Connection.StartOk():
                 self.send(spec.Connection.Tune(64, 131072, 60), 0)
@@ -165,6 +164,13 @@ class Peer:
                 self.send(spec.Channel.OpenOk(b""))
             case spec.Channel.Close():
                 self.send(spec.Channel.CloseOk())
+            case _:
+                self._channel_method(m)
+        return False
+
+    def _channel_method(self, m: Any) -> None:
+        broker = self.broker
+        match m:
             case spec.Exchange.Declare():
                 broker.exchanges[m.exchange] = m.type
                 self.send(spec.Exchange.DeclareOk())
@@ -185,7 +191,6 @@ class Peer:
                 del self.unacknowledged[m.delivery_tag]
             case spec.Basic.Publish():
                 self.published = (m.exchange, m.routing_key)
-        return False
 
 
 async def _serve_forever(port: int) -> None:

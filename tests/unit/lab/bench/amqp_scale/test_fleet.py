@@ -125,7 +125,7 @@ def test_unreachable_hypervisor_is_identified() -> None:
         async with AsyncExitStack() as stack:
             fleet = make_fleet(stack, broker, Settings(**{**vars(SMALL), "rpc_timeout": 0.5, "interval": 100.0}))
             await fleet.connect(WAIT_TIMEOUT, Progress())
-            broker.deaf = {"compute.hv00002"}
+            broker.dropping = {"compute.hv00002"}
             # On a slow machine, other hypervisors may also miss this short timeout.
             assert 2 in await fleet.find_unreachable(WAIT_TIMEOUT)
             failed = {(call.host, call.direction) for call in fleet.events.calls if call.outcome == TIMEOUT}
@@ -150,7 +150,7 @@ def test_cancelled_consumer_reconnects() -> None:
 
 def test_connect_returns_none_after_a_timeout() -> None:
     async def test(broker: Broker) -> None:
-        broker.mute = True
+        broker.unresponsive = True
         async with AsyncExitStack() as stack:
             fleet = make_fleet(stack, broker, Settings(**{**vars(SMALL), "connect_timeout": 0.1}))
             assert await fleet.connect(0.5, Progress()) is None
@@ -164,7 +164,7 @@ def test_connect_returns_none_after_a_timeout() -> None:
 
 def test_connection_to_an_unresponsive_broker_times_out() -> None:
     async def test(broker: Broker) -> None:
-        broker.mute = True
+        broker.unresponsive = True
         with pytest.raises(ConnectionLost):
             await connect(login(broker, 0.1), ADDRESSES["n1"])
 
