@@ -1,4 +1,4 @@
-"""``quorate ndb``: what MySQL Cluster will not take of a schema, and the schema as it takes it."""
+"""``quorate ndb``: check and convert SQL schemas for MySQL Cluster, and set up durable commits."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ CHARSET = click.option(
     default="utf8mb4",
     show_default=True,
     metavar="NAME",
-    help="Character set of the database, for a file that does not say.",
+    help="Default character set, used where the file does not specify one.",
 )
 
 
 @click.group()
 def ndb() -> None:
-    """Bring a service's tables to MySQL Cluster (NDB): check a schema, convert it, commit durably."""
+    """Prepare a service's database for MySQL Cluster (NDB)."""
 
 
 @ndb.command("check")
@@ -33,9 +33,9 @@ def ndb() -> None:
 @CHARSET
 @click.option("--json", "as_json", is_flag=True, help="Print the findings as JSON on standard output.")
 def check_command(file: str, charset: str, as_json: bool) -> int:
-    """List what NDB will not take of the tables in FILE.sql, and what will behave differently.
+    """Check the tables in FILE.sql for compatibility with NDB.
 
-    Every table is judged as it would be with ENGINE=NDB. docs/ndb.md has the rules.
+    Every table is checked as if it had ENGINE=NDB. The output also lists runtime differences from InnoDB.
 
     \b
     Examples:
@@ -43,36 +43,38 @@ def check_command(file: str, charset: str, as_json: bool) -> int:
       quorate ndb check keystone.sql --json
 
     \b
-    Exit codes: 0 NDB takes it; 1 NDB refuses something; 2 bad input.
+    Exit codes: 0 compatible; 1 errors found; 2 bad input.
     """
     from quorate.lib.admin.ndb_schema import report
     from quorate.lib.admin.ndb_schema.check import check
 
-    schema = _schema(file, charset)
+    schema = _load_schema(file, charset)
     findings = check(schema)
     if as_json:
         click.echo(json.dumps(report.as_json(file, schema, findings), indent=2))
     else:
         click.echo(report.as_text(file, schema, findings), nl=False)
-    return 1 if report.refused(findings) else 0
+    return 1 if report.errors(findings) else 0
 
 
 @ndb.command("convert")
 @click.argument("file", metavar="FILE.sql")
 @CHARSET
-@click.option("-o", "--output", metavar="FILE", help="Write here instead of standard output, whole or not at all.")
-@click.option("--diff", "form", flag_value="diff", help="The changes as a unified diff, with a reason for each.")
-@click.option("--alter", "form", flag_value="alter", help="The changes as ALTERs for a live database.")
-@click.option("--json", "form", flag_value="json", help="The changes with their reasons as JSON.")
+@click.option("-o", "--output", metavar="FILE", help="Write atomically to FILE instead of standard output.")
+@click.option("--diff", "output_format", flag_value="diff", help="Print a unified diff and the reason for each change.")
+@click.option("--alter", "output_format", flag_value="alter", help="Print ALTER statements for a live database.")
+@click.option("--json", "output_format", flag_value="json", help="Print the changes and their reasons as JSON.")
 @click.option(
-    "--small", is_flag=True, help="For tables of thousands of rows: fewer partitions and indexes, shorter restarts."
+    "--small",
+    is_flag=True,
+    help="Shorten data node restarts by using fewer partitions and indexes. For tables with only thousands of rows.",
 )
-def convert_command(file: str, charset: str, output: str | None, form: str | None, small: bool) -> None:
-    """Write FILE.sql with ENGINE=NDB and the smallest changes that NDB takes; all else stays byte for byte.
+def convert_command(file: str, charset: str, output: str | None, output_format: str | None, small: bool) -> None:
+    """Convert the tables in FILE.sql to ENGINE=NDB with minimal changes.
 
-    A table that comes before one that its foreign keys need is moved behind it: in another order NDB refuses some.
+    Tables are reordered so that each follows the tables that its foreign keys reference. All other text is preserved.
 
-    What cannot be converted without a change that the service would see is refused, and nothing is written.
+    If a fix would require changes to the application, the command reports it and writes nothing.
 
     \b
     Examples:
@@ -89,18 +91,18 @@ def convert_command(file: str, charset: str, output: str | None, form: str | Non
     from quorate.lib.admin.ndb_schema.live import alters
     from quorate.lib.admin.ndb_schema.loading import loadable
 
-    schema = _schema(file, charset)
+    schema = _load_schema(file, charset)
     conversion = convert(schema, charset, small=small)
     if conversion.refusals:
         for line in report.refusals(file, conversion.refusals):
             click.echo(line, err=True)
-        no = len(conversion.refusals)
-        raise Failed(f"{file}: not converted: {no} thing{'' if no == 1 else 's'} cannot be converted safely")
-    if form == "diff":
+        errors = report.format_count(len(conversion.refusals), "error")
+        raise Failed(f"{file}: not converted: {errors} must be fixed manually")
+    if output_format == "diff":
         text = diff(file, schema.source.text, conversion.text, conversion.changes)
-    elif form == "alter":
+    elif output_format == "alter":
         text = alters(conversion)
-    elif form == "json":
+    elif output_format == "json":
         text = json.dumps(report.changes_json(file, conversion), indent=2) + "\n"
     else:
         text = loadable(conversion)
@@ -113,12 +115,14 @@ def convert_command(file: str, charset: str, output: str | None, form: str | Non
 @ndb.command("durable")
 @click.argument("accounts", metavar="[USER[@HOST]]...", nargs=-1)
 def durable_command(accounts: tuple[str, ...]) -> None:
-    """Write the SQL of a commit that returns when it is on disk, and let these users call it.
+    """Print SQL that installs a durable commit procedure for the given users.
 
-    NDB's own COMMIT returns sooner, and is lost when most data nodes fail within that moment. Give the output to each
-    SQL node, as root. Then a service has plugin=quorate_ndb_durable in its connection URL, and any other client says
-    CALL quorate.durable_commit() instead of COMMIT. It waits for three global checkpoints: make them short with the
-    parameter checkpoint of ndb-mgmd (docs/ndb.md).
+    NDB's COMMIT returns before the data is on disk, so recent commits are lost if most data nodes fail at once. Run
+    the output as root on every SQL node. Then add plugin=quorate_ndb_durable to each service's connection URL. Other
+    clients use CALL quorate.durable_commit() instead of COMMIT.
+
+    A durable commit waits for three global checkpoints. To shorten the wait, lower the gcp_interval parameter of the
+    ndb-mgmd resource.
 
     \b
     Examples:
@@ -130,12 +134,12 @@ def durable_command(accounts: tuple[str, ...]) -> None:
     click.echo(durable.installation(accounts), nl=False)
 
 
-def _schema(file: str, charset: str) -> Schema:
-    # The SQL parser is loaded only by the command that needs it.
+def _load_schema(file: str, charset: str) -> Schema:
+    # sqlglot is slow to import, so load it only for the commands that need it.
     from quorate.lib.admin.ndb_schema.reading import read_schema
     from quorate.lib.admin.ndb_schema.source import load_source
 
     schema = read_schema(load_source(file), charset)
     if not schema.tables:
-        raise Problem(f"{file}: makes no table")
+        raise Problem(f"{file}: the file defines no tables")
     return schema

@@ -61,7 +61,7 @@ def described(column: Column) -> tuple[object, ...]:
 def test_exactly_what_ndb_refused_is_found(schemas: dict[str, Schema], name: str) -> None:
     assert len(schemas[name].tables) > 25
     # Debian 13's MariaDB gives every table a collation that MySQL does not know.
-    found = [one for one in check(schemas[name]) if one.rule.severity is Severity.REFUSES and one.rule != COLLATION]
+    found = [one for one in check(schemas[name]) if one.rule.severity is Severity.ERROR and one.rule != COLLATION]
     assert [(finding.table, finding.rule.id, finding.rule.error) for finding in found] == REFUSED[name]
 
 
@@ -70,7 +70,7 @@ def test_the_converted_differs_in_nothing_else(conversions: dict[str, Conversion
     done = conversions[name]
     assert done.refusals == ()
     after = read_schema(read_source(done.text, name))
-    assert [finding for finding in check(after) if finding.rule.severity is Severity.REFUSES] == []
+    assert [finding for finding in check(after) if finding.rule.severity is Severity.ERROR] == []
     assert convert(after).text == done.text
     changed = set()
     for before in done.schema.tables:

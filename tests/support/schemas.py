@@ -23,12 +23,12 @@ def findings(sql: str, charset: str = "utf8mb4") -> tuple[Finding, ...]:
     return check(schema(sql, charset))
 
 
-def ids(sql: str) -> list[str]:
+def rule_ids(sql: str) -> list[str]:
     return [finding.rule.id for finding in findings(sql)]
 
 
-def refused(sql: str) -> list[str]:
-    return [finding.rule.id for finding in findings(sql) if finding.rule.severity is Severity.REFUSES]
+def error_ids(sql: str) -> list[str]:
+    return [finding.rule.id for finding in findings(sql) if finding.rule.severity is Severity.ERROR]
 
 
 def conversion(sql: str) -> Conversion:
@@ -36,13 +36,13 @@ def conversion(sql: str) -> Conversion:
 
 
 def converted(sql: str) -> str:
-    done = conversion(sql)
-    assert done.refusals == ()
-    return done.text
+    result = conversion(sql)
+    assert result.refusals == ()
+    return result.text
 
 
-def whys(sql: str) -> list[tuple[str, str]]:
-    """What is not converted: the rule and the reason."""
-    done = conversion(sql)
-    assert done.text == sql
-    return [(refusal.finding.rule.id, refusal.why) for refusal in done.refusals]
+def refusal_reasons(sql: str) -> list[tuple[str, str]]:
+    """Return the rule ID and reason for each error that cannot be fixed automatically."""
+    result = conversion(sql)
+    assert result.text == sql
+    return [(refusal.finding.rule.id, refusal.reason) for refusal in result.refusals]

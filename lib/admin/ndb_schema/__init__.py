@@ -1,5 +1,7 @@
-"""Tables for MySQL Cluster (NDB): what it will not take of a schema, and the smallest change that it takes.
+"""Check SQL schemas for compatibility with MySQL Cluster (NDB), and convert them with minimal changes.
 
-Nothing here runs on a cluster node: the agents load none of it, and ``make install`` leaves it out. It is the one
-part of ``lib`` that needs a third-party package, the SQL parser sqlglot.
+``source`` splits a file into statements, ``reading`` builds a ``schema`` from them, ``check`` applies the ``rules``,
+and ``convert`` applies the ``fixes``. ``loading`` renders the result as a dump, and ``live`` as ALTER statements.
+
+This package requires sqlglot. Agents never import it, and only ``plugin`` is installed on cluster nodes.
 """

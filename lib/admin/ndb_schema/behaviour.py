@@ -1,115 +1,115 @@
-"""What NDB takes like InnoDB, and does differently. A schema does not show it: it is in what the services do."""
+"""Runtime differences between NDB and InnoDB. They affect applications but cannot be detected in a schema."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorate.lib.admin.ndb_schema.rules import Known
+from quorate.lib.admin.ndb_schema.rules import Evidence
 
-_M, _D = Known.MEASURED, Known.MANUAL
+_MEASURED, _MANUAL = Evidence.MEASURED, Evidence.MANUAL
 
 
 @dataclass(frozen=True)
 class Difference:
-    """One difference of behaviour. *error*: what a client sees; *answer*: what is done about it."""
+    """One difference in behaviour. *error* is the error code that clients receive, if any."""
 
     id: str
     error: str
-    known: Known
-    what: str
-    answer: str
+    evidence: Evidence
+    description: str
+    workaround: str
 
 
 DIFFERENCES = (
     Difference(
         "savepoint",
         "1178",
-        _M,
-        "SAVEPOINT fails: there is no part of a transaction to go back to",
-        "keystone has none; nova has five, and needs `?plugin=quorate_ndb` in its connection URL (docs/ndb.md)",
+        _MEASURED,
+        "SAVEPOINT fails, because NDB cannot roll back part of a transaction",
+        "add `?plugin=quorate_ndb` to Nova's connection URL (Nova uses savepoints in five places, Keystone in none)",
     ),
     Difference(
         "duplicate-key",
         "1062 + 1622",
-        _M,
-        "a duplicate key rolls the whole transaction back, not the one statement",
-        "code that catches it must be the transaction's only write, or begin the transaction again",
+        _MEASURED,
+        "a duplicate key error rolls back the whole transaction, not only the statement",
+        "restart the transaction after this error, unless the failed statement was its only write",
     ),
     Difference(
         "isolation",
         "",
-        _D,
-        "READ COMMITTED only, and that per row: two reads in one transaction may differ, whatever was asked for",
-        "lock what must not change (SELECT … FOR UPDATE), or compare and swap in the UPDATE",
+        _MANUAL,
+        "only READ COMMITTED is supported, and only per row, so two reads in one transaction can differ",
+        "lock rows with SELECT ... FOR UPDATE, or use a compare-and-swap UPDATE",
     ),
     Difference(
         "gap-locks",
         "",
-        _D,
-        "no gap locks: FOR UPDATE of a row that is not there locks nothing",
-        "a unique key must refuse the second insert",
+        _MANUAL,
+        "there are no gap locks, so SELECT ... FOR UPDATE on a missing row locks nothing",
+        "use a unique key to prevent duplicate inserts",
     ),
     Difference(
         "lock-wait",
         "1205",
-        _D,
-        "a lock is waited for 1.2 s (TransactionDeadlockDetectionTimeout), not 50; deadlocks end only by it",
-        "oslo.db makes 1205 a DBDeadlock, repeated only where a service says wrap_db_retry (keystone: two places)",
+        _MANUAL,
+        "lock waits time out after 1.2 s (TransactionDeadlockDetectionTimeout), not 50 s; only this ends a deadlock",
+        "retry the transaction; oslo.db raises DBDeadlock but retries only under wrap_db_retry (twice in Keystone)",
     ),
     Difference(
         "temporary-error",
         "1297/286, 1297/4010",
-        _M,
-        "the end of a data node costs each busy connection one temporary error, and its transaction",
-        "the client repeats the transaction; oslo.db does not know these numbers and repeats nothing",
+        _MEASURED,
+        "when a data node fails, each active transaction is aborted with a temporary error",
+        "retry the transaction in the client; oslo.db does not retry these errors",
     ),
     Difference(
         "transaction-size",
         "1297/233",
-        _D,
-        "a transaction changes or locks at most MaxNoOfConcurrentOperations rows",
+        _MANUAL,
+        "a transaction can change or lock at most MaxNoOfConcurrentOperations rows",
         "delete and archive in batches (nova-manage db archive_deleted_rows --max_rows)",
     ),
     Difference(
         "auto-increment",
         "",
-        _D,
-        "numbers are handed out to SQL nodes in blocks: they have gaps, and a later row may have a lower one",
-        "nothing may take their order for the order of time",
+        _MANUAL,
+        "SQL nodes allocate AUTO_INCREMENT values in blocks, so values have gaps and are not monotonic",
+        "do not use AUTO_INCREMENT values to order rows by time",
     ),
     Difference(
         "order",
         "",
-        _D,
-        "rows without ORDER BY come in no order, not in that of the primary key",
-        "ORDER BY where it matters; paging must sort by a unique key",
+        _MANUAL,
+        "without ORDER BY, rows are returned in arbitrary order rather than primary key order",
+        "add ORDER BY where order matters, and paginate by a unique key",
     ),
     Difference(
         "text-locks",
         "",
-        _D,
-        "reading TEXT, BLOB or JSON takes a shared lock, by a unique key until the transaction ends",
+        _MANUAL,
+        "reading TEXT, BLOB or JSON takes a shared lock; a unique key lookup holds it until the transaction ends",
         "keep transactions that read them short",
     ),
     Difference(
         "cascade",
         "",
-        _D,
-        "the data nodes do the cascades: a trigger of the child does not fire (nor does it with InnoDB)",
-        "keystone and nova have no triggers",
+        _MANUAL,
+        "cascading actions run on the data nodes and, as with InnoDB, do not fire the child table's triggers",
+        "no action is needed for Keystone and Nova, which have no triggers",
     ),
     Difference(
         "durability",
         "",
-        _D,
-        "a commit is in the memory of every replica; it is on disk with the next global checkpoint, 2 s by default",
-        "losing most replicas at once loses up to that, unless clients commit as `quorate ndb durable` says",
+        _MANUAL,
+        "a commit is replicated in memory and reaches disk at the next global checkpoint (every 2 s by default)",
+        "use `quorate ndb durable` to avoid losing recent commits when most data nodes fail at once",
     ),
     Difference(
         "memory",
         "1114",
-        _M,
-        "rows are held in memory (DataMemory): all services' empty schemas take 18.6 MB of it per node",
-        "watch ndbinfo.memoryusage",
+        _MEASURED,
+        "rows are stored in memory (DataMemory); the services' empty schemas use 18.6 MB per node",
+        "monitor ndbinfo.memoryusage",
     ),
 )

@@ -1,22 +1,22 @@
-"""What NDB will not take of a schema: every table is judged as it would be with ``ENGINE=NDB``."""
+"""Check every table of a schema against NDB's restrictions, as if it had ``ENGINE=NDB``."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.collations import unknown
-from quorate.lib.admin.ndb_schema.engines import is_ndb, stays_outside
+from quorate.lib.admin.ndb_schema.collations import unsupported_collations
+from quorate.lib.admin.ndb_schema.engines import has_special_engine, is_excluded, is_ndb
 from quorate.lib.admin.ndb_schema.rules import Finding, Rule
 from quorate.lib.admin.ndb_schema.schema import Column, ForeignKey, Generated, Key, KeyKind, KeyPart, Schema, Table
 from quorate.lib.admin.ndb_schema.sizes import (
+    BLOB_TYPES,
     FIXED_LIMIT,
     KEY_LIMIT,
-    OUTSIDE,
     ROW_LIMIT,
-    SIZED,
-    characters,
+    SIZED_TYPES,
     column_size,
+    declared_length,
     fixed_offset,
     key_size,
     row_size,
@@ -31,214 +31,224 @@ MAX_JSON = 3
 
 
 def check(schema: Schema) -> tuple[Finding, ...]:
-    """Every finding, in the order of the file's lines."""
-    found = [finding for table in schema.tables for finding in _table(schema, table)]
+    """Return all findings, ordered by line number."""
+    findings = [finding for table in schema.tables for finding in _check_table(schema, table)]
     for dropped in schema.dropped:
-        spare = f"; the equal index {dropped.spare!r} does not help, as it does with InnoDB" if dropped.spare else ""
-        reason = f"foreign key {dropped.foreign_key!r} has this index{spare}"
-        found.append(Finding(rules.FK_INDEX_DROPPED, dropped.table, dropped.index, dropped.line, reason))
+        reason = f"cannot drop this index, because foreign key {dropped.foreign_key!r} uses it"
+        if dropped.alternative:
+            reason += f"; unlike InnoDB, NDB does not switch to the equivalent index {dropped.alternative!r}"
+        findings.append(Finding(rules.FK_INDEX_DROPPED, dropped.table, dropped.index, dropped.line, reason))
     for savepoint in schema.savepoints:
-        reason = f"`{savepoint.words}`: NDB has no savepoints"
-        found.append(Finding(rules.SAVEPOINT, "", "", savepoint.line, reason))
-    found += _check_names(schema)
-    found += _collations(schema)
-    return tuple(sorted(found, key=lambda finding: finding.line))
+        reason = f"`{savepoint.sql}`: NDB does not support savepoints"
+        findings.append(Finding(rules.SAVEPOINT, "", "", savepoint.line, reason))
+    findings += _check_constraint_names(schema)
+    findings += _check_collations(schema)
+    return tuple(sorted(findings, key=lambda finding: finding.line))
 
 
-def blobs(table: Table) -> tuple[Column, ...]:
-    """The columns that NDB keeps in a table of their own."""
-    return tuple(column for column in table.columns if column.kind in OUTSIDE and not _virtual(column))
+def blob_columns(table: Table) -> tuple[Column, ...]:
+    """Return the columns that NDB stores in separate blob tables."""
+    return tuple(column for column in table.columns if column.kind in BLOB_TYPES and not _is_virtual(column))
 
 
-def prefix_of(table: Table, part: KeyPart) -> Column | None:
-    """The column of which *part* takes only the first characters; None if it takes all of it."""
-    column = table.column(part.column)
-    if part.prefix is None or column is None:
-        return None
-    return column if column.kind in OUTSIDE or part.prefix < characters(column) else None
+def _is_prefix(part: KeyPart, column: Column) -> bool:
+    """Whether *part* indexes only a prefix of *column*."""
+    return part.prefix is not None and (column.kind in BLOB_TYPES or part.prefix < declared_length(column))
 
 
-def _virtual(column: Column) -> bool:
+def _is_virtual(column: Column) -> bool:
     return column.generated is Generated.VIRTUAL
 
 
-def _table(schema: Schema, table: Table) -> Iterator[Finding]:
-    def finding(rule: Rule, reason: str, about: str = "", line: int = table.line) -> Finding:
-        return Finding(rule, table.title, about, line, reason)
+def _check_table(schema: Schema, table: Table) -> Iterator[Finding]:
+    def finding(rule: Rule, reason: str, subject: str = "", line: int = table.line) -> Finding:
+        return Finding(rule, table.label, subject, line, reason)
 
     names = [("table", table.name, table.line), ("database", table.database, table.line)]
     names += [("column", column.name, column.line) for column in table.columns]
     names += [("key", key.name, key.line) for key in table.keys]
     names += [("foreign key", foreign_key.name, foreign_key.line) for foreign_key in table.foreign_keys]
-    for what, name, line in names:
+    for kind, name, line in names:
         if len(name) > MAX_NAME:
-            yield finding(rules.NAME_LENGTH, f"the {what}'s name has {len(name)} characters", name, line)
+            yield finding(
+                rules.NAME_LENGTH, f"the {kind} name has {len(name)} characters (limit {MAX_NAME})", name, line
+            )
     if table.temporary:
         if table.engine and not is_ndb(table.engine):
             yield finding(
                 rules.OTHER_ENGINE,
-                f"a temporary table of {table.engine}: refused (3161) where disabled_storage_engines has that engine",
+                f"this temporary table fails with error 3161 if disabled_storage_engines includes {table.engine}",
             )
         else:
-            yield finding(rules.TEMPORARY, "NDB has no temporary tables")
+            yield finding(rules.TEMPORARY, "NDB does not support temporary tables")
         return
-    if stays_outside(table):
-        yield finding(rules.OTHER_ENGINE, f"{table.engine} is kept on the node that it was made on")
+    if has_special_engine(table):
+        yield finding(rules.OTHER_ENGINE, f"{table.engine} tables are not replicated to other SQL nodes")
     else:
-        yield from _size(table)
-        yield from _columns(table)
+        yield from _check_table_limits(table)
+        yield from _check_columns(table)
         for key in table.keys:
-            yield from _key(table, key)
+            yield from _check_key(table, key)
     for foreign_key in table.foreign_keys:
-        yield from _foreign_key(schema, table, foreign_key)
+        yield from _check_foreign_key(schema, table, foreign_key)
 
 
-def _collations(schema: Schema) -> Iterator[Finding]:
-    makers = {id(table.create): table.title for table in schema.tables}
+def _check_collations(schema: Schema) -> Iterator[Finding]:
+    table_labels = {id(table.create): table.label for table in schema.tables}
     for statement in schema.source.statements:
-        if statement.words(1)[0] in ("CREATE", "ALTER", "SET"):
-            for token in unknown(statement):
-                title, line = makers.get(id(statement), ""), schema.source.line(token.start)
-                yield Finding(rules.COLLATION, title, token.text, line, "MySQL does not know it")
+        if statement.keywords(1)[0] in ("CREATE", "ALTER", "SET"):
+            for token in unsupported_collations(statement):
+                label, line = table_labels.get(id(statement), ""), schema.source.line(token.start)
+                yield Finding(rules.COLLATION, label, token.text, line, "MySQL does not support this collation")
 
 
-def _check_names(schema: Schema) -> Iterator[Finding]:
-    """MariaDB counts the names of CHECKs in each table, MySQL in each database."""
-    taken: dict[tuple[str, str], str] = {}
+def _check_constraint_names(schema: Schema) -> Iterator[Finding]:
+    """CHECK constraint names must be unique per database in MySQL, but only per table in MariaDB."""
+    owners: dict[tuple[str, str], str] = {}
     for table in schema.tables:
-        for one in table.checks:
-            other = taken.setdefault((table.database, one.name.lower()), table.name)
+        for constraint in table.checks:
+            other = owners.setdefault((table.database, constraint.name.lower()), table.name)
             if other != table.name:
-                reason = f"table {other!r} has a CHECK of that name, too"
-                yield Finding(rules.CHECK_NAME, table.title, one.name, one.line, reason)
+                reason = f"table {other!r} has a CHECK constraint with the same name"
+                yield Finding(rules.CHECK_NAME, table.label, constraint.name, constraint.line, reason)
 
 
-def _size(table: Table) -> Iterator[Finding]:
+def _check_table_limits(table: Table) -> Iterator[Finding]:
     size = row_size(table)
     if size > ROW_LIMIT:
         widest = max(table.columns, key=column_size)
-        reason = f"a row has {size:,} bytes; the widest column, {widest.name!r}, {column_size(widest):,} of them"
-        yield Finding(rules.ROW_SIZE, table.title, "", table.line, reason)
+        reason = (
+            f"the row size is {size:,} bytes (limit {ROW_LIMIT:,}); "
+            f"the widest column is {widest.name!r} with {column_size(widest):,} bytes"
+        )
+        yield Finding(rules.ROW_SIZE, table.label, "", table.line, reason)
     if len(table.columns) > MAX_COLUMNS:
-        yield Finding(rules.COLUMNS, table.title, "", table.line, f"it has {len(table.columns)} columns")
+        yield Finding(rules.COLUMNS, table.label, "", table.line, f"{len(table.columns)} columns (limit {MAX_COLUMNS})")
     if len(table.keys) > MAX_KEYS:
-        yield Finding(rules.KEYS, table.title, "", table.line, f"it has {len(table.keys)} keys")
+        yield Finding(rules.KEYS, table.label, "", table.line, f"{len(table.keys)} keys (limit {MAX_KEYS})")
     offset = fixed_offset(table.columns)
     if offset > FIXED_LIMIT:
-        reason = f"its columns of fixed width but the last have {offset:,} bytes"
-        yield Finding(rules.FIXED_WIDTH, table.title, "", table.line, reason)
-    bits = sum(characters(column) for column in table.columns if column.kind == "BIT")
+        reason = f"the last fixed-width column starts at byte {offset:,} (limit {FIXED_LIMIT:,})"
+        yield Finding(rules.FIXED_WIDTH, table.label, "", table.line, reason)
+    bits = sum(declared_length(column) for column in table.columns if column.kind == "BIT")
     if bits > MAX_BITS:
-        yield Finding(rules.BIT_WIDTH, table.title, "", table.line, f"its BIT columns have {bits:,} bits")
-    documents = sum(column.kind == "JSON" for column in table.columns)
-    if documents > MAX_JSON:
-        yield Finding(rules.JSON_COLUMNS, table.title, "", table.line, f"it has {documents} JSON columns")
+        yield Finding(
+            rules.BIT_WIDTH, table.label, "", table.line, f"BIT columns total {bits:,} bits (limit {MAX_BITS:,})"
+        )
+    json_columns = sum(column.kind == "JSON" for column in table.columns)
+    if json_columns > MAX_JSON:
+        yield Finding(
+            rules.JSON_COLUMNS, table.label, "", table.line, f"{json_columns} JSON columns (limit {MAX_JSON})"
+        )
     if table.partitions and "KEY" not in table.partitions.split():
-        reason = f"PARTITION BY {table.partitions}"
-        yield Finding(rules.PARTITIONS, table.title, "", table.line, reason)
+        reason = f"NDB supports only KEY partitioning, not PARTITION BY {table.partitions}"
+        yield Finding(rules.PARTITIONS, table.label, "", table.line, reason)
 
 
-def _columns(table: Table) -> Iterator[Finding]:
-    counting = [column for column in table.columns if column.auto_increment]
+def _check_columns(table: Table) -> Iterator[Finding]:
+    auto_increment = [column for column in table.columns if column.auto_increment]
     for column in table.columns:
-        if column.default and column.kind in OUTSIDE:
-            reason = f"{column.kind} with a default"
-            yield Finding(rules.BLOB_DEFAULT, table.title, column.name, column.line, reason)
-    for column in counting:
+        if column.default and column.kind in BLOB_TYPES:
+            reason = f"a {column.kind} column cannot have a default value"
+            yield Finding(rules.BLOB_DEFAULT, table.label, column.name, column.line, reason)
+    for column in auto_increment:
         keys = [key for key in table.keys if any(part.column.lower() == column.name.lower() for part in key.parts)]
-        if len(counting) > 1 or not keys:
-            reason = "there is another AUTO_INCREMENT column" if len(counting) > 1 else "no key has this column"
-            yield Finding(rules.AUTO_INCREMENT_KEY, table.title, column.name, column.line, reason)
+        if len(auto_increment) > 1 or not keys:
+            reason = "a table can have only one AUTO_INCREMENT column, and it must be indexed"
+            yield Finding(rules.AUTO_INCREMENT_KEY, table.label, column.name, column.line, reason)
         elif table.primary is None:
-            reason = "without a primary key NDB makes a hidden AUTO_INCREMENT one, and there can be only one"
-            yield Finding(rules.AUTO_INCREMENT_PRIMARY, table.title, column.name, column.line, reason)
+            reason = "the table has no primary key, and NDB's hidden one would be a second AUTO_INCREMENT column"
+            yield Finding(rules.AUTO_INCREMENT_PRIMARY, table.label, column.name, column.line, reason)
 
 
-def _key(table: Table, key: Key) -> Iterator[Finding]:
+def _check_key(table: Table, key: Key) -> Iterator[Finding]:
     def finding(rule: Rule, reason: str) -> Finding:
-        return Finding(rule, table.title, key.name, key.line, reason)
+        return Finding(rule, table.label, key.name, key.line, reason)
 
     if key.kind is KeyKind.FULLTEXT:
-        yield finding(rules.FULLTEXT, "MATCH … AGAINST has no index in NDB")
+        yield finding(rules.FULLTEXT, "NDB does not support FULLTEXT indexes")
         return
     if key.kind is KeyKind.SPATIAL:
-        yield finding(rules.SPATIAL, "NDB has the geometry types, but no index of them")
+        yield finding(rules.SPATIAL, "NDB does not support SPATIAL indexes")
         return
     size = key_size(table, key)
     if size > KEY_LIMIT:
         prefixes = " (prefix lengths are ignored)" if any(part.prefix for part in key.parts) else ""
-        yield finding(rules.KEY_SIZE, f"the whole columns of this {key.kind} have {size:,} bytes{prefixes}")
-    if downwards := [part.column for part in key.parts if part.descending]:
-        yield finding(rules.KEY_DESCENDING, f"{', '.join(downwards)} of this {key.kind} in descending order")
+        yield finding(rules.KEY_SIZE, f"this {key.kind} is {size:,} bytes long; the limit is {KEY_LIMIT:,}{prefixes}")
+    if descending := [part.column for part in key.parts if part.descending]:
+        yield finding(rules.KEY_DESCENDING, f"this {key.kind} uses DESC on {', '.join(descending)}")
     if len(key.parts) > MAX_PARTS:
-        yield finding(rules.KEY_PARTS, f"this {key.kind} has {len(key.parts)} columns")
+        yield finding(rules.KEY_PARTS, f"this {key.kind} has {len(key.parts)} columns (limit {MAX_PARTS})")
     for part in key.parts:
-        column = table.column(part.column)
-        if column is None:
-            yield finding(rules.VIRTUAL_KEY, f"an expression in this {key.kind} is a hidden VIRTUAL column")
-        elif _virtual(column):
-            yield finding(rules.VIRTUAL_KEY, f"column {column.name!r} of this {key.kind} is VIRTUAL")
-        elif key.unique and prefix_of(table, part):
-            yield finding(rules.UNIQUE_PREFIX, f"this {key.kind} has {part.prefix} characters of {column.name!r}")
-        elif column.kind in OUTSIDE:
-            yield finding(rules.KEY_BLOB, f"column {column.name!r} of this {key.kind} is {column.kind}")
-        elif column.kind == "BIT":
-            yield finding(rules.KEY_BIT, f"column {column.name!r} of this {key.kind} is BIT")
-        elif prefix_of(table, part):
-            yield finding(rules.INDEX_PREFIX, f"({part.prefix}) of {column.name!r} is ignored: the whole column counts")
+        if violation := _key_part_violation(table, key, part):
+            yield finding(*violation)
 
 
-def _foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> Iterator[Finding]:
+def _key_part_violation(table: Table, key: Key, part: KeyPart) -> tuple[Rule, str] | None:
+    """Return the first rule that *part* violates, and the reason."""
+    column = table.column(part.column)
+    if column is None:
+        return rules.VIRTUAL_KEY, f"an expression in this {key.kind} requires a hidden VIRTUAL column"
+    if _is_virtual(column):
+        return rules.VIRTUAL_KEY, f"column {column.name!r} of this {key.kind} is VIRTUAL"
+    if key.unique and _is_prefix(part, column):
+        return rules.UNIQUE_PREFIX, f"this {key.kind} covers only the first {part.prefix} characters of {column.name!r}"
+    if column.kind in BLOB_TYPES:
+        return rules.KEY_BLOB, f"column {column.name!r} of this {key.kind} is {column.kind}"
+    if column.kind == "BIT":
+        return rules.KEY_BIT, f"column {column.name!r} of this {key.kind} is BIT"
+    if _is_prefix(part, column):
+        return rules.INDEX_PREFIX, f"NDB ignores the prefix length {part.prefix} and indexes all of {column.name!r}"
+    return None
+
+
+def _check_foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> Iterator[Finding]:
     def finding(rule: Rule, reason: str) -> Finding:
-        return Finding(rule, table.title, foreign_key.title, foreign_key.line, reason)
+        return Finding(rule, table.label, foreign_key.label, foreign_key.line, reason)
 
     parent = schema.parent(foreign_key)
     if parent is None:
-        yield finding(rules.FK_OUTSIDE, f"its parent {foreign_key.parent!r} is not in this file: see that NDB has it")
-    elif _outside(table) != _outside(parent) or is_ndb(table.engine) != is_ndb(parent.engine):
-        engines = (
-            f"{table.engine or 'no engine named'}, its parent {parent.name!r} {parent.engine or 'no engine named'}"
+        yield finding(
+            rules.FK_OUTSIDE, f"parent table {foreign_key.parent!r} is not in this file; make sure that it uses NDB"
         )
-        yield finding(rules.FK_ENGINE, f"this table has {engines}")
-    if _outside(table):
+    elif is_excluded(table) != is_excluded(parent) or is_ndb(table.engine) != is_ndb(parent.engine):
+        engine, parent_engine = table.engine or "the default engine", parent.engine or "the default engine"
+        yield finding(rules.FK_ENGINE, f"this table uses {engine}, but its parent {parent.name!r} uses {parent_engine}")
+    if is_excluded(table):
         return
-    inside = blobs(table)
-    if foreign_key.on_delete == "CASCADE" and inside:
-        named = ", ".join(f"{column.name} ({column.kind})" for column in inside)
-        yield finding(rules.FK_CASCADE_BLOB, f"ON DELETE CASCADE, and this table has {named}")
+    blobs_in_child = blob_columns(table)
+    if foreign_key.on_delete == "CASCADE" and blobs_in_child:
+        listed = ", ".join(f"{column.name} ({column.kind})" for column in blobs_in_child)
+        yield finding(rules.FK_CASCADE_BLOB, f"NDB does not support ON DELETE CASCADE in a table with {listed}")
     if "SET DEFAULT" in (foreign_key.on_delete, foreign_key.on_update):
-        yield finding(rules.FK_SET_DEFAULT, "SET DEFAULT is an action that NDB does not have")
+        yield finding(rules.FK_SET_DEFAULT, "NDB does not support the SET DEFAULT action")
     if parent is None:
         return
-    wanted = {column.lower() for column in foreign_key.target(parent)}
-    for column, other in differing(table, parent, foreign_key):
-        types = f"{column.name!r} is {_type(column)}, {other.name!r} of {parent.name!r} {_type(other)}"
+    referenced = {column.lower() for column in foreign_key.target(parent)}
+    for column, other in mismatched_columns(table, parent, foreign_key):
+        types = f"{column.name} is {_type_name(column)}, but {parent.name}.{other.name} is {_type_name(other)}"
         yield finding(rules.FK_WIDTH, types)
-    if wanted == _names(parent.primary) and foreign_key.on_update == "CASCADE":
-        yield finding(rules.FK_UPDATE_CASCADE, f"the key of {parent.name!r} that it cascades from is the primary one")
-    if not wanted or all(wanted != _names(key) for key in parent.keys if key.unique):
+    if referenced == _column_names(parent.primary) and foreign_key.on_update == "CASCADE":
+        yield finding(rules.FK_UPDATE_CASCADE, f"ON UPDATE CASCADE references the primary key of {parent.name!r}")
+    if not referenced or all(referenced != _column_names(key) for key in parent.keys if key.unique):
         columns = ", ".join(foreign_key.target(parent))
-        yield finding(rules.FK_NOT_UNIQUE, f"({columns}) is no primary or unique key of {parent.name!r}")
+        yield finding(rules.FK_NOT_UNIQUE, f"({columns}) is not a primary or unique key of {parent.name!r}")
 
 
-def differing(table: Table, parent: Table, foreign_key: ForeignKey) -> tuple[tuple[Column, Column], ...]:
-    """The columns of a foreign key that are strings and, unlike InnoDB, NDB does not join: each with the parent's."""
+def mismatched_columns(table: Table, parent: Table, foreign_key: ForeignKey) -> tuple[tuple[Column, Column], ...]:
+    """Return the (child, parent) string columns whose types or lengths differ. InnoDB allows this; NDB does not."""
     pairs = zip(foreign_key.columns, foreign_key.target(parent), strict=False)
     joined = [(table.column(name), parent.column(other)) for name, other in pairs]
     return tuple(
         (column, other)
         for column, other in joined
-        if column and other and {column.kind, other.kind} <= SIZED and _type(column) != _type(other)
+        if column and other and {column.kind, other.kind} <= SIZED_TYPES and _type_name(column) != _type_name(other)
     )
 
 
-def _type(column: Column) -> str:
-    return f"{column.kind}({characters(column)})"
+def _type_name(column: Column) -> str:
+    return f"{column.kind}({declared_length(column)})"
 
 
-def _outside(table: Table) -> bool:
-    return table.temporary or stays_outside(table)
-
-
-def _names(key: Key | None) -> set[str]:
+def _column_names(key: Key | None) -> set[str]:
     return {part.column.lower() for part in key.parts} if key else set()

@@ -1,4 +1,4 @@
-"""Collations of MariaDB that MySQL does not know (1273): its newer Unicode ones, its default since 11.5, and NOPAD."""
+"""MariaDB collations that MySQL rejects with error 1273: UCA 14.0 (the default since MariaDB 11.5) and NOPAD."""
 
 from __future__ import annotations
 
@@ -6,26 +6,26 @@ from collections.abc import Iterator
 
 from sqlglot import Token, TokenType
 
-from quorate.lib.admin.ndb_schema.source import Statement, word
+from quorate.lib.admin.ndb_schema.source import Statement, keyword
 
-_NAMES = ("COLLATE", "COLLATION_CONNECTION")
-_UNKNOWN = ("uca1400", "nopad")
-_NEAREST = {"uca1400_ai_ci": "unicode_520_ci"}
-"""Both ignore accents, case and blanks at the end."""
+_COLLATION_KEYWORDS = ("COLLATE", "COLLATION_CONNECTION")
+_MARIADB_ONLY = ("uca1400", "nopad")
+_REPLACEMENTS = {"uca1400_ai_ci": "unicode_520_ci"}
+"""Both collations ignore accents, case and trailing spaces."""
 
 
-def unknown(statement: Statement) -> Iterator[Token]:
-    """The names of such collations in *statement*."""
-    named = False
+def unsupported_collations(statement: Statement) -> Iterator[Token]:
+    """Yield the tokens of *statement* that name a MariaDB-only collation."""
+    expect_name = False
     for token in statement.tokens:
-        if named and token.token_type != TokenType.EQ:
-            if any(mark in token.text.lower() for mark in _UNKNOWN):
+        if expect_name and token.token_type != TokenType.EQ:
+            if any(marker in token.text.lower() for marker in _MARIADB_ONLY):
                 yield token
-            named = False
-        named = named or word(token) in _NAMES
+            expect_name = False
+        expect_name = expect_name or keyword(token) in _COLLATION_KEYWORDS
 
 
-def nearest(collation: str) -> str:
-    """MySQL's collation in place of MariaDB's *collation*; empty where none comes close."""
+def closest_collation(collation: str) -> str:
+    """Return the closest MySQL equivalent of a MariaDB collation, or "" if there is none."""
     charset, _, order = collation.lower().partition("_")
-    return f"{charset}_{_NEAREST[order]}" if order in _NEAREST else ""
+    return f"{charset}_{_REPLACEMENTS[order]}" if order in _REPLACEMENTS else ""

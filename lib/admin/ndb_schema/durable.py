@@ -1,13 +1,13 @@
-"""A commit that outlives all data nodes of a MySQL Cluster: a stored procedure that is called instead of COMMIT.
+"""A stored procedure that replaces COMMIT and returns only when the transaction is on disk.
 
-NDB acknowledges a commit when every data node has it in memory, writes it to disk with the next global checkpoint, and
-has no setting that waits for that. But it tells a session the epoch of its last commit, whose upper 32 bits number the
-global checkpoint, and it ends no checkpoint while the one before is still being saved (``Dbdih::startGcpLab`` in
-MySQL's source). So whoever can commit in checkpoint N + 2 knows that N is on disk.
+NDB acknowledges a commit once the data nodes have it in memory, and writes it to disk at the next global checkpoint
+(GCP). No setting waits for that. However, a session can read the epoch of its last commit, whose upper 32 bits are the
+GCP number, and NDB does not end a GCP while the previous one is still being saved (``Dbdih::startGcpLab`` in the MySQL
+source). A commit in GCP N + 2 therefore proves that GCP N is on disk.
 
-Numbers alone would not do: after an outage they go on from the last checkpoint that was saved, and reach N + 2 again.
-So the transaction takes a row with it, its receipt, and the later commits are changes of that row: they find it only
-if the transaction is still there.
+GCP numbers alone are not enough: after an outage, they resume from the last saved GCP and reach N + 2 again. The
+transaction therefore also inserts a row into ``quorate.receipts``. The procedure polls by updating that row, which
+succeeds only if the transaction survived. The column ``looks`` counts these polls.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from quorate.lib.errors import Problem
 
 PROCEDURE = "quorate.durable_commit"
 COMMIT = f"CALL {PROCEDURE}()"
-PATIENCE = 30
-"""Seconds for which a commit waits for the disks: more than it takes to give up a frozen data node."""
+DURABILITY_TIMEOUT = 30
+"""Seconds to wait for the commit to reach disk. This is longer than NDB needs to exclude a hung data node."""
 UNKNOWN = 1180
-"""The error of a commit that was made and is not known to be on disk. No deadlock's: a client would repeat it."""
+"""The error code for a commit whose durability is unknown. It must not be a deadlock code, which clients retry."""
 
-# One more than the two above: a data node that takes over from a dead master may find the epoch changed and the save
-# not begun, and leaves it to the next.
-_AHEAD = 3
+# One more than the N + 2 above. A data node that takes over from a failed master may find that the epoch has advanced
+# but the save has not started. It then defers the save to the next GCP.
+_CHECKPOINTS_AHEAD = 3
 _EPOCH = (
     "(SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM performance_schema.session_status "
     "WHERE VARIABLE_NAME = 'Ndb_last_commit_epoch_session')"
@@ -33,9 +33,10 @@ _EPOCH = (
 
 
 def installation(accounts: Iterable[str] = ()) -> str:
-    """What the ``mysql`` client is given on each SQL node, as root: the procedure, and leave for *accounts* to call it.
+    """Return an SQL script that creates the procedure and lets *accounts* call it.
 
-    It can be given again, while clients commit. Raises :class:`Problem` as :func:`grant` does.
+    Run it as root with the ``mysql`` client on each SQL node. It is idempotent and safe to run while clients commit.
+    Raises Problem for an invalid account.
     """
     return f"""\
 CREATE DATABASE IF NOT EXISTS quorate;
@@ -47,27 +48,27 @@ CREATE PROCEDURE IF NOT EXISTS {PROCEDURE}() MODIFIES SQL DATA SQL SECURITY DEFI
 COMMENT 'COMMIT, and return when the transaction is on the disks of the data nodes'
 BEGIN
   DECLARE receipt BINARY(16) DEFAULT RANDOM_BYTES(16);
-  DECLARE former, seen, committed BIGINT UNSIGNED;
+  DECLARE previous_epoch, latest_epoch, committed BIGINT UNSIGNED;
   DECLARE began DOUBLE DEFAULT UNIX_TIMESTAMP(SYSDATE(6));
   DECLARE waited DOUBLE DEFAULT 0;
-  DECLARE there BOOLEAN DEFAULT TRUE;
+  DECLARE receipt_exists BOOLEAN DEFAULT TRUE;
   BEGIN
     DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
-    SET former = {_EPOCH};
+    SET previous_epoch = {_EPOCH};
     INSERT INTO quorate.receipts VALUES (receipt, 0);
     COMMIT;
   END;
-  waiting: WHILE there AND waited < {PATIENCE} DO
+  waiting: WHILE receipt_exists AND waited < {DURABILITY_TIMEOUT} DO
     BEGIN
-      -- A data node that fails takes this look with it, and not the transaction.
+      -- A data node failure aborts only this poll, not the committed transaction.
       DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK;
-      SET seen = {_EPOCH};
-      -- A commit whose coordinator died is told no epoch, and a lost cluster leaves 0: a later one stands for it.
-      SET committed = COALESCE(committed, NULLIF(NULLIF(seen, former), 0));
-      IF seen >> 32 >= (committed >> 32) + {_AHEAD} THEN LEAVE waiting; END IF;
+      SET latest_epoch = {_EPOCH};
+      -- The epoch is unchanged if the coordinator failed, and 0 after a cluster failure. Use a later one instead.
+      SET committed = COALESCE(committed, NULLIF(NULLIF(latest_epoch, previous_epoch), 0));
+      IF latest_epoch >> 32 >= (committed >> 32) + {_CHECKPOINTS_AHEAD} THEN LEAVE waiting; END IF;
       DO SLEEP(LEAST(0.025 + waited / 8, 0.25));
       UPDATE quorate.receipts SET looks = looks + 1 WHERE id = receipt;
-      SET there = ROW_COUNT() = 1;
+      SET receipt_exists = ROW_COUNT() = 1;
       COMMIT;
     END;
     SET waited = UNIX_TIMESTAMP(SYSDATE(6)) - began;
@@ -77,9 +78,9 @@ BEGIN
     DELETE FROM quorate.receipts WHERE id = receipt;
     COMMIT;
   END;
-  IF NOT there OR waited >= {PATIENCE} THEN
+  IF NOT receipt_exists OR waited >= {DURABILITY_TIMEOUT} THEN
     SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {UNKNOWN},
-      MESSAGE_TEXT = 'the transaction was committed, but not seen to reach the disks: it may be lost';
+      MESSAGE_TEXT = 'The transaction was committed, but not confirmed on disk. It may be lost.';
   END IF;
 END//
 DELIMITER ;
@@ -87,12 +88,12 @@ DELIMITER ;
 
 
 def grant(account: str) -> str:
-    """The statement that lets *account* (``USER``, from any host, or ``USER@HOST``) commit so.
+    """Return the GRANT statement that lets *account* call the procedure.
 
-    Raises :class:`Problem` for what is no account.
+    *account* is ``USER`` (any host) or ``USER@HOST``. Raises Problem for anything else.
     """
     user, host = account.rsplit("@", 1) if "@" in account else (account, "%")
     if not (user and host and account.isprintable()) or set(account) & set("'\"`\\"):
-        raise Problem(f"{account!r} is no account: say USER or USER@HOST, without quotes")
-    # For the database: leave for the procedure itself would go with it when it is made anew.
+        raise Problem(f"invalid account {account!r}: use USER or USER@HOST, without quotes")
+    # Grant on the database: a grant on the procedure would be lost if the procedure were recreated.
     return f"GRANT EXECUTE ON quorate.* TO '{user}'@'{host}';\n"

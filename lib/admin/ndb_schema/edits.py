@@ -1,4 +1,4 @@
-"""Changes to a text that leave everything else as it was, byte for byte."""
+"""Text edits that preserve the rest of the file byte for byte."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.lib.admin.ndb_schema.source import Span
 
 @dataclass(frozen=True)
 class Edit:
-    """*text* in place of what stands at *span*."""
+    """Replace the contents of *span* with *text*."""
 
     span: Span
     text: str
@@ -19,9 +19,9 @@ class Edit:
 
 @dataclass(frozen=True)
 class Change:
-    """One change of a table, with its reason. *what* is the id of the rule, or ``engine``."""
+    """One change to a table. *kind* is a rule ID, ``engine``, ``one-partition`` or ``hash-only``."""
 
-    what: str
+    kind: str
     table: str
     column: str
     """The column or key that changes; empty for the table itself."""
@@ -30,33 +30,33 @@ class Change:
     edits: tuple[Edit, ...]
 
 
-def edited(text: str, edits: Iterable[Edit], within: Span | None = None) -> str:
-    """*text* (or the part *within*) with the *edits* that fall into it; they must not overlap."""
-    whole = within or Span(0, len(text))
+def apply_edits(text: str, edits: Iterable[Edit], within: Span | None = None) -> str:
+    """Return *text*, or only the span *within*, with the edits inside it applied. Edits must not overlap."""
+    bounds = within or Span(0, len(text))
     pieces = []
-    here = whole.start
+    offset = bounds.start
     for edit in sorted(edits, key=lambda edit: (edit.span.start, edit.span.end)):
-        if whole.start <= edit.span.start and edit.span.end <= whole.end:
-            pieces += [text[here : edit.span.start], edit.text]
-            here = edit.span.end
-    return "".join([*pieces, text[here : whole.end]])
+        if bounds.start <= edit.span.start and edit.span.end <= bounds.end:
+            pieces += [text[offset : edit.span.start], edit.text]
+            offset = edit.span.end
+    return "".join([*pieces, text[offset : bounds.end]])
 
 
 def diff(name: str, before: str, after: str, changes: Iterable[Change]) -> str:
-    """A unified diff, after a line of reason for each change; `patch` skips those. Empty if nothing changes."""
+    """Return a unified diff, or "" if nothing changed. It starts with one comment per change, which patch ignores."""
     if before == after:
         return ""
-    reasons = [f"# {name}:{change.line}: {place(change)}: {change.what}: {change.reason}\n" for change in changes]
+    reasons = [f"# {name}:{change.line}: {_subject(change)}: {change.kind}: {change.reason}\n" for change in changes]
     lines = difflib.unified_diff(
         before.splitlines(keepends=True), after.splitlines(keepends=True), f"{name}", f"{name} (NDB)"
     )
-    return "".join([*reasons, *(_whole(line) for line in lines)])
+    return "".join([*reasons, *(_terminate_line(line) for line in lines)])
 
 
-def place(change: Change) -> str:
+def _subject(change: Change) -> str:
     """``table.column``, or ``table``."""
     return f"{change.table}.{change.column}" if change.column else change.table
 
 
-def _whole(line: str) -> str:
+def _terminate_line(line: str) -> str:
     return line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"

@@ -1,4 +1,4 @@
-"""The elements of a CREATE or ALTER TABLE, from sqlglot's trees and their tokens: columns, keys, foreign keys."""
+"""Build columns, keys and constraints from sqlglot's syntax trees for CREATE TABLE and ALTER TABLE."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from sqlglot import Token, TokenType, exp
 
 from quorate.lib.admin.ndb_schema.schema import Check, Column, Element, ForeignKey, Generated, Key, KeyKind, KeyPart
-from quorate.lib.admin.ndb_schema.sizes import CHARACTER, KINDS, STRINGS
-from quorate.lib.admin.ndb_schema.source import Span, Statement, closing, span, split, word
+from quorate.lib.admin.ndb_schema.sizes import BYTES_PER_CHARACTER, KINDS, STRING_TYPES
+from quorate.lib.admin.ndb_schema.source import Span, Statement, keyword, matching_paren, span, split
 
-_KINDS = {
+_TYPE_ALIASES = {
     **{f"U{kind}": kind for kind in ("TINYINT", "SMALLINT", "MEDIUMINT", "INT", "BIGINT", "DECIMAL", "DOUBLE")},
     "TIMESTAMPTZ": "TIMESTAMP",
     "TIMESTAMPNTZ": "TIMESTAMP",
@@ -19,12 +19,12 @@ _KINDS = {
     "NVARCHAR": "VARCHAR",
 }
 _NATIONAL = ("NCHAR", "NVARCHAR")
-_WORDS = {"ON DELETE": "on_delete", "ON UPDATE": "on_update"}
+_ACTION_FIELDS = {"ON DELETE": "on_delete", "ON UPDATE": "on_update"}
 
 
 @dataclass(frozen=True)
-class Found:
-    """What one element is: a column with the keys written at it, a key, a foreign key, or a CHECK if it has a name."""
+class Definitions:
+    """What one table element defines. A column definition can also define inline keys."""
 
     columns: tuple[Column, ...] = ()
     keys: tuple[Key, ...] = ()
@@ -33,17 +33,17 @@ class Found:
 
 
 @dataclass(frozen=True)
-class Reader:
+class ElementReader:
     """Reads the elements of one statement. *charset* and *database* are the defaults of its table."""
 
     statement: Statement
     database: str
     charset: str
 
-    def read(self, tree: exp.Expression, tokens: Sequence[Token], index: int | None, name: str = "") -> Found:
-        """What an element is. *index*: its number in a CREATE TABLE; None for a part of an ALTER TABLE.
+    def read(self, tree: exp.Expression, tokens: Sequence[Token], index: int | None, name: str = "") -> Definitions:
+        """Read one element. *index* is its position in CREATE TABLE, or None in ALTER TABLE.
 
-        Raises :class:`~quorate.lib.errors.Problem` for what is not known here.
+        Raises Problem for unsupported syntax, types and character sets.
         """
         element = None if index is None else Element(index, span(tokens))
         if isinstance(tree, exp.ColumnDef):
@@ -51,52 +51,54 @@ class Reader:
         if isinstance(tree, exp.Constraint):
             inner = tree.expressions
             if len(inner) != 1:
-                self.statement.refuse(f"constraint {tree.name!r} is not understood", tokens[0])
+                self.statement.fail(f"unsupported definition of constraint {tree.name!r}", tokens[0])
             return self.read(inner[0], tokens, index, tree.name)
         if isinstance(tree, exp.CheckColumnConstraint):
-            return Found(checks=self._check(tokens, name))
+            return Definitions(checks=self._check(tokens, name))
         if isinstance(tree, exp.ForeignKey):
             columns = tuple(column.name for column in tree.expressions)
             reference = tree.args["reference"]
-            title = name or (tree.this.name if tree.this else "")
-            return Found(foreign_keys=(self._foreign_key(title, columns, reference, tokens, element),))
-        return Found(keys=(self._key(tree, tokens, element, name),))
+            label = name or (tree.this.name if tree.this else "")
+            return Definitions(foreign_keys=(self._foreign_key(label, columns, reference, tokens, element),))
+        return Definitions(keys=(self._key(tree, tokens, element, name),))
 
     def _check(self, tokens: Sequence[Token], name: str) -> tuple[Check, ...]:
-        at = next((at for at, token in enumerate(tokens) if word(token) == "CHECK"), 0)
-        if not (name and at):
+        position = next((position for position, token in enumerate(tokens) if keyword(token) == "CHECK"), 0)
+        if not (name and position):
             return ()
-        place = Span(tokens[0].start, tokens[at].start)
-        return (Check(name, self.statement.source.line(tokens[0].start), place),)
+        name_span = Span(tokens[0].start, tokens[position].start)
+        return (Check(name, self.statement.source.line(tokens[0].start), name_span),)
 
-    def _column(self, tree: exp.ColumnDef, tokens: Sequence[Token], element: Element | None) -> Found:
+    def _column(self, tree: exp.ColumnDef, tokens: Sequence[Token], element: Element | None) -> Definitions:
         kind = tree.args.get("kind")
         if not isinstance(kind, exp.DataType):
-            self.statement.refuse(f"column {tree.name!r} has no type", tokens[0])
-        title = kind.this.name if isinstance(kind.this, exp.DType) else str(kind.this)
-        known = _KINDS.get(title, title)
-        if known not in KINDS:
-            self.statement.refuse(f"column {tree.name!r} has a type that is not known here ({title})", tokens[0])
+            self.statement.fail(f"column {tree.name!r} has no type", tokens[0])
+        parsed_type = kind.this.name if isinstance(kind.this, exp.DType) else str(kind.this)
+        type_name = _TYPE_ALIASES.get(parsed_type, parsed_type)
+        if type_name not in KINDS:
+            self.statement.fail(f"column {tree.name!r} has the unsupported type {parsed_type}", tokens[0])
         constraints = [constraint.args["kind"] for constraint in tree.args.get("constraints") or ()]
-        has = {type(constraint): constraint for constraint in constraints}
-        null = has.get(exp.NotNullColumnConstraint)
-        default = has.get(exp.DefaultColumnConstraint)
-        computed = has.get(exp.ComputedColumnConstraint)
+        by_type = {type(constraint): constraint for constraint in constraints}
+        null = by_type.get(exp.NotNullColumnConstraint)
+        default = by_type.get(exp.DefaultColumnConstraint)
+        computed = by_type.get(exp.ComputedColumnConstraint)
         generated = None
         if computed is not None:
             generated = Generated.STORED if computed.args.get("persisted") else Generated.VIRTUAL
-        primary = exp.PrimaryKeyColumnConstraint in has
-        parameters = [] if known in ("ENUM", "SET") else kind.expressions
+        primary = exp.PrimaryKeyColumnConstraint in by_type
+        parameters = [] if type_name in ("ENUM", "SET") else kind.expressions
         line = self.statement.source.line(tokens[0].start)
         column = Column(
             name=tree.name,
-            kind=known,
+            kind=type_name,
             arguments=tuple(self._number(parameter, tokens[0]) for parameter in parameters),
             members=len(kind.expressions),
-            charset=self._charset(has, known, "utf8mb3" if title in _NATIONAL else self.charset, tokens[0]),
+            charset=self._charset(
+                by_type, type_name, "utf8mb3" if parsed_type in _NATIONAL else self.charset, tokens[0]
+            ),
             nullable=not primary and (null is None or bool(null.args.get("allow_null"))),
             default=default is not None and not isinstance(default.this, exp.Null),
-            auto_increment=exp.AutoIncrementColumnConstraint in has,
+            auto_increment=exp.AutoIncrementColumnConstraint in by_type,
             generated=generated,
             line=line,
             element=element,
@@ -107,65 +109,69 @@ class Reader:
         keys = []
         if primary:
             keys.append(Key(KeyKind.PRIMARY, "PRIMARY", part, line, element, inline=True))
-        if exp.UniqueColumnConstraint in has:
+        if exp.UniqueColumnConstraint in by_type:
             keys.append(Key(KeyKind.UNIQUE, tree.name, part, line, element, inline=True))
         foreign_keys = []
-        if exp.Reference in has:
+        if exp.Reference in by_type:
             foreign_keys.append(
-                self._foreign_key("", (tree.name,), has[exp.Reference], tokens, element, inline=True),
+                self._foreign_key("", (tree.name,), by_type[exp.Reference], tokens, element, inline=True),
             )
-        return Found((column,), tuple(keys), tuple(foreign_keys))
+        return Definitions((column,), tuple(keys), tuple(foreign_keys))
 
-    def _charset(self, has: dict[type[exp.Expression], exp.Expression], kind: str, default: str, token: Token) -> str:
-        if kind not in STRINGS:
+    def _charset(
+        self, by_type: dict[type[exp.Expression], exp.Expression], kind: str, default: str, token: Token
+    ) -> str:
+        if kind not in STRING_TYPES:
             return "binary"
-        named = has.get(exp.CharacterSetColumnConstraint)
-        collated = has.get(exp.CollateColumnConstraint)
+        explicit = by_type.get(exp.CharacterSetColumnConstraint)
+        collated = by_type.get(exp.CollateColumnConstraint)
         charset = default
-        if named is not None:
-            charset = named.this.name.lower()
+        if explicit is not None:
+            charset = explicit.this.name.lower()
         elif collated is not None:
             charset = charset_of_collation(collated.this.name)
-        if charset not in CHARACTER:
-            self.statement.refuse(f"character set {charset!r} is not known here", token)
+        if charset not in BYTES_PER_CHARACTER:
+            self.statement.fail(f"unknown character set {charset!r}", token)
         return charset
 
     def _number(self, parameter: exp.Expression, token: Token) -> int:
         text = parameter.this.name if isinstance(parameter, exp.DataTypeParam) else parameter.name
         if not text.isdigit():
-            self.statement.refuse(f"{text!r} is no length of a type", token)
+            self.statement.fail(f"invalid type length {text!r}", token)
         return int(text)
 
     def _key(self, tree: exp.Expression, tokens: Sequence[Token], element: Element | None, name: str) -> Key:
-        listed: Sequence[exp.Expression]
+        part_trees: Sequence[exp.Expression]
         if isinstance(tree, exp.PrimaryKey):
-            kind, title, listed = KeyKind.PRIMARY, "PRIMARY", tree.expressions
+            kind, label, part_trees = KeyKind.PRIMARY, "PRIMARY", tree.expressions
         elif isinstance(tree, exp.UniqueColumnConstraint) and isinstance(tree.this, exp.Schema):
-            shape = tree.this
-            kind, title = KeyKind.UNIQUE, shape.this.name if isinstance(shape.this, exp.Identifier) else name
-            listed = shape.expressions
+            definition = tree.this
+            kind, label = KeyKind.UNIQUE, definition.this.name if isinstance(definition.this, exp.Identifier) else name
+            part_trees = definition.expressions
         elif isinstance(tree, exp.IndexColumnConstraint):
             kind = KeyKind(f"{tree.args['kind'].upper()} index") if tree.args.get("kind") else KeyKind.INDEX
-            title, listed = tree.name, tree.expressions
+            label, part_trees = tree.name, tree.expressions
         else:
-            self.statement.refuse(f"an element is not understood ({tree.key})", tokens[0])
-        return self.key(kind, title, listed, tokens, element)
+            self.statement.fail(f"unsupported table element ({tree.key})", tokens[0])
+        return self.key(kind, label, part_trees, tokens, element)
 
     def key(
         self,
         kind: KeyKind,
         name: str,
-        listed: Sequence[exp.Expression],
+        part_trees: Sequence[exp.Expression],
         tokens: Sequence[Token],
         element: Element | None,
     ) -> Key:
-        """A key from the trees of its parts; their places are read from *tokens*."""
-        opening = next((at for at, token in enumerate(tokens) if token.token_type == TokenType.L_PAREN), None)
-        end = None if opening is None else closing(tokens, opening)
-        places = split(tokens[opening + 1 : end]) if opening is not None and end is not None else []
-        if len(places) != len(listed) or not all(places):
-            self.statement.refuse(f"the columns of {kind} {name!r} are not understood", tokens[0])
-        parts = tuple(_part(tree, place) for tree, place in zip(listed, places, strict=True))
+        """Build a key from the syntax trees of its parts, taking their source spans from *tokens*."""
+        opening = next(
+            (position for position, token in enumerate(tokens) if token.token_type == TokenType.L_PAREN), None
+        )
+        end = None if opening is None else matching_paren(tokens, opening)
+        token_groups = split(tokens[opening + 1 : end]) if opening is not None and end is not None else []
+        if len(token_groups) != len(part_trees) or not all(token_groups):
+            self.statement.fail(f"cannot parse the column list of {kind} {name!r}", tokens[0])
+        parts = tuple(_part(tree, group) for tree, group in zip(part_trees, token_groups, strict=True))
         line = self.statement.source.line(tokens[0].start)
         return Key(kind, name or (parts[0].column if parts else ""), parts, line, element)
 
@@ -183,9 +189,9 @@ class Reader:
         parents = tuple(column.name for column in target.expressions) if isinstance(target, exp.Schema) else ()
         actions = {"on_delete": "", "on_update": ""}
         for option in reference.args.get("options") or ():
-            for words, field in _WORDS.items():
-                if str(option).upper().startswith(words):
-                    actions[field] = str(option).upper().removeprefix(words).strip()
+            for prefix, field in _ACTION_FIELDS.items():
+                if str(option).upper().startswith(prefix):
+                    actions[field] = str(option).upper().removeprefix(prefix).strip()
         return ForeignKey(
             name=name,
             columns=columns,
@@ -200,19 +206,19 @@ class Reader:
 
 
 def charset_of_collation(collation: str) -> str:
-    """The character set of a collation: ``utf8mb3`` of ``utf8mb3_general_ci``."""
+    """Return a collation's character set, for example ``utf8mb3`` for ``utf8mb3_general_ci``."""
     return collation.lower().partition("_")[0]
 
 
 def _part(tree: exp.Expression, tokens: Sequence[Token]) -> KeyPart:
     inner = tree.this if isinstance(tree, exp.Ordered) else tree
     *_, before, last = (tokens[0], *tokens)
-    descending = Span(before.end + 1, last.end + 1) if word(last) == "DESC" else None
+    descending = Span(before.end + 1, last.end + 1) if keyword(last) == "DESC" else None
     if isinstance(inner, exp.ColumnPrefix):
         return KeyPart(inner.this.name, int(inner.expression.name), span(tokens), descending)
     if isinstance(inner, exp.Column | exp.Identifier):
         return KeyPart(inner.name, None, span(tokens), descending)
-    # sqlglot takes the prefix `a`(10) of a CREATE INDEX for a call; a real one stands in parentheses of its own.
+    # In CREATE INDEX, sqlglot parses the prefix `a`(10) as a function call. A real call has extra parentheses.
     if isinstance(inner, exp.Anonymous) and len(inner.expressions) == 1 and inner.expressions[0].name.isdigit():
         return KeyPart(inner.name, int(inner.expressions[0].name), span(tokens), descending)
     return KeyPart("", None, span(tokens), descending)
@@ -222,16 +228,16 @@ def _type_span(tokens: Sequence[Token]) -> Span | None:
     if len(tokens) < 2:
         return None
     if len(tokens) > 2 and tokens[2].token_type == TokenType.L_PAREN:
-        end = closing(tokens, 2)
+        end = matching_paren(tokens, 2)
         return None if end is None else span(tokens[1 : end + 1])
     return span(tokens[1:2])
 
 
 def _stored_span(tokens: Sequence[Token]) -> Span | None:
-    at = next((index for index, token in enumerate(tokens) if word(token) == "AS"), None)
-    end = None if at is None or at + 1 >= len(tokens) else closing(tokens, at + 1)
+    position = next((index for index, token in enumerate(tokens) if keyword(token) == "AS"), None)
+    end = None if position is None or position + 1 >= len(tokens) else matching_paren(tokens, position + 1)
     if end is None:
         return None
-    if end + 1 < len(tokens) and word(tokens[end + 1]) == "VIRTUAL":
+    if end + 1 < len(tokens) and keyword(tokens[end + 1]) == "VIRTUAL":
         return span(tokens[end + 1 : end + 2])
     return Span(tokens[end].end + 1, tokens[end].end + 1)

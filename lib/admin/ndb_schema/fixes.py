@@ -1,4 +1,4 @@
-"""The smallest change of one table that NDB takes and that no service has to know of; or why there is none."""
+"""Fix one table's NDB errors with minimal changes, and refuse any fix that would require application changes."""
 
 from __future__ import annotations
 
@@ -6,46 +6,46 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from quorate.lib.admin.ndb_schema import rewriting, rules
-from quorate.lib.admin.ndb_schema.check import blobs, differing
-from quorate.lib.admin.ndb_schema.collations import nearest, unknown
+from quorate.lib.admin.ndb_schema.check import blob_columns, mismatched_columns
+from quorate.lib.admin.ndb_schema.collations import closest_collation, unsupported_collations
 from quorate.lib.admin.ndb_schema.edits import Change, Edit
-from quorate.lib.admin.ndb_schema.engines import NDB, is_ndb, stays_outside
+from quorate.lib.admin.ndb_schema.engines import NDB, has_special_engine, is_ndb
 from quorate.lib.admin.ndb_schema.rules import Finding, Rule
 from quorate.lib.admin.ndb_schema.schema import Column, Generated, Key, KeyKind, KeyPart, Schema, Table
 from quorate.lib.admin.ndb_schema.sizes import (
-    CHARACTER,
+    BLOB_TYPES,
+    BYTES_PER_CHARACTER,
     KEY_LIMIT,
-    OUTSIDE,
     ROW_LIMIT,
-    characters,
     column_size,
+    declared_length,
     key_size,
     row_size,
 )
 from quorate.lib.admin.ndb_schema.source import Span, span
-from quorate.lib.admin.ndb_schema.state import leads
+from quorate.lib.admin.ndb_schema.state import covers_columns
 
-SPARE = 2048
-"""Bytes of a row that a TEXT made VARCHAR leaves free: two VARCHAR(255) that a service's next migration may add."""
-SHORTEST = 255
-"""Characters that a TEXT made VARCHAR must at least keep."""
+ROW_RESERVE = 2048
+"""Bytes to keep free in a row when converting TEXT to VARCHAR, so that a migration can add two VARCHAR(255)."""
+MIN_VARCHAR_LENGTH = 255
+"""The minimum length, in characters, of a VARCHAR that replaces a TEXT column."""
 
-_LONGER = {"VARCHAR": "TEXT", "VARBINARY": "BLOB"}
-_SHORTER = {"TEXT": "VARCHAR", "TINYTEXT": "VARCHAR", "BLOB": "VARBINARY", "TINYBLOB": "VARBINARY"}
-_TRIMMED = (rules.KEY_SIZE, rules.KEY_BLOB, rules.KEY_BIT, rules.VIRTUAL_KEY, rules.SPATIAL)
+_TO_BLOB_TYPE = {"VARCHAR": "TEXT", "VARBINARY": "BLOB"}
+_TO_INLINE_TYPE = {"TEXT": "VARCHAR", "TINYTEXT": "VARCHAR", "BLOB": "VARBINARY", "TINYBLOB": "VARBINARY"}
+_INDEX_RULES = (rules.KEY_SIZE, rules.KEY_BLOB, rules.KEY_BIT, rules.VIRTUAL_KEY, rules.SPATIAL)
 
 
 @dataclass(frozen=True)
 class Refusal:
-    """A finding that cannot be converted safely, and why not."""
+    """A finding that cannot be fixed automatically, and the reason."""
 
     finding: Finding
-    why: str
+    reason: str
 
 
 @dataclass(frozen=True)
 class Fixes:
-    """What is to be done to one table."""
+    """The changes and refusals for one table."""
 
     table: Table
     changes: tuple[Change, ...] = ()
@@ -53,7 +53,7 @@ class Fixes:
 
 
 def fix(schema: Schema, table: Table, findings: Iterable[Finding]) -> Fixes:
-    """The changes of *table* that answer its *findings* (those that NDB refuses)."""
+    """Compute the changes that resolve *findings*, which must be the errors reported for *table*."""
     return _Fixer(schema, table, tuple(findings)).fixes()
 
 
@@ -67,91 +67,92 @@ class _Fixer:
         self.removed: dict[int, tuple[Key, str, str]] = {}
 
     def fixes(self) -> Fixes:
-        stored = self._stored()
+        stored = self._store_indexed_virtual_columns()
         for key in self.table.keys:
-            self._key(key, stored)
+            self._trim_index(key, stored)
         for finding in self.findings:
             if finding.rule is rules.ROW_SIZE:
-                self._row(finding)
+                self._fix_row_size(finding)
             elif finding.rule is rules.FK_CASCADE_BLOB:
-                self._cascade(finding)
+                self._fix_cascade(finding)
             elif finding.rule is rules.CHECK_NAME:
-                self._unname(finding)
+                self._remove_check_name(finding)
             elif finding.rule is rules.KEY_DESCENDING:
-                self._ascending(finding, stored)
+                self._make_ascending(finding, stored)
             elif finding.rule is rules.FK_WIDTH:
-                self._lengthen(finding)
+                self._widen_foreign_key(finding)
             elif finding.rule is rules.COLLATION:
-                self._collate(finding)
+                self._replace_collations(finding)
             elif finding.rule is rules.FK_INDEX_DROPPED:
-                self._refuse(finding, "leave the statement out, or drop the foreign key before it and add it after it")
-            elif finding.rule not in (*_TRIMMED, rules.TEMPORARY, rules.FK_ENGINE):
-                self._refuse(finding, _WHY.get(finding.rule, "there is no change that the service would not see"))
-        self._remove()
-        self._engine()
+                self._refuse(finding, "remove the statement, or drop the foreign key before it and add it back after")
+            elif finding.rule not in (*_INDEX_RULES, rules.TEMPORARY, rules.FK_ENGINE):
+                self._refuse(finding, _REFUSAL_REASONS.get(finding.rule, "a fix would require application changes"))
+        self._drop_removed_indexes()
+        self._set_engine()
         return Fixes(self.table, tuple(self.changes), tuple(self.refusals))
 
-    def _refuse(self, finding: Finding, why: str) -> None:
-        self.refusals.append(Refusal(finding, why))
+    def _refuse(self, finding: Finding, reason: str) -> None:
+        self.refusals.append(Refusal(finding, reason))
 
-    def _change(self, rule: Rule, about: str, line: int, reason: str, *edits: Edit) -> None:
-        self.changes.append(Change(rule.id, self.table.title, about, line, reason, edits))
+    def _change(self, rule: Rule, subject: str, line: int, reason: str, *edits: Edit) -> None:
+        self.changes.append(Change(rule.id, self.table.label, subject, line, reason, edits))
 
-    def _about(self, name: str, *wanted: Rule) -> list[Finding]:
-        return [finding for finding in self.findings if finding.rule in wanted and finding.column == name]
+    def _findings_for(self, name: str, *matching_rules: Rule) -> list[Finding]:
+        return [finding for finding in self.findings if finding.rule in matching_rules and finding.column == name]
 
-    def _stored(self) -> frozenset[str]:
-        """Make the virtual columns of keys STORED: the same values, and the key stays."""
-        done = set()
+    def _store_indexed_virtual_columns(self) -> frozenset[str]:
+        """Make indexed VIRTUAL columns STORED, so that their indexes can stay. Return their lower-case names."""
+        converted = set()
         for column in self.table.columns:
-            keys = [key for key in self.table.keys if any(_is(part, column) for part in key.parts)]
+            keys = [key for key in self.table.keys if any(_refers_to(part, column) for part in key.parts)]
             if column.generated is not Generated.VIRTUAL or not keys:
                 continue
-            if edits := rewriting.stored(self.table, column):
-                reason = "an index cannot have a VIRTUAL column; STORED has the same values"
+            if edits := rewriting.make_stored(self.table, column):
+                reason = "made STORED, because NDB cannot index a VIRTUAL column"
                 self._change(rules.VIRTUAL_KEY, column.name, column.line, reason, *edits)
-                done.add(column.name.lower())
-        return frozenset(done)
+                converted.add(column.name.lower())
+        return frozenset(converted)
 
-    def _key(self, key: Key, stored: frozenset[str]) -> None:
-        found = self._about(key.name, *_TRIMMED)
-        kept = self._kept(key, stored)
-        if not found or (kept == key.parts and key.kind is not KeyKind.SPATIAL):
+    def _trim_index(self, key: Key, stored: frozenset[str]) -> None:
+        """Shorten a non-unique index to the columns that NDB supports, or mark it for removal if none remain."""
+        findings = self._findings_for(key.name, *_INDEX_RULES)
+        kept = self._supported_parts(key, stored)
+        if not findings or (kept == key.parts and key.kind is not KeyKind.SPATIAL):
             return
         if key.unique:
-            why = "with fewer columns it would refuse rows that it takes now"
-            if found[0].rule is rules.KEY_SIZE:
-                why += ", and a key of a hash would be a new column, and blind to the collation"
-            self._refuse(found[0], why)
+            obstacle = "a unique key on fewer columns would reject rows that are valid now"
+            if findings[0].rule is rules.KEY_SIZE:
+                obstacle += ", and a key on a hash would need a new column and ignore the collation"
+            self._refuse(findings[0], obstacle)
             return
         shorter = replace(key, parts=kept)
-        if why := self._needed(key, shorter):
-            self._refuse(found[0], why)
+        if obstacle := self._trim_obstacle(key, shorter):
+            self._refuse(findings[0], obstacle)
             return
         if key.element is None:
-            self._refuse(found[0], _LATER)
+            self._refuse(findings[0], _DEFINED_LATER)
             return
-        named = ", ".join(finding.reason for finding in found)
+        reasons = ", ".join(finding.reason for finding in findings)
         if not kept:
-            reason = f"removed: {named}; it only saves time, so queries that USE INDEX or FORCE INDEX it need a change"
-            self.removed[key.element.index] = (key, found[0].rule.id, reason)
+            reason = f"{reasons}; index removed, so update any query that names it in USE INDEX or FORCE INDEX"
+            self.removed[key.element.index] = (key, findings[0].rule.id, reason)
             return
         last, end = kept[-1].span, key.parts[-1].span
         if last is None or end is None:
-            self._refuse(found[0], _LATER)
+            self._refuse(findings[0], _DEFINED_LATER)
             return
         columns = ", ".join(part.column for part in kept)
-        reason = f"{named}; only its first columns are kept ({columns}), which only costs time"
-        self._change(found[0].rule, key.name, key.line, reason, Edit(Span(last.end, end.end), ""))
+        reason = f"{reasons}; index shortened to ({columns}), which affects only performance"
+        self._change(findings[0].rule, key.name, key.line, reason, Edit(Span(last.end, end.end), ""))
 
-    def _kept(self, key: Key, stored: frozenset[str]) -> tuple[KeyPart, ...]:
-        """As many of the first columns as NDB takes."""
+    def _supported_parts(self, key: Key, stored: frozenset[str]) -> tuple[KeyPart, ...]:
+        """Return the longest run of leading key parts that NDB can index."""
         kept: tuple[KeyPart, ...] = ()
         if key.kind is KeyKind.SPATIAL:
             return kept
         for part in key.parts:
             column = self.table.column(part.column)
-            if column is None or column.kind in OUTSIDE or column.kind == "BIT":
+            if column is None or column.kind in BLOB_TYPES or column.kind == "BIT":
                 return kept
             if column.generated is Generated.VIRTUAL and column.name.lower() not in stored:
                 return kept
@@ -160,168 +161,175 @@ class _Fixer:
             kept = (*kept, part)
         return kept
 
-    def _needed(self, key: Key, shorter: Key) -> str:
-        """Why *key* cannot become *shorter*; empty if it can."""
-        left = [other for other in self.table.keys if other is not key] + [shorter]
+    def _trim_obstacle(self, key: Key, shorter: Key) -> str:
+        """Return the reason why *key* cannot be replaced with *shorter*, or "" if it can."""
+        remaining = [other for other in self.table.keys if other is not key] + [shorter]
         for foreign_key in self.table.foreign_keys:
-            if leads(key, foreign_key.columns) and not any(leads(other, foreign_key.columns) for other in left):
-                return f"foreign key {foreign_key.name!r} needs an index of all of its columns"
+            if covers_columns(key, foreign_key.columns) and not any(
+                covers_columns(other, foreign_key.columns) for other in remaining
+            ):
+                return f"foreign key {foreign_key.name!r} needs an index on all of its columns"
         for column in self.table.columns:
-            if column.auto_increment and not any(_is(part, column) for other in left for part in other.parts):
+            if column.auto_increment and not any(
+                _refers_to(part, column) for other in remaining for part in other.parts
+            ):
                 return f"AUTO_INCREMENT column {column.name!r} needs an index"
         return ""
 
-    def _row(self, finding: Finding) -> None:
-        """Make as few VARCHARs TEXT as bring the row below the limit, the widest first, and none of a key."""
+    def _fix_row_size(self, finding: Finding) -> None:
+        """Convert unindexed VARCHAR columns to TEXT, widest first, until the row fits."""
         if any(foreign_key.on_delete == "CASCADE" for foreign_key in self.table.foreign_keys):
-            self._refuse(finding, "a TEXT would make it smaller, which its ON DELETE CASCADE rules out")
+            self._refuse(finding, "TEXT columns would shrink the row, but ON DELETE CASCADE does not allow them")
             return
         used = {part.column.lower() for key in self.table.keys for part in key.parts}
         used |= {name.lower() for foreign_key in self.table.foreign_keys for name in foreign_key.columns}
-        free = [column for column in self.table.columns if self._may_be_text(column, used)]
-        free.sort(key=column_size, reverse=True)
+        candidates = [column for column in self.table.columns if self._may_be_text(column, used)]
+        candidates.sort(key=column_size, reverse=True)
         size = row_size(self.table)
         chosen: list[Column] = []
-        for column in free:
+        for column in candidates:
             if size <= ROW_LIMIT:
                 break
-            longer = replace(column, kind=_LONGER[column.kind], arguments=())
-            size += column_size(longer) - column_size(column)
+            as_blob = replace(column, kind=_TO_BLOB_TYPE[column.kind], arguments=())
+            size += column_size(as_blob) - column_size(column)
             chosen.append(column)
         if size > ROW_LIMIT:
-            why = f"with every VARCHAR that has no key and no default as TEXT it would still have {size:,} bytes"
-            self._refuse(finding, why)
+            obstacle = f"with every eligible VARCHAR converted to TEXT, the row would still have {size:,} bytes"
+            self._refuse(finding, obstacle)
             return
         for column in chosen:
-            kind = _LONGER[column.kind]
-            reason = f"{finding.reason}; as {kind} this column takes 264 instead of {column_size(column):,}"
-            self._change(finding.rule, column.name, column.line, reason, *rewriting.retyped(self.table, column, kind))
+            kind = _TO_BLOB_TYPE[column.kind]
+            reason = f"{finding.reason}; changed to {kind}, which uses 264 bytes instead of {column_size(column):,}"
+            self._change(
+                finding.rule, column.name, column.line, reason, *rewriting.change_type(self.table, column, kind)
+            )
 
     def _may_be_text(self, column: Column, used: set[str]) -> bool:
         return (
-            column.kind in _LONGER
+            column.kind in _TO_BLOB_TYPE
             and column.generated is None
             and not column.default
             and column.name.lower() not in used
-            and rewriting.written(self.table, column) == column.kind
+            and rewriting.declared_type(self.table, column) == column.kind
         )
 
-    def _cascade(self, finding: Finding) -> None:
-        """Make the TEXTs of a child VARCHARs that fill what the row has left."""
-        if any(change.what == finding.rule.id for change in self.changes):
-            return  # Another foreign key of the same table.
-        columns = blobs(self.table)
+    def _fix_cascade(self, finding: Finding) -> None:
+        """Convert a child table's TEXT and BLOB columns to VARCHAR and VARBINARY, sharing the row's free space."""
+        if any(change.kind == finding.rule.id for change in self.changes):
+            return  # Already fixed for another foreign key of this table.
+        columns = blob_columns(self.table)
         for column in columns:
-            if column.kind not in _SHORTER or rewriting.written(self.table, column) != column.kind:
-                kept = "comes by ALTER TABLE" if column.element is None else f"is {column.kind}"
-                self._refuse(finding, f"column {column.name!r} {kept}, which no VARCHAR of a row can stand for")
+            if column.kind not in _TO_INLINE_TYPE or rewriting.declared_type(self.table, column) != column.kind:
+                detail = "is defined by ALTER TABLE" if column.element is None else f"is {column.kind}"
+                self._refuse(finding, f"column {column.name!r} {detail} and cannot be converted to VARCHAR")
                 return
         tiny = {column.name: 255 for column in columns if column.kind.startswith("TINY")}
-        room = ROW_LIMIT - SPARE - row_size(self.table) + sum(map(column_size, columns))
-        room -= sum(column_size(_shorter(column, 255)) for column in columns if column.name in tiny)
+        free_bytes = ROW_LIMIT - ROW_RESERVE - row_size(self.table) + sum(map(column_size, columns))
+        free_bytes -= sum(column_size(_as_inline(column, 255)) for column in columns if column.name in tiny)
         wide = [column for column in columns if column.name not in tiny]
         lengths = dict(tiny)
         for column in wide:
-            octets = CHARACTER[column.charset] if column.kind == "TEXT" else 1
-            lengths[column.name] = (room // len(wide) // 4 * 4 - 2) // octets
-        if room < 0 or any(length < SHORTEST for length in lengths.values()):
-            self._refuse(finding, "as VARCHAR its TEXT columns do not fit into the row")
+            bytes_per_character = BYTES_PER_CHARACTER[column.charset] if column.kind == "TEXT" else 1
+            lengths[column.name] = (free_bytes // len(wide) // 4 * 4 - 2) // bytes_per_character
+        if free_bytes < 0 or any(length < MIN_VARCHAR_LENGTH for length in lengths.values()):
+            self._refuse(finding, "the TEXT columns do not fit into the row as VARCHAR")
             return
         begin = self.table.create.tokens[0].start
-        # The header of a dump ends the strict mode, and what is too long would be cut.
+        # A dump's header disables strict mode, so values that are too long would be silently truncated.
         strict = (Edit(Span(begin, begin), f"{rewriting.STRICT}\n"),)
         for column in columns:
-            kind, length = _SHORTER[column.kind], lengths[column.name]
+            kind, length = _TO_INLINE_TYPE[column.kind], lengths[column.name]
             unit = "characters" if kind == "VARCHAR" else "bytes"
-            less = "" if column.name in tiny else f"; it holds at most {length:,} {unit} (before: 65,535 bytes)"
-            reason = f"{finding.reason}; {kind}({length}) fits into the row{less}"
-            edits = rewriting.retyped(self.table, column, f"{kind}({length})")
+            capacity_note = (
+                "" if column.name in tiny else f"; it holds at most {length:,} {unit} (before: 65,535 bytes)"
+            )
+            reason = f"{finding.reason}; changed to {kind}({length}){capacity_note}"
+            edits = rewriting.change_type(self.table, column, f"{kind}({length})")
             if column in wide[:1]:
                 edits += strict
             self._change(finding.rule, column.name, column.line, reason, *edits)
 
-    def _unname(self, finding: Finding) -> None:
-        """Leave the name to the server; no service asks for it."""
-        one = next(one for one in self.table.checks if one.name == finding.column)
-        reason = f"{finding.reason}; the server names this one"
-        self._change(finding.rule, one.name, one.line, reason, Edit(one.name_span, ""))
+    def _remove_check_name(self, finding: Finding) -> None:
+        """Let the server generate the constraint's name. Applications do not refer to it."""
+        constraint = next(constraint for constraint in self.table.checks if constraint.name == finding.column)
+        reason = f"{finding.reason}; name removed, so that the server generates one"
+        self._change(finding.rule, constraint.name, constraint.line, reason, Edit(constraint.name_span, ""))
 
-    def _ascending(self, finding: Finding, stored: frozenset[str]) -> None:
-        """An index is read backwards as well: the direction only matters to one that mixes both."""
+    def _make_ascending(self, finding: Finding, stored: frozenset[str]) -> None:
+        """Remove DESC. Indexes can be scanned backwards, so the direction matters only for mixed-order sorting."""
         key = next(key for key in self.table.keys if key.name == finding.column)
         if key.element is None:
-            self._refuse(finding, _LATER)
+            self._refuse(finding, _DEFINED_LATER)
             return
-        edits = [Edit(part.descending, "") for part in self._kept(key, stored) if part.descending]
+        edits = [Edit(part.descending, "") for part in self._supported_parts(key, stored) if part.descending]
         if edits:
-            reason = f"{finding.reason}; ascending it holds the same"
+            reason = f"{finding.reason}; changed to ascending order"
             self._change(finding.rule, key.name, key.line, reason, *edits)
 
-    def _lengthen(self, finding: Finding) -> None:
-        """Give the columns of a foreign key the length of the parent's: it lets nothing in that is not there."""
-        foreign_key = next(one for one in self.table.foreign_keys if one.title == finding.column)
+    def _widen_foreign_key(self, finding: Finding) -> None:
+        """Widen child columns to the parent's length. The foreign key still restricts which values they accept."""
+        foreign_key = next(key for key in self.table.foreign_keys if key.label == finding.column)
         parent = self.schema.parent(foreign_key)
-        for column, other in differing(self.table, parent, foreign_key) if parent else ():
-            if any((change.what, change.column) == (finding.rule.id, column.name) for change in self.changes):
-                continue  # It is in two foreign keys, or the key has two such columns.
-            shorter = column.kind == other.kind and characters(column) < characters(other)
-            if not shorter or rewriting.written(self.table, column) != column.kind:
-                self._refuse(finding, "only a column that is shorter than its parent's can be changed unseen")
+        for column, other in mismatched_columns(self.table, parent, foreign_key) if parent else ():
+            if any((change.kind, change.column) == (finding.rule.id, column.name) for change in self.changes):
+                continue  # Already widened for another finding.
+            shorter = column.kind == other.kind and declared_length(column) < declared_length(other)
+            if not shorter or rewriting.declared_type(self.table, column) != column.kind:
+                self._refuse(finding, "only a column of the same type that is shorter than its parent can be widened")
                 return
-            wanted = f"{column.kind}({characters(other)})"
-            edits = rewriting.retyped(self.table, column, wanted)
-            self._change(finding.rule, column.name, column.line, f"{finding.reason}; {wanted} like that", *edits)
+            replacement = f"{column.kind}({declared_length(other)})"
+            edits = rewriting.change_type(self.table, column, replacement)
+            self._change(finding.rule, column.name, column.line, f"{finding.reason}; widened to {replacement}", *edits)
 
-    def _collate(self, finding: Finding) -> None:
-        """Put MySQL's nearest in the place of each collation that it does not know."""
-        if any(change.what == finding.rule.id for change in self.changes):
-            return  # There is a finding for each place.
-        for token in unknown(self.table.create):
-            wanted = nearest(token.text)
-            if not wanted:
-                self._refuse(finding, "which collation of MySQL sorts and compares as the service needs is its choice")
+    def _replace_collations(self, finding: Finding) -> None:
+        """Replace each MariaDB-only collation with the closest MySQL equivalent."""
+        if any(change.kind == finding.rule.id for change in self.changes):
+            return  # The first finding already fixed every occurrence.
+        for token in unsupported_collations(self.table.create):
+            replacement = closest_collation(token.text)
+            if not replacement:
+                self._refuse(finding, "there is no close equivalent; choose a MySQL collation manually")
                 return
-            reason = f"MySQL does not know {token.text}; only characters that Unicode 6 and later have sort otherwise"
+            reason = f"replaced {token.text} with {replacement}; only characters from Unicode 6 on sort differently"
             line = self.table.create.source.line(token.start)
-            self._change(finding.rule, "", line, reason, Edit(span([token]), wanted))
+            self._change(finding.rule, "", line, reason, Edit(span([token]), replacement))
 
-    def _remove(self) -> None:
-        """Take the removed indexes out."""
-        for index, edits in rewriting.without(self.table, self.removed).items():
+    def _drop_removed_indexes(self) -> None:
+        for index, edits in rewriting.remove_elements(self.table, self.removed).items():
             key, rule, reason = self.removed[index]
-            self.changes.append(Change(rule, self.table.title, key.name, key.line, reason, edits))
+            self.changes.append(Change(rule, self.table.label, key.name, key.line, reason, edits))
 
-    def _engine(self) -> None:
+    def _set_engine(self) -> None:
         table = self.table
-        wanted, reason = NDB, f"{table.engine or 'the default'} becomes NDB"
+        replacement, reason = NDB, f"changed from {table.engine or 'the default engine'} to NDB"
         if table.temporary:
             if table.engine and not is_ndb(table.engine):
                 return
-            wanted, reason = "InnoDB", "NDB has no temporary tables"
-        elif is_ndb(table.engine) or stays_outside(table):
+            replacement, reason = "InnoDB", "NDB does not support temporary tables"
+        elif is_ndb(table.engine) or has_special_engine(table):
             return
-        edit = rewriting.engine(table, wanted)
+        edit = rewriting.set_engine(table, replacement)
         line = table.create.source.line(edit.span.start)
-        self.changes.append(Change("engine", table.title, "", line, reason, (edit,)))
+        self.changes.append(Change("engine", table.label, "", line, reason, (edit,)))
 
 
-_LATER = "it comes by a later statement; take the schema as it is after all of them (mysqldump --no-data)"
-_WHY = {
-    rules.UNIQUE_PREFIX: "with the whole column it would take rows that it refuses now",
-    rules.FULLTEXT: "without it, MATCH … AGAINST fails (1191)",
-    rules.FK_UPDATE_CASCADE: "without it, changing the parent's key fails (1451)",
-    rules.FK_NOT_UNIQUE: "a unique key there would refuse rows that the parent takes now",
-    rules.BLOB_DEFAULT: "without it, rows inserted without this column are refused or NULL",
-    rules.AUTO_INCREMENT_PRIMARY: "which column is the primary key is the service's choice",
-    rules.PARTITIONS: "how it is to be partitioned is the service's choice",
-    rules.SAVEPOINT: "what is rolled back instead is the service's choice",
-    rules.NAME_LENGTH: "the service has that name in its code",
+_DEFINED_LATER = "it is defined after CREATE TABLE; convert the output of mysqldump --no-data instead"
+_REFUSAL_REASONS = {
+    rules.UNIQUE_PREFIX: "a unique key on the full column would accept rows that are duplicates now",
+    rules.FULLTEXT: "without the index, MATCH ... AGAINST fails with error 1191",
+    rules.FK_UPDATE_CASCADE: "without the cascade, updating the parent's key fails with error 1451",
+    rules.FK_NOT_UNIQUE: "a unique key on the parent would reject rows that are valid now",
+    rules.BLOB_DEFAULT: "without the default, inserts that omit this column would fail or store NULL",
+    rules.AUTO_INCREMENT_PRIMARY: "add a primary key manually",
+    rules.PARTITIONS: "remove the partitioning or change it to PARTITION BY KEY manually",
+    rules.SAVEPOINT: "the application must roll back the whole transaction instead",
+    rules.NAME_LENGTH: "renaming it would require application changes",
 }
 
 
-def _shorter(column: Column, length: int) -> Column:
-    return replace(column, kind=_SHORTER[column.kind], arguments=(length,))
+def _as_inline(column: Column, length: int) -> Column:
+    return replace(column, kind=_TO_INLINE_TYPE[column.kind], arguments=(length,))
 
 
-def _is(part: KeyPart, column: Column) -> bool:
+def _refers_to(part: KeyPart, column: Column) -> bool:
     return part.column.lower() == column.name.lower()

@@ -1,22 +1,23 @@
-"""A converted dump as MySQL Cluster can load it: in an order that NDB takes, and without words for others."""
+"""Make a converted dump loadable on MySQL Cluster: create parent tables first and remove MariaDB-only lines."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from graphlib import CycleError, TopologicalSorter
 
 from quorate.lib.admin.ndb_schema.convert import Conversion
 
 _DATABASE = re.compile(r"^(?=USE |--\r?\n-- Current Database: )", re.MULTILINE)
 _TABLE = re.compile(r"(?:^--.*\n|^\r?\n)*^DROP TABLE IF EXISTS `", re.MULTILINE)
-"""The beginning of what a dump says of a table, with the comment before it."""
+"""The start of a table's section in a dump, including the preceding comment."""
 _END = re.compile(
     r"^(?:/\*!40103 SET TIME_ZONE=@OLD|--\r?\n-- Final view structure |/\*!50001 DROP VIEW )", re.MULTILINE
 )
 
 
 def loadable(conversion: Conversion) -> str:
-    """The whole file; as it was where its order does."""
+    """Return the converted dump, reordering the tables within each database only where necessary."""
     parts = []
     for part in _DATABASE.split(portable(conversion.text)):
         database = part.split("`", 2)[1] if part.startswith("USE `") else ""
@@ -30,33 +31,50 @@ def loadable(conversion: Conversion) -> str:
 
 
 def parents_first(dump: str, parents: Mapping[str, Collection[str]]) -> str:
-    """*dump* with each table after its *parents*, those that its foreign keys name.
+    """Reorder *dump* so that each table follows its *parents*, the tables that its foreign keys reference.
 
-    Dumps are in order of the alphabet. NDB makes a stand-in for a parent that is not there yet, with the columns of the
-    first key that asks; the next key, with others, is refused (1215).
+    Dumps list tables alphabetically. For a missing parent, NDB creates a mock table with the columns of the first
+    foreign key that references it. A second foreign key to other columns then fails with error 1215.
     """
     begins = [match.start() for match in _TABLE.finditer(dump)]
     if not begins:
         return dump
-    # What follows the last table makes the views, and puts the session back as it was: it has to stay last.
+    # The trailer creates the views and restores the session variables, so it must stay last.
     end = _END.search(dump, begins[-1])
     stops = [*begins[1:], end.start() if end else len(dump)]
-    left = [dump[begin:stop] for begin, stop in zip(begins, stops, strict=True)]
-    text = [dump[: begins[0]]]
-    while left:
-        names = {_name(part) for part in left}
-        # The next one in the dump's order: a file that is in order stays as it is. Of a circle no table is first.
-        free = (part for part in left if not names & (set(parents.get(_name(part), ())) - {_name(part)}))
-        text.append(next(free, left[0]))
-        left.remove(text[-1])
-    return "".join(text) + dump[stops[-1] :]
+    sections = [dump[begin:stop] for begin, stop in zip(begins, stops, strict=True)]
+    names = [_table_name(section) for section in sections]
+    dependencies = {
+        child: {index for index, other in enumerate(names) if other != name and other in parents.get(name, ())}
+        for child, name in enumerate(names)
+    }
+    return dump[: begins[0]] + "".join(sections[index] for index in _stable_order(dependencies)) + dump[stops[-1] :]
 
 
-def _name(part: str) -> str:
-    """The name of the table that *part* of a dump makes."""
+def _stable_order(dependencies: Mapping[int, set[int]]) -> Iterator[int]:
+    """Sort topologically, preferring the lowest index, so that a dump that is already in order stays unchanged.
+
+    Each cycle is broken at its lowest index by removing edges from *dependencies*.
+    """
+    while True:
+        sorter = TopologicalSorter(dependencies)
+        try:
+            sorter.prepare()
+            break
+        except CycleError as error:
+            cycle = error.args[1]
+            dependencies[min(cycle)].difference_update(cycle)
+    ready: list[int] = []
+    while sorter.is_active():
+        first, *ready = sorted([*ready, *sorter.get_ready()])
+        sorter.done(first)
+        yield first
+
+
+def _table_name(part: str) -> str:
     return part.partition("DROP TABLE IF EXISTS `")[2].partition("`")[0]
 
 
 def portable(dump: str) -> str:
-    """*dump* without the first line with which MariaDB's tools keep others from running theirs."""
+    """Remove the sandbox mode line that mariadb-dump writes and that other clients reject."""
     return "".join(line for line in dump.splitlines(keepends=True) if not line.startswith(("/*!999999", "/*M!999999")))

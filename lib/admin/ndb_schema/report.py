@@ -1,4 +1,4 @@
-"""Findings, differences and changes as text and as values for JSON."""
+"""Render findings and conversions as text or as JSON-compatible data."""
 
 from __future__ import annotations
 
@@ -13,39 +13,42 @@ from quorate.lib.admin.ndb_schema.schema import Schema
 Json = dict[str, object]
 
 
-def refused(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """The findings that NDB refuses."""
-    return tuple(finding for finding in findings if finding.rule.severity is Severity.REFUSES)
+def errors(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return the findings that would make a statement fail on NDB."""
+    return tuple(finding for finding in findings if finding.rule.severity is Severity.ERROR)
+
+
+def format_count(count: int, noun: str) -> str:
+    """Return, for example, ``1 table`` or ``2 tables``."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def as_text(name: str, schema: Schema, findings: Sequence[Finding]) -> str:
-    """One line per finding, a verdict, and how NDB behaves differently."""
-    no = len(refused(findings))
-    tables = f"{len(schema.tables)} table{'' if len(schema.tables) == 1 else 's'}"
-    verdict = f"{name}: {tables}: " + (
-        f"NDB refuses {no} thing{'' if no == 1 else 's'}" if no else "NDB takes them all"
-    )
-    lines = [*(_line(name, finding) for finding in findings), verdict, "", "Behaves differently on NDB:"]
+    """Render one line per finding, a summary, and the list of runtime differences from InnoDB."""
+    error_count = len(errors(findings))
+    verdict = format_count(error_count, "error") if error_count else "compatible with NDB"
+    summary = f"{name}: {format_count(len(schema.tables), 'table')}: {verdict}"
+    lines = [*(_format_finding(name, finding) for finding in findings), summary, "", "Runtime differences from InnoDB:"]
     for difference in DIFFERENCES:
         error = f" ({difference.error})" if difference.error else ""
-        lines += [f"  {difference.id}{error}: {difference.what};", f"    {difference.answer}"]
+        lines += [f"  {difference.id}{error}: {difference.description};", f"    {difference.workaround}"]
     return "\n".join(lines) + "\n"
 
 
 def as_json(name: str, schema: Schema, findings: Sequence[Finding]) -> Json:
-    """What :func:`as_text` says, as values."""
+    """Return the contents of :func:`as_text` as data."""
     return {
         "file": name,
         "tables": len(schema.tables),
-        "taken": not refused(findings),
-        "findings": [_finding(finding) for finding in findings],
+        "compatible": not errors(findings),
+        "findings": [_finding_json(finding) for finding in findings],
         "differences": [
             {
                 "id": difference.id,
                 "error": difference.error or None,
-                "known": str(difference.known),
-                "what": difference.what,
-                "answer": difference.answer,
+                "evidence": str(difference.evidence),
+                "description": difference.description,
+                "workaround": difference.workaround,
             }
             for difference in DIFFERENCES
         ],
@@ -53,18 +56,18 @@ def as_json(name: str, schema: Schema, findings: Sequence[Finding]) -> Json:
 
 
 def refusals(name: str, refused: Iterable[Refusal]) -> Iterator[str]:
-    """One line for each thing that is not converted."""
+    """Yield one line for each error that cannot be fixed automatically."""
     for refusal in refused:
-        yield f"{_line(name, refusal.finding)}; not converted: {refusal.why}"
+        yield f"{_format_finding(name, refusal.finding)}; not converted: {refusal.reason}"
 
 
 def changes_json(name: str, conversion: Conversion) -> Json:
-    """The changes with their reasons."""
+    """Return the changes and their reasons as data."""
     return {
         "file": name,
         "changes": [
             {
-                "what": change.what,
+                "kind": change.kind,
                 "table": change.table,
                 "column": change.column or None,
                 "line": change.line,
@@ -75,20 +78,20 @@ def changes_json(name: str, conversion: Conversion) -> Json:
     }
 
 
-def _line(name: str, finding: Finding) -> str:
-    about = f"{finding.table}.{finding.column}" if finding.column else finding.table
+def _format_finding(name: str, finding: Finding) -> str:
+    subject = f"{finding.table}.{finding.column}" if finding.column else finding.table
     rule = finding.rule
-    error = f" (error {rule.error})" if rule.error else ""
-    where = f"{name}:{finding.line}: {about}: " if about else f"{name}:{finding.line}: "
-    return f"{where}{rule.severity} {rule.id}{error}: {finding.reason}"
+    error = f", MySQL error {rule.error}" if rule.error else ""
+    location = f"{name}:{finding.line}: {subject}: " if subject else f"{name}:{finding.line}: "
+    return f"{location}{rule.severity}: {finding.reason} [{rule.id}{error}]"
 
 
-def _finding(finding: Finding) -> Json:
+def _finding_json(finding: Finding) -> Json:
     return {
         "rule": finding.rule.id,
         "severity": str(finding.rule.severity),
         "error": finding.rule.error or None,
-        "known": str(finding.rule.known),
+        "evidence": str(finding.rule.evidence),
         "table": finding.table or None,
         "column": finding.column or None,
         "line": finding.line,

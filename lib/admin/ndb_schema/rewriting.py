@@ -1,4 +1,4 @@
-"""The edits of a CREATE TABLE: another type for a column, an element less, another engine."""
+"""Build the text edits that change a CREATE TABLE statement."""
 
 from __future__ import annotations
 
@@ -13,76 +13,75 @@ from quorate.lib.admin.ndb_schema.source import Span
 STRICT = "SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@SESSION.sql_mode, ''), 'STRICT_ALL_TABLES');"
 
 
-def written(table: Table, column: Column) -> str:
-    """The type word of *column* as it stands in the CREATE TABLE, in capitals; empty if it does not stand there."""
+def declared_type(table: Table, column: Column) -> str:
+    """Return the column's type name as written in CREATE TABLE, in upper case, or "" if it was defined later."""
     if column.element is None or column.type_span is None:
         return ""
     return _text(table, column.type_span).partition("(")[0].strip().upper()
 
 
-def retyped(table: Table, column: Column, kind: str) -> tuple[Edit, ...]:
-    """*kind* in place of the type of *column*, in small letters where it was; all else of it stays."""
-    place = column.type_span
-    return () if place is None else (Edit(place, _like(_text(table, place), kind)),)
+def change_type(table: Table, column: Column, kind: str) -> tuple[Edit, ...]:
+    """Change the column's type to *kind*, preserving its letter case and attributes."""
+    span = column.type_span
+    return () if span is None else (Edit(span, _match_case(_text(table, span), kind)),)
 
 
-def stored(table: Table, column: Column) -> tuple[Edit, ...]:
-    """A VIRTUAL column made STORED."""
-    place = column.stored_span
-    if place is None:
+def make_stored(table: Table, column: Column) -> tuple[Edit, ...]:
+    """Change a VIRTUAL column to STORED."""
+    span = column.stored_span
+    if span is None:
         return ()
-    before = _text(table, place)
-    return (Edit(place, _like(before, "STORED") if before else " STORED"),)
+    before = _text(table, span)
+    return (Edit(span, _match_case(before, "STORED") if before else " STORED"),)
 
 
-def engine(table: Table, name: str) -> Edit:
-    """Another engine in place of the one that is named, or behind the columns if none is."""
+def set_engine(table: Table, name: str) -> Edit:
+    """Replace the engine name, or add an ENGINE option if there is none."""
     if table.engine_span is None:
         return Edit(Span(table.options_at, table.options_at), f" ENGINE={name}")
     return Edit(table.engine_span, name)
 
 
-def without(table: Table, removed: Collection[int]) -> Mapping[int, tuple[Edit, ...]]:
-    """The edits that take elements out, each with a comma and the blanks before or behind it; comments stay."""
+def remove_elements(table: Table, removed: Collection[int]) -> Mapping[int, tuple[Edit, ...]]:
+    """Return, by element index, the edits that remove it with its comma and whitespace. Comments are preserved."""
     text = table.create.source.text
     last = max((index for index in range(len(table.elements)) if index not in removed), default=-1)
     edits: dict[int, tuple[Edit, ...]] = {}
     for index in removed:
-        place = table.elements[index]
+        span = table.elements[index]
         if index < last:
-            comma = _comma(table, index)
+            comma = _comma_after(table, index)
             end = comma.end
             while text[end].isspace():
                 end += 1
-            # A comment may stand before the comma.
+            # There may be a comment before the comma.
             edits[index] = (
-                (Edit(Span(place.start, end), ""),)
-                if comma.start == place.end
-                else (Edit(place, ""), Edit(Span(comma.start, end), ""))
+                (Edit(Span(span.start, end), ""),)
+                if comma.start == span.end
+                else (Edit(span, ""), Edit(Span(comma.start, end), ""))
             )
         else:
-            start = place.start
+            start = span.start
             while text[start - 1].isspace():
                 start -= 1
-            comma = _comma(table, index - 1)
+            comma = _comma_after(table, index - 1)
             edits[index] = (
-                (Edit(Span(comma.start, place.end), ""),)
+                (Edit(Span(comma.start, span.end), ""),)
                 if comma.end == start
-                else (Edit(comma, ""), Edit(Span(start, place.end), ""))
+                else (Edit(comma, ""), Edit(Span(start, span.end), ""))
             )
     return edits
 
 
-def _comma(table: Table, index: int) -> Span:
-    """The comma behind an element."""
+def _comma_after(table: Table, index: int) -> Span:
     end = table.elements[index].end
-    token = next(one for one in table.create.tokens if one.start >= end and one.token_type == TokenType.COMMA)
+    token = next(token for token in table.create.tokens if token.start >= end and token.token_type == TokenType.COMMA)
     return Span(token.start, token.end + 1)
 
 
-def _text(table: Table, place: Span) -> str:
-    return table.create.source.text[place.start : place.end]
+def _text(table: Table, span: Span) -> str:
+    return table.create.source.text[span.start : span.end]
 
 
-def _like(before: str, after: str) -> str:
+def _match_case(before: str, after: str) -> str:
     return after.lower() if before == before.lower() else after

@@ -1,4 +1,4 @@
-"""The rules of NDB, each with its id, its error number and where it is known from. One explicit list."""
+"""NDB's schema restrictions, each with its rule ID, error code and evidence."""
 
 from __future__ import annotations
 
@@ -7,78 +7,80 @@ from enum import StrEnum
 
 
 class Severity(StrEnum):
-    """Whether NDB refuses it, or takes it and behaves differently."""
+    """ERROR if NDB rejects the statement. WARNING if it accepts it but behaves differently from InnoDB."""
 
-    REFUSES = "refuses"
-    DIFFERS = "differs"
+    ERROR = "error"
+    WARNING = "warning"
 
 
-class Known(StrEnum):
-    """Where a rule is known from."""
+class Evidence(StrEnum):
+    """The source of a rule."""
 
     MEASURED = "measured"
-    """Seen on MySQL Cluster 9.7."""
+    """Reproduced on MySQL Cluster 9.7."""
     MANUAL = "manual"
-    """The reference manual of MySQL 9.7 says so."""
+    """Documented in the MySQL 9.7 reference manual."""
 
 
 @dataclass(frozen=True)
 class Rule:
-    """One rule. *error*: MySQL's number, with NDB's own after a slash; empty if there is none or it is unknown."""
+    """One restriction. *error* is ``MYSQL_CODE`` or ``MYSQL_CODE/NDB_CODE``, or empty if no code is known."""
 
     id: str
     severity: Severity
     error: str
-    known: Known
+    evidence: Evidence
     summary: str
 
 
-def _refuses(name: str, error: str, known: Known, summary: str) -> Rule:
-    return Rule(name, Severity.REFUSES, error, known, summary)
+def _error(name: str, error: str, evidence: Evidence, summary: str) -> Rule:
+    return Rule(name, Severity.ERROR, error, evidence, summary)
 
 
-def _differs(name: str, error: str, known: Known, summary: str) -> Rule:
-    return Rule(name, Severity.DIFFERS, error, known, summary)
+def _warning(name: str, error: str, evidence: Evidence, summary: str) -> Rule:
+    return Rule(name, Severity.WARNING, error, evidence, summary)
 
 
-_M, _D = Known.MEASURED, Known.MANUAL
+_MEASURED, _MANUAL = Evidence.MEASURED, Evidence.MANUAL
 
-ROW_SIZE = _refuses("row-size", "1005/738 or 1296/140", _M, "a row of more than 30,000 bytes")
-COLUMNS = _refuses("columns", "1005/4318", _M, "more than 512 columns")
-FIXED_WIDTH = _refuses("fixed-width", "1005/851", _D, "a column of fixed width behind more than 8,188 bytes of others")
-BIT_WIDTH = _refuses("bit-width", "", _D, "BIT columns of more than 4,096 bits together")
-JSON_COLUMNS = _refuses("json-columns", "", _D, "more than three JSON columns")
-BLOB_DEFAULT = _refuses("blob-default", "1101", _D, "a default other than NULL for TEXT, BLOB or JSON")
-NAME_LENGTH = _refuses("name-length", "1059", _D, "a name of more than 64 characters")
-COLLATION = _refuses("collation", "1273", _M, "a collation that only MariaDB has")
-CHECK_NAME = _refuses("check-name", "3822", _M, "a CHECK with the name of another table's")
-KEY_SIZE = _refuses("key-size", "1071", _M, "a key of more than 3,072 bytes, prefixes not counted")
-KEY_PARTS = _refuses("key-parts", "1070", _D, "a key of more than 16 columns (NDB's own limit is 32)")
-KEYS = _refuses("keys", "1069", _D, "more than 64 keys")
-KEY_BLOB = _refuses("key-blob", "1073", _M, "a key with a TEXT, BLOB or JSON column")
-KEY_BIT = _refuses("key-bit", "", _D, "a key with a BIT column")
-KEY_DESCENDING = _refuses("key-descending", "1178", _M, "a key with a column in descending order")
-UNIQUE_PREFIX = _refuses("unique-prefix", "1089", _M, "a primary or unique key of the first characters of a column")
-FULLTEXT = _refuses("fulltext", "1214", _M, "a FULLTEXT index")
-SPATIAL = _refuses("spatial", "", _D, "a SPATIAL index")
-VIRTUAL_KEY = _refuses("virtual-key", "1478", _M, "a key with a VIRTUAL column or an expression")
-AUTO_INCREMENT_KEY = _refuses("auto-increment-key", "1075", _D, "two AUTO_INCREMENT columns, or one that is no key")
-AUTO_INCREMENT_PRIMARY = _refuses(
-    "auto-increment-primary", "1296/4335", _D, "an AUTO_INCREMENT column in a table without a primary key"
+ROW_SIZE = _error("row-size", "1005/738 or 1296/140", _MEASURED, "a row of more than 30,000 bytes")
+COLUMNS = _error("columns", "1005/4318", _MEASURED, "more than 512 columns")
+FIXED_WIDTH = _error("fixed-width", "1005/851", _MANUAL, "a fixed-width column at an offset above 8,188 bytes")
+BIT_WIDTH = _error("bit-width", "", _MANUAL, "BIT columns totalling more than 4,096 bits")
+JSON_COLUMNS = _error("json-columns", "", _MANUAL, "more than three JSON columns")
+BLOB_DEFAULT = _error("blob-default", "1101", _MANUAL, "a default other than NULL for TEXT, BLOB or JSON")
+NAME_LENGTH = _error("name-length", "1059", _MANUAL, "a name of more than 64 characters")
+COLLATION = _error("collation", "1273", _MEASURED, "a MariaDB-only collation")
+CHECK_NAME = _error("check-name", "3822", _MEASURED, "a CHECK constraint name that another table also uses")
+KEY_SIZE = _error("key-size", "1071", _MEASURED, "a key of more than 3,072 bytes, ignoring prefix lengths")
+KEY_PARTS = _error("key-parts", "1070", _MANUAL, "a key of more than 16 columns (NDB's own limit is 32)")
+KEYS = _error("keys", "1069", _MANUAL, "more than 64 keys")
+KEY_BLOB = _error("key-blob", "1073", _MEASURED, "a key with a TEXT, BLOB or JSON column")
+KEY_BIT = _error("key-bit", "", _MANUAL, "a key with a BIT column")
+KEY_DESCENDING = _error("key-descending", "1178", _MEASURED, "a key with a column in descending order")
+UNIQUE_PREFIX = _error("unique-prefix", "1089", _MEASURED, "a primary or unique key on a column prefix")
+FULLTEXT = _error("fulltext", "1214", _MEASURED, "a FULLTEXT index")
+SPATIAL = _error("spatial", "", _MANUAL, "a SPATIAL index")
+VIRTUAL_KEY = _error("virtual-key", "1478", _MEASURED, "a key with a VIRTUAL column or an expression")
+AUTO_INCREMENT_KEY = _error("auto-increment-key", "1075", _MANUAL, "a second or unindexed AUTO_INCREMENT column")
+AUTO_INCREMENT_PRIMARY = _error(
+    "auto-increment-primary", "1296/4335", _MANUAL, "an AUTO_INCREMENT column in a table without a primary key"
 )
-FK_UPDATE_CASCADE = _refuses("fk-update-cascade", "21000", _M, "ON UPDATE CASCADE to a primary key")
-FK_CASCADE_BLOB = _refuses("fk-cascade-blob", "21034", _M, "ON DELETE CASCADE when the child has TEXT, BLOB or JSON")
-FK_NOT_UNIQUE = _refuses("fk-not-unique", "6125", _M, "a foreign key to columns that are no primary or unique key")
-FK_WIDTH = _refuses("fk-width", "3780", _M, "a foreign key between strings of different type or length")
-FK_ENGINE = _refuses("fk-engine", "1824", _M, "a foreign key between NDB and another engine")
-FK_SET_DEFAULT = _refuses("fk-set-default", "", _D, "ON DELETE or ON UPDATE SET DEFAULT")
-FK_INDEX_DROPPED = _refuses("fk-index-dropped", "1553", _M, "dropping an index that a foreign key has")
-TEMPORARY = _refuses("temporary", "1478", _D, "a temporary table")
-PARTITIONS = _refuses("partitions", "", _D, "partitions other than by KEY")
-SAVEPOINT = _refuses("savepoint", "1178", _M, "SAVEPOINT")
-INDEX_PREFIX = _differs("index-prefix", "", _M, "an index of the first characters of a column holds the whole column")
-OTHER_ENGINE = _differs("other-engine", "", _D, "a table of another engine stays outside NDB")
-FK_OUTSIDE = _differs("fk-outside", "", _D, "a foreign key to a table that the file does not make")
+FK_UPDATE_CASCADE = _error("fk-update-cascade", "21000", _MEASURED, "ON UPDATE CASCADE to a primary key")
+FK_CASCADE_BLOB = _error(
+    "fk-cascade-blob", "21034", _MEASURED, "ON DELETE CASCADE when the child has TEXT, BLOB or JSON"
+)
+FK_NOT_UNIQUE = _error("fk-not-unique", "6125", _MEASURED, "a foreign key that references no primary or unique key")
+FK_WIDTH = _error("fk-width", "3780", _MEASURED, "a foreign key between strings of different type or length")
+FK_ENGINE = _error("fk-engine", "1824", _MEASURED, "a foreign key between NDB and another engine")
+FK_SET_DEFAULT = _error("fk-set-default", "", _MANUAL, "ON DELETE or ON UPDATE SET DEFAULT")
+FK_INDEX_DROPPED = _error("fk-index-dropped", "1553", _MEASURED, "dropping an index that a foreign key uses")
+TEMPORARY = _error("temporary", "1478", _MANUAL, "a temporary table")
+PARTITIONS = _error("partitions", "", _MANUAL, "partitioning other than by KEY")
+SAVEPOINT = _error("savepoint", "1178", _MEASURED, "SAVEPOINT")
+INDEX_PREFIX = _warning("index-prefix", "", _MEASURED, "a prefix index, which NDB extends to the full column")
+OTHER_ENGINE = _warning("other-engine", "", _MANUAL, "a table that keeps its engine and is not replicated")
+FK_OUTSIDE = _warning("fk-outside", "", _MANUAL, "a foreign key to a table that is not defined in the file")
 
 RULES = (
     *(ROW_SIZE, COLUMNS, FIXED_WIDTH, BIT_WIDTH, JSON_COLUMNS, BLOB_DEFAULT, NAME_LENGTH),
@@ -92,11 +94,11 @@ RULES = (
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing of a schema that NDB will not take, or will treat differently."""
+    """One violation of a rule."""
 
     rule: Rule
     table: str
     column: str
-    """The column, key or foreign key that it is about; empty for the whole table."""
+    """The affected column, key or foreign key. Empty if the finding concerns the whole table."""
     line: int
     reason: str

@@ -1,8 +1,7 @@
-"""What a file of SQL makes: tables, columns, keys and foreign keys, each with its place. Values only."""
+"""An immutable model of the tables defined by an SQL file, with the source position of each definition."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -10,7 +9,7 @@ from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
 
 
 class KeyKind(StrEnum):
-    """What sort of key."""
+    """The type of an index. The values appear in messages."""
 
     PRIMARY = "primary key"
     UNIQUE = "unique key"
@@ -20,7 +19,7 @@ class KeyKind(StrEnum):
 
 
 class Generated(StrEnum):
-    """How a generated column is kept."""
+    """How a generated column is stored."""
 
     VIRTUAL = "VIRTUAL"
     STORED = "STORED"
@@ -28,7 +27,7 @@ class Generated(StrEnum):
 
 @dataclass(frozen=True)
 class Element:
-    """Where a column, key or foreign key of a CREATE TABLE stands: its number in the list, and its text."""
+    """The position of a definition within CREATE TABLE: its index in the list, and its source span."""
 
     index: int
     span: Span
@@ -36,15 +35,15 @@ class Element:
 
 @dataclass(frozen=True)
 class Column:
-    """A column. *kind* is MySQL's type word in capitals, *arguments* what stands in its parentheses."""
+    """A column. For ``varchar(255)``, *kind* is ``VARCHAR`` and *arguments* is ``(255,)``."""
 
     name: str
     kind: str
     arguments: tuple[int, ...]
     members: int
-    """How many members an ENUM or a SET has."""
+    """The number of ENUM or SET members."""
     charset: str
-    """What its characters are encoded in, with the defaults of table and database applied; `binary` for bytes."""
+    """The character set after applying table and database defaults. ``binary`` for non-character types."""
     nullable: bool
     default: bool
     """Whether it has a default that is not NULL."""
@@ -52,27 +51,27 @@ class Column:
     generated: Generated | None
     line: int
     element: Element | None
-    """None: it came by ALTER TABLE."""
+    """None if the column was defined by ALTER TABLE."""
     type_span: Span | None = None
-    """The type with its parentheses, where that is one word: ``varchar(255)``."""
+    """The span of the type name and its arguments, such as ``varchar(255)``."""
     stored_span: Span | None = None
-    """Of a virtual column: the word VIRTUAL, or the (empty) place where STORED would stand."""
+    """For a virtual column, the span of the VIRTUAL keyword, or the empty span where STORED can be inserted."""
 
 
 @dataclass(frozen=True)
 class KeyPart:
-    """A column of a key; *prefix*: how many characters of it. An expression has no column."""
+    """One column of an index, with an optional *prefix* length. *column* is empty for an expression."""
 
     column: str
     prefix: int | None = None
     span: Span | None = None
     descending: Span | None = None
-    """The word DESC, with the blank before it."""
+    """The span of the DESC keyword, including the preceding whitespace."""
 
 
 @dataclass(frozen=True)
 class Key:
-    """A key or an index. *inline*: written at its column."""
+    """A key or index. It is *inline* if it is declared as part of a column definition."""
 
     kind: KeyKind
     name: str
@@ -83,7 +82,7 @@ class Key:
 
     @property
     def unique(self) -> bool:
-        """Whether two rows cannot have the same."""
+        """Whether the key enforces uniqueness."""
         return self.kind in (KeyKind.PRIMARY, KeyKind.UNIQUE)
 
 
@@ -103,19 +102,19 @@ class ForeignKey:
     inline: bool = False
 
     @property
-    def title(self) -> str:
-        """Its name, or its columns while it has none."""
+    def label(self) -> str:
+        """The constraint name, or the column list if it is unnamed."""
         return self.name or ", ".join(self.columns)
 
     def target(self, parent: Table | None) -> tuple[str, ...]:
-        """The columns of *parent* that it means; empty if they are not known."""
+        """Return the referenced columns of *parent*, or an empty tuple if they are unknown."""
         primary = parent.primary if parent else None
         return self.parent_columns or tuple(part.column for part in (primary.parts if primary else ()))
 
 
 @dataclass(frozen=True)
 class Check:
-    """A CHECK of a CREATE TABLE that has a *name*, which stands with its word CONSTRAINT at *name_span*."""
+    """A named CHECK constraint. *name_span* covers ``CONSTRAINT name``."""
 
     name: str
     line: int
@@ -124,7 +123,7 @@ class Check:
 
 @dataclass(frozen=True)
 class Table:
-    """A table as the file leaves it. *engine* is empty if none is named; *create* is the statement that made it."""
+    """A table after all statements have been applied. *engine* is empty if none was specified."""
 
     database: str
     name: str
@@ -135,28 +134,28 @@ class Table:
     checks: tuple[Check, ...]
     temporary: bool
     partitions: str
-    """How it is partitioned, as words (``HASH``, ``LINEAR KEY``); empty if not."""
+    """The partitioning type, such as ``HASH`` or ``LINEAR KEY``. Empty if there is no PARTITION BY clause."""
     line: int
     create: Statement
     elements: tuple[Span, ...]
-    """The elements of the CREATE TABLE, in order."""
+    """The spans of the definitions in CREATE TABLE, in order."""
     engine_span: Span | None
-    """The engine's name; None if there is none, then ``ENGINE=`` would stand at *options_at*."""
+    """The span of the engine name. If None, an ENGINE option can be inserted at offset *options_at*."""
     options_at: int
     comment_span: Span | None = None
-    """The table's comment, in its quotation marks."""
+    """The span of the table comment, including its quotes."""
     charset: str = "utf8mb4"
-    """What a column has that says nothing of it."""
+    """The default character set for columns."""
     altered: bool = False
     """Whether a later statement changed it."""
 
     @property
-    def title(self) -> str:
-        """Its name, with the database's if the file says which."""
+    def label(self) -> str:
+        """The table name, qualified with the database if that is known."""
         return f"{self.database}.{self.name}" if self.database else self.name
 
     def column(self, name: str) -> Column | None:
-        """A column by its name, in any case."""
+        """Look up a column by name, ignoring case."""
         return next((column for column in self.columns if column.name.lower() == name.lower()), None)
 
     @property
@@ -167,27 +166,27 @@ class Table:
 
 @dataclass(frozen=True)
 class DroppedIndex:
-    """An index that a statement of the file drops while a foreign key has those columns."""
+    """An index that is dropped while a foreign key depends on it."""
 
     table: str
     index: str
     foreign_key: str
-    spare: str
-    """Another index of the same columns, which would do for InnoDB; empty if there is none."""
+    alternative: str
+    """Another index on the same columns, which InnoDB would use instead. Empty if there is none."""
     line: int
 
 
 @dataclass(frozen=True)
 class Savepoint:
-    """A SAVEPOINT, ROLLBACK TO or RELEASE SAVEPOINT of the file."""
+    """A SAVEPOINT, ROLLBACK TO or RELEASE SAVEPOINT statement."""
 
-    words: str
+    sql: str
     line: int
 
 
 @dataclass(frozen=True)
 class Schema:
-    """Everything that the file leaves behind, and what it did on the way that NDB would not do."""
+    """The tables that an SQL file defines, and the statements in it that would fail on NDB."""
 
     source: Source
     tables: tuple[Table, ...]
@@ -195,16 +194,9 @@ class Schema:
     savepoints: tuple[Savepoint, ...]
 
     def table(self, database: str, name: str) -> Table | None:
-        """A table by name."""
+        """Look up a table by database and name."""
         return next((table for table in self.tables if (table.database, table.name) == (database, name)), None)
 
     def parent(self, foreign_key: ForeignKey) -> Table | None:
-        """The table that a foreign key refers to, if the file makes it."""
+        """Return the referenced table, or None if the file does not define it."""
         return self.table(foreign_key.parent_database, foreign_key.parent)
-
-    def children(self, table: Table) -> Iterator[tuple[Table, ForeignKey]]:
-        """The foreign keys that refer to *table*."""
-        for child in self.tables:
-            for foreign_key in child.foreign_keys:
-                if self.parent(foreign_key) is table:
-                    yield child, foreign_key

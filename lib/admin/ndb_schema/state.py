@@ -1,4 +1,4 @@
-"""The tables as they are after the statements read so far."""
+"""The mutable schema state while an SQL file is being read."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorate.lib.admin.ndb_schema.source import Statement
 
 @dataclass
 class State:
-    """What the statements so far have left behind. *charset*: of a database whose CREATE DATABASE is not shown."""
+    """The effect of the statements read so far. *charset* is the default for databases not listed in *charsets*."""
 
     charset: str
     database: str = ""
@@ -23,44 +23,44 @@ class State:
     savepoints: list[Savepoint] = field(default_factory=list)
 
     def name(self, table: exp.Expression) -> tuple[str, str]:
-        """The database and the name of a table as a statement gives them."""
+        """Resolve a table reference to (database, name), defaulting to the current database."""
         return table.text("db") or self.database, table.name
 
-    def known(self, statement: Statement, table: exp.Expression) -> Table:
-        """The table that *statement* is about; :class:`Problem` if the file does not make it."""
+    def require_table(self, statement: Statement, table: exp.Expression) -> Table:
+        """Look up a table reference. Raises Problem if the table has not been defined."""
         name = self.name(table)
         if name not in self.tables:
-            statement.refuse(f"table {name[1]!r} is not made by this file")
+            statement.fail(f"table {name[1]!r} is not defined in this file")
         return self.tables[name]
 
     def put(self, table: Table) -> None:
-        """Keep *table* as it is now."""
+        """Add or replace *table*."""
         self.tables[table.database, table.name] = table
 
     def drop_index(self, statement: Statement, table: Table, name: str) -> Table:
-        """*table* without an index; notes the foreign keys that have it."""
+        """Return *table* without the index *name*. Record in *dropped* each foreign key that depends on the index."""
         key = next((key for key in table.keys if key.name.lower() == name.lower()), None)
         if key is None:
-            statement.refuse(f"table {table.name!r} has no index {name!r}")
-        left = tuple(other for other in table.keys if other is not key)
+            statement.fail(f"table {table.name!r} has no index {name!r}")
+        remaining = tuple(other for other in table.keys if other is not key)
         for child in self.tables.values():
             for foreign_key in child.foreign_keys:
-                for columns in _needed(table, child, foreign_key):
-                    if leads(key, columns):
-                        spare = next((other.name for other in left if leads(other, columns)), "")
-                        title = foreign_key.name or f"of {child.name}"
-                        self.dropped.append(DroppedIndex(table.title, name, title, spare, statement.line))
-        return replace(table, keys=left, altered=True)
+                for columns in _required_indexes(table, child, foreign_key):
+                    if covers_columns(key, columns):
+                        alternative = next((other.name for other in remaining if covers_columns(other, columns)), "")
+                        label = foreign_key.name or f"of {child.name}"
+                        self.dropped.append(DroppedIndex(table.label, name, label, alternative, statement.line))
+        return replace(table, keys=remaining, altered=True)
 
 
-def leads(key: Key, columns: Sequence[str]) -> bool:
-    """Whether *columns* are the first ones of *key*, in any order: what a foreign key needs of an index."""
+def covers_columns(key: Key, columns: Sequence[str]) -> bool:
+    """Whether *columns* are the leading columns of *key*, in any order, as a foreign key requires."""
     first = [part.column.lower() for part in key.parts[: len(columns)]]
     return sorted(first) == sorted(column.lower() for column in columns)
 
 
-def _needed(table: Table, child: Table, foreign_key: ForeignKey) -> list[tuple[str, ...]]:
-    """The columns of *table* that *foreign_key* needs an index of."""
+def _required_indexes(table: Table, child: Table, foreign_key: ForeignKey) -> list[tuple[str, ...]]:
+    """Return the column lists of *table* that must be indexed for *foreign_key*."""
     needed = [foreign_key.columns] if (child.database, child.name) == (table.database, table.name) else []
     if (foreign_key.parent_database, foreign_key.parent) == (table.database, table.name):
         needed.append(foreign_key.target(table))

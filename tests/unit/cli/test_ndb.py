@@ -1,4 +1,4 @@
-"""``quorate ndb`` as a user runs it: outputs and exit codes."""
+"""Tests for the output and exit codes of ``quorate ndb``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorate.lib.errors import Failed, Problem
 Write = Callable[[str], Path]
 CLEAN = "CREATE TABLE t (\n  a int NOT NULL,\n  PRIMARY KEY (a)\n) ENGINE=NDB;\n"
 FIXABLE = "CREATE TABLE `t` (\r\n  `a` text,\r\n  KEY `k` (`a`(9))\r\n) ENGINE=InnoDB;\r\n-- é\r\n"
-STUCK = "CREATE TABLE t (a text, FULLTEXT KEY f (a));\n"
+UNFIXABLE = "CREATE TABLE t (a text, FULLTEXT KEY f (a));\n"
 
 
 def ndb(*arguments: object) -> Result:
@@ -26,68 +26,68 @@ def ndb(*arguments: object) -> Result:
 
 @pytest.fixture
 def write(tmp_path: Path) -> Write:
-    def written(sql: str) -> Path:
+    def write_file(sql: str) -> Path:
         (tmp_path / "t.sql").write_bytes(sql.encode())
         return tmp_path / "t.sql"
 
-    return written
+    return write_file
 
 
-def test_check_says_what_and_why_and_ends_with_what_differs(write: Write) -> None:
+def test_check_prints_findings_summary_and_differences(write: Write) -> None:
     file = write(FIXABLE)
-    done = ndb("check", file)
-    assert done.return_value == 1
-    first, verdict, _, heading, *rest = done.stdout.splitlines()
-    assert first == f"{file}:3: t.k: refuses key-blob (error 1073): column 'a' of this index is TEXT"
-    assert (verdict, heading) == (f"{file}: 1 table: NDB refuses 1 thing", "Behaves differently on NDB:")
+    result = ndb("check", file)
+    assert result.return_value == 1
+    first, verdict, _, heading, *rest = result.stdout.splitlines()
+    assert first == f"{file}:3: t.k: error: column 'a' of this index is TEXT [key-blob, MySQL error 1073]"
+    assert (verdict, heading) == (f"{file}: 1 table: 1 error", "Runtime differences from InnoDB:")
     assert rest[0].startswith("  savepoint (1178): ")
     clean = ndb("check", write(CLEAN))
     assert clean.return_value == 0
-    assert clean.stdout.splitlines()[0] == f"{file}: 1 table: NDB takes them all"
+    assert clean.stdout.splitlines()[0] == f"{file}: 1 table: compatible with NDB"
 
 
 def test_check_as_json(write: Write) -> None:
-    done = ndb("check", write(FIXABLE), "--json")
-    said = json.loads(done.stdout)
-    assert (done.return_value, said["taken"], said["tables"]) == (1, False, 1)
-    assert said["findings"] == [
+    result = ndb("check", write(FIXABLE), "--json")
+    data = json.loads(result.stdout)
+    assert (result.return_value, data["compatible"], data["tables"]) == (1, False, 1)
+    assert data["findings"] == [
         {
             "rule": "key-blob",
-            "severity": "refuses",
+            "severity": "error",
             "error": "1073",
-            "known": "measured",
+            "evidence": "measured",
             "table": "t",
             "column": "k",
             "line": 3,
             "reason": "column 'a' of this index is TEXT",
         }
     ]
-    assert {"savepoint", "duplicate-key", "isolation"} <= {one["id"] for one in said["differences"]}
+    assert {"savepoint", "duplicate-key", "isolation"} <= {entry["id"] for entry in data["differences"]}
 
 
-def test_convert_in_every_form(write: Write, tmp_path: Path) -> None:
+def test_convert_output_formats(write: Write, tmp_path: Path) -> None:
     file = write(FIXABLE)
-    whole = "CREATE TABLE `t` (\r\n  `a` text\r\n) ENGINE=NDB;\r\n-- é\r\n"
-    assert ndb("convert", file).stdout_bytes.decode() == whole
+    expected = "CREATE TABLE `t` (\r\n  `a` text\r\n) ENGINE=NDB;\r\n-- é\r\n"
+    assert ndb("convert", file).stdout_bytes.decode() == expected
     to_file = ndb("convert", file, "-o", tmp_path / "out.sql")
-    assert (to_file.stdout, (tmp_path / "out.sql").read_bytes()) == ("", whole.encode())
+    assert (to_file.stdout, (tmp_path / "out.sql").read_bytes()) == ("", expected.encode())
     assert "+) ENGINE=NDB;" in ndb("convert", file, "--diff").stdout
-    assert [change["what"] for change in json.loads(ndb("convert", file, "--json").stdout)["changes"]] == [
+    assert [change["kind"] for change in json.loads(ndb("convert", file, "--json").stdout)["changes"]] == [
         "key-blob",
         "engine",
     ]
     assert "ALTER TABLE `t`\n  DROP INDEX `k`,\n  ENGINE=NDB;\n" in ndb("convert", file, "--alter").stdout
 
 
-def test_convert_refuses_by_name_and_writes_nothing(write: Write, tmp_path: Path) -> None:
-    file = write(STUCK)
-    done = ndb("convert", file, "-o", tmp_path / "out.sql")
-    assert isinstance(done.exception, Failed)
-    assert str(done.exception) == f"{file}: not converted: 1 thing cannot be converted safely"
-    assert done.stdout == ""
-    assert done.stderr == (
-        f"{file}:1: t.f: refuses fulltext (error 1214): MATCH … AGAINST has no index in NDB; not converted: without it,"
-        " MATCH … AGAINST fails (1191)\n"
+def test_convert_reports_refusals_and_writes_nothing(write: Write, tmp_path: Path) -> None:
+    file = write(UNFIXABLE)
+    result = ndb("convert", file, "-o", tmp_path / "out.sql")
+    assert isinstance(result.exception, Failed)
+    assert str(result.exception) == f"{file}: not converted: 1 error must be fixed manually"
+    assert result.stdout == ""
+    assert result.stderr == (
+        f"{file}:1: t.f: error: NDB does not support FULLTEXT indexes [fulltext, MySQL error 1214]; not converted: "
+        "without the index, MATCH ... AGAINST fails with error 1191\n"
     )
     assert not (tmp_path / "out.sql").exists()
 
@@ -95,12 +95,12 @@ def test_convert_refuses_by_name_and_writes_nothing(write: Write, tmp_path: Path
 def test_bad_input(write: Write) -> None:
     for command in ("check", "convert"):
         for sql in ("CREATE TABLE t (a frob(3));", "SET a = 1;"):
-            done = ndb(command, write(sql))
-            assert type(done.exception) is Problem
-            assert done.stdout == ""
+            result = ndb(command, write(sql))
+            assert type(result.exception) is Problem
+            assert result.stdout == ""
 
 
-def test_the_character_set_of_the_database_counts(write: Write) -> None:
+def test_charset_option_affects_key_size(write: Write) -> None:
     file = write("CREATE TABLE t (a varchar(1000), KEY k (a)) ENGINE=NDB;")
     assert ndb("check", file).return_value == 1
     assert ndb("check", file, "--charset", "utf8mb3").return_value == 0
@@ -120,8 +120,8 @@ def test_durable_lets_the_named_accounts_call_the_procedure() -> None:
 
 
 @pytest.mark.parametrize("account", ["", "@host", "nova@", "'nova'@'%'", "nova\\", "no\nva"])
-def test_durable_writes_nothing_for_what_is_no_account(account: str) -> None:
-    done = ndb("durable", "keystone", account)
-    assert isinstance(done.exception, Problem)
-    assert f"{account!r} is no account" in str(done.exception)
-    assert done.stdout == ""
+def test_durable_rejects_invalid_accounts(account: str) -> None:
+    result = ndb("durable", "keystone", account)
+    assert isinstance(result.exception, Problem)
+    assert f"invalid account {account!r}" in str(result.exception)
+    assert result.stdout == ""

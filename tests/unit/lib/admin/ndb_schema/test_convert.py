@@ -1,4 +1,4 @@
-"""The smallest change that NDB takes: each one as literal SQL before and after, and what is refused instead."""
+"""Tests for schema conversion: SQL before and after each fix, and the fixes that are refused."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from quorate.lib.admin.ndb_schema.edits import diff
 from quorate.lib.admin.ndb_schema.live import alters
 from quorate.lib.admin.ndb_schema.rewriting import STRICT
-from tests.support.schemas import conversion, converted, ids, refused, whys
+from tests.support.schemas import conversion, converted, error_ids, refusal_reasons, rule_ids
 
 PARENT = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDB;"
 
@@ -29,23 +29,23 @@ PARENT = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDB;"
         ("CREATE TEMPORARY TABLE t (a int) ENGINE=MyISAM", "CREATE TEMPORARY TABLE t (a int) ENGINE=MyISAM"),
     ],
 )
-def test_the_engine(before: str, after: str) -> None:
+def test_engine_conversion(before: str, after: str) -> None:
     assert converted(before) == after
 
 
-def test_the_second_check_of_a_name_has_none() -> None:
-    """As MariaDB dumps a column that was a Boolean or JSON."""
-    shape = "CREATE TABLE t (a int,\n  CONSTRAINT `CONSTRAINT_1` CHECK (`a` in (0,1))\n) ENGINE=NDB;\n"
-    shape += "CREATE TABLE u (a int,\n  {0}CHECK (`a` in (0,1)),\n  {1}CHECK (a > 0)\n) ENGINE=NDB;"
-    before = shape.format("CONSTRAINT `CONSTRAINT_1` ", "CONSTRAINT `CONSTRAINT_2` ")
-    assert converted(before) == shape.format("", "CONSTRAINT `CONSTRAINT_2` ")
+def test_duplicate_check_name_is_removed() -> None:
+    """MariaDB generates such constraints for Boolean and JSON columns."""
+    template = "CREATE TABLE t (a int,\n  CONSTRAINT `CONSTRAINT_1` CHECK (`a` in (0,1))\n) ENGINE=NDB;\n"
+    template += "CREATE TABLE u (a int,\n  {0}CHECK (`a` in (0,1)),\n  {1}CHECK (a > 0)\n) ENGINE=NDB;"
+    before = template.format("CONSTRAINT `CONSTRAINT_1` ", "CONSTRAINT `CONSTRAINT_2` ")
+    assert converted(before) == template.format("", "CONSTRAINT `CONSTRAINT_2` ")
     assert alters(conversion(before)) == "-- Nothing to change.\n"
 
 
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        # As few as suffice, the widest first, none of a key, none with a default.
+        # Convert as few columns as possible, widest first, skipping indexed columns and those with a default.
         (
             "a varchar(5000) NOT NULL, b varchar(2000), c VARCHAR(6000) COLLATE utf8mb4_bin NOT NULL",
             "a varchar(5000) NOT NULL, b varchar(2000), c TEXT COLLATE utf8mb4_bin NOT NULL",
@@ -56,16 +56,16 @@ def test_the_second_check_of_a_name_has_none() -> None:
         ("a varchar(4000), b varchar(4000), c varchar(4000)", "a text, b text, c varchar(4000)"),
     ],
 )
-def test_a_row_too_big(before: str, after: str) -> None:
-    shape = "CREATE TABLE t (id int PRIMARY KEY, {}) ENGINE=NDB"
-    assert refused(shape.format(before)) == ["row-size"]
-    assert converted(shape.format(before)) == shape.format(after)
+def test_oversized_row_converts_varchar_to_text(before: str, after: str) -> None:
+    template = "CREATE TABLE t (id int PRIMARY KEY, {}) ENGINE=NDB"
+    assert error_ids(template.format(before)) == ["row-size"]
+    assert converted(template.format(before)) == template.format(after)
 
 
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        # The nova table `migrations`: as many of the first columns as fit.
+        # As in Nova's `migrations` table: keep as many leading columns as fit.
         ("a varchar(500), b varchar(300), KEY k (id, a(9), b(9))", "a varchar(500), b varchar(300), KEY k (id, a(9))"),
         (
             "a text, KEY k (`id` DESC , a(9)) USING BTREE, KEY l (id)",
@@ -83,16 +83,16 @@ def test_a_row_too_big(before: str, after: str) -> None:
         ("a int GENERATED ALWAYS AS (id) virtual NULL, KEY (a)", "a int GENERATED ALWAYS AS (id) stored NULL, KEY (a)"),
     ],
 )
-def test_an_index_that_ndb_does_not_take(before: str, after: str) -> None:
-    shape = "CREATE TABLE t (id int PRIMARY KEY, {}) ENGINE=NDB"
-    assert len(refused(shape.format(before))) >= 1
-    assert converted(shape.format(before)) == shape.format(after)
+def test_unsupported_index_is_fixed_or_removed(before: str, after: str) -> None:
+    template = "CREATE TABLE t (id int PRIMARY KEY, {}) ENGINE=NDB"
+    assert len(error_ids(template.format(before))) >= 1
+    assert converted(template.format(before)) == template.format(after)
 
 
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        # The keystone tables *_option: what the row has left, but for 2,048 bytes.
+        # As in Keystone's *_option tables: use the row's free space, minus 2,048 bytes.
         ("t text NOT NULL", "t varchar(6983) NOT NULL"),
         ("t TEXT CHARACTER SET utf8mb3", "t VARCHAR(9311) CHARACTER SET utf8mb3"),
         ("t text, u blob", "t varchar(3491), u varbinary(13966)"),
@@ -100,68 +100,70 @@ def test_an_index_that_ndb_does_not_take(before: str, after: str) -> None:
         ("t tinytext, u text", "t varchar(255), u varchar(6727)"),
     ],
 )
-def test_a_cascade_with_blobs(before: str, after: str) -> None:
-    shape = PARENT + "CREATE TABLE c (x int, {}, FOREIGN KEY (x) REFERENCES p (id) ON DELETE CASCADE) ENGINE=NDB"
-    assert refused(shape.format(before)) == ["fk-cascade-blob"]
-    # Where a column holds less than before, nothing may be cut.
+def test_blobs_in_a_cascading_child_become_inline_columns(before: str, after: str) -> None:
+    template = PARENT + "CREATE TABLE c (x int, {}, FOREIGN KEY (x) REFERENCES p (id) ON DELETE CASCADE) ENGINE=NDB"
+    assert error_ids(template.format(before)) == ["fk-cascade-blob"]
+    # Strict mode must prevent truncation if a column's capacity shrinks.
     strict = f"{STRICT}\n" if {"text", "blob"} & set(before.lower().split()) else ""
-    assert converted(shape.format(before)) == shape.format(after).replace("CREATE TABLE c", f"{strict}CREATE TABLE c")
+    assert converted(template.format(before)) == template.format(after).replace(
+        "CREATE TABLE c", f"{strict}CREATE TABLE c"
+    )
 
 
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        # octavia's `pool`.
+        # As in Octavia's `pool` table.
         ("x varchar(16) NOT NULL", "x varchar(30) NOT NULL"),
         ("x VARCHAR(16), y varchar(16) REFERENCES p (n)", "x VARCHAR(30), y varchar(30) REFERENCES p (n)"),
         ("x varchar(30)", "x varchar(30)"),
     ],
 )
-def test_a_foreign_key_of_strings_gets_the_parents_length(before: str, after: str) -> None:
-    shape = "CREATE TABLE p (n varchar(30) PRIMARY KEY) ENGINE=NDB;"
-    shape += "CREATE TABLE c ({}, CONSTRAINT f FOREIGN KEY (x) REFERENCES p (n)) ENGINE=NDB"
-    assert converted(shape.format(before)) == shape.format(after)
+def test_foreign_key_column_is_widened_to_match_its_parent(before: str, after: str) -> None:
+    template = "CREATE TABLE p (n varchar(30) PRIMARY KEY) ENGINE=NDB;"
+    template += "CREATE TABLE c ({}, CONSTRAINT f FOREIGN KEY (x) REFERENCES p (n)) ENGINE=NDB"
+    assert converted(template.format(before)) == template.format(after)
 
 
-def test_keys_in_descending_order_ascend() -> None:
-    shape = "CREATE TABLE t (a int, b int, UNIQUE u (a{0}), KEY k (a, b{1})) ENGINE=NDB"
-    assert converted(shape.format(" DESC", "  desc")) == shape.format("", "")
+def test_descending_keys_become_ascending() -> None:
+    template = "CREATE TABLE t (a int, b int, UNIQUE u (a{0}), KEY k (a, b{1})) ENGINE=NDB"
+    assert converted(template.format(" DESC", "  desc")) == template.format("", "")
 
 
-def test_mariadbs_own_collation_becomes_mysqls_nearest() -> None:
-    """It is the default since MariaDB 11.5."""
-    shape = "CREATE TABLE t (a varchar(9) COLLATE {0}_{1}, b text COLLATE utf8mb4_bin) ENGINE=NDB COLLATE={2}_{1};"
+def test_mariadb_collation_is_replaced() -> None:
+    """uca1400_ai_ci is the default since MariaDB 11.5."""
+    template = "CREATE TABLE t (a varchar(9) COLLATE {0}_{1}, b text COLLATE utf8mb4_bin) ENGINE=NDB COLLATE={2}_{1};"
     for charset in ("utf8mb3", "utf8mb4"):
-        before = shape.format("utf8mb4", "uca1400_ai_ci", charset)
-        assert converted(before) == shape.format("utf8mb4", "unicode_520_ci", charset)
+        before = template.format("utf8mb4", "uca1400_ai_ci", charset)
+        assert converted(before) == template.format("utf8mb4", "unicode_520_ci", charset)
 
 
-def test_two_cascades_of_one_table_are_one_change() -> None:
+def test_two_cascades_in_one_table_produce_one_change() -> None:
     key = "CONSTRAINT {0} FOREIGN KEY ({0}) REFERENCES p (id) ON DELETE CASCADE"
     sql = PARENT + f"CREATE TABLE c (x int, y int, t text, {key.format('x')}, {key.format('y')})"
-    done = conversion(sql)
-    assert [(change.what, change.column) for change in done.changes] == [("fk-cascade-blob", "t"), ("engine", "")]
-    assert "it holds at most 6,982 characters (before: 65,535 bytes)" in done.changes[0].reason
+    result = conversion(sql)
+    assert [(change.kind, change.column) for change in result.changes] == [("fk-cascade-blob", "t"), ("engine", "")]
+    assert "it holds at most 6,982 characters (before: 65,535 bytes)" in result.changes[0].reason
 
 
 @pytest.mark.parametrize(
-    ("sql", "rule", "why"),
+    ("sql", "rule", "reason"),
     [
-        ("CREATE TABLE t (a varchar(20), UNIQUE KEY u (a(10)))", "unique-prefix", "it would take rows that it refuses"),
-        ("CREATE TABLE t (a varchar(800), UNIQUE KEY u (a))", "key-size", "blind to the collation"),
-        ("CREATE TABLE t (a bit(1), UNIQUE KEY u (a))", "key-bit", "it would refuse rows that it takes now"),
-        ("CREATE TABLE t (a int, UNIQUE KEY u ((a + 1)))", "virtual-key", "it would refuse rows"),
+        ("CREATE TABLE t (a varchar(20), UNIQUE KEY u (a(10)))", "unique-prefix", "rows that are duplicates now"),
+        ("CREATE TABLE t (a varchar(800), UNIQUE KEY u (a))", "key-size", "ignore the collation"),
+        ("CREATE TABLE t (a bit(1), UNIQUE KEY u (a))", "key-bit", "would reject rows that are valid now"),
+        ("CREATE TABLE t (a int, UNIQUE KEY u ((a + 1)))", "virtual-key", "would reject rows"),
         ("CREATE TABLE t (a text, FULLTEXT KEY f (a))", "fulltext", "MATCH"),
         (
             f"{PARENT} CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id) ON UPDATE CASCADE)",
             "fk-update-cascade",
             "1451",
         ),
-        (f"{PARENT} CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (y))", "fk-not-unique", "a unique key there"),
+        (f"{PARENT} CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (y))", "fk-not-unique", "key on the parent"),
         (
             "CREATE TABLE p (id int PRIMARY KEY) ENGINE=MEMORY; CREATE TABLE c (x int REFERENCES p (id))",
             "fk-engine",
-            "which of the two",
+            "one of the two tables",
         ),
         (
             f"{PARENT} CREATE TABLE c (x int REFERENCES p (id) ON DELETE CASCADE, t mediumtext)",
@@ -181,82 +183,82 @@ def test_two_cascades_of_one_table_are_one_change() -> None:
         (
             f"{PARENT} CREATE TABLE c (x int REFERENCES p (id) ON DELETE CASCADE, a varchar(5000), b varchar(5000))",
             "row-size",
-            "CASCADE rules out",
+            "CASCADE does not allow",
         ),
-        ("CREATE TABLE t (a varchar(8000) NOT NULL DEFAULT 'x')", "row-size", "it would still have 32,012 bytes"),
-        ("CREATE TABLE t (a text DEFAULT 'x')", "blob-default", "without it"),
-        ("CREATE TABLE t (a int AUTO_INCREMENT, KEY (a))", "auto-increment-primary", "the service's choice"),
-        ("CREATE TABLE t (a int PRIMARY KEY) PARTITION BY HASH (a)", "partitions", "the service's choice"),
-        ("SAVEPOINT a", "savepoint", "leave the statement out"),
+        ("CREATE TABLE t (a varchar(8000) NOT NULL DEFAULT 'x')", "row-size", "would still have 32,012 bytes"),
+        ("CREATE TABLE t (a text DEFAULT 'x')", "blob-default", "without the default"),
+        ("CREATE TABLE t (a int AUTO_INCREMENT, KEY (a))", "auto-increment-primary", "add a primary key"),
+        ("CREATE TABLE t (a int PRIMARY KEY) PARTITION BY HASH (a)", "partitions", "PARTITION BY KEY"),
+        ("SAVEPOINT a", "savepoint", "remove the statement"),
         (
             "CREATE TABLE p (u int, UNIQUE a (u), UNIQUE b (u));"
             "CREATE TABLE c (x int REFERENCES p (u)); DROP INDEX a ON p",
             "fk-index-dropped",
             "drop the foreign key before it",
         ),
-        # An index that is needed is not shortened.
+        # A required index is not shortened.
         (
             "CREATE TABLE p (u varchar(9), UNIQUE (u));"
             "CREATE TABLE c (x varchar(800), KEY k (x), CONSTRAINT f FOREIGN KEY (x) REFERENCES p (u))",
             "key-size",
-            "foreign key 'f' needs an index of all of its columns",
+            "foreign key 'f' needs an index on all of its columns",
         ),
         (
             "CREATE TABLE t (id int PRIMARY KEY, n int AUTO_INCREMENT, b bit(1), KEY k (b, n))",
             "key-bit",
             "AUTO_INCREMENT column 'n' needs an index",
         ),
-        # What later statements bring is not in the CREATE TABLE.
+        # Definitions outside CREATE TABLE cannot be edited.
         ("CREATE TABLE t (a int); ALTER TABLE t ADD b text, ADD KEY k (b(9))", "key-blob", "mysqldump --no-data"),
         (
             "CREATE TABLE t (a int) ENGINE=InnoDB; ALTER TABLE t ENGINE=MEMORY",
             "other-engine",
-            "leave that statement out",
+            "remove that statement",
         ),
-        # What would be changed makes a new obstacle.
+        # The fix would violate another rule.
         (
             "CREATE TABLE t (id int PRIMARY KEY, a varchar(5000) DEFAULT '', b varchar(4999) AS (a), KEY (id, b))",
             "row-size",
-            "does not suffice",
+            "remains after the automatic fixes",
         ),
     ],
 )
-def test_what_is_refused(sql: str, rule: str, why: str) -> None:
-    said = whys(sql)
-    assert rule in [one[0] for one in said]
-    assert any(why in one[1] for one in said)
+def test_unsafe_fix_is_refused(sql: str, rule: str, reason: str) -> None:
+    refusals = refusal_reasons(sql)
+    assert rule in [refusal[0] for refusal in refusals]
+    assert any(reason in refusal[1] for refusal in refusals)
 
 
-def test_one_refusal_refuses_the_file() -> None:
+def test_one_refusal_leaves_the_whole_file_unchanged() -> None:
     sql = "CREATE TABLE t (a int) ENGINE=InnoDB;\nCREATE TABLE u (a text, FULLTEXT KEY f (a)) ENGINE=InnoDB"
-    done = conversion(sql)
-    assert done.text == sql
-    assert done.changes == ()
-    (only,) = done.refusals
+    result = conversion(sql)
+    assert result.text == sql
+    assert result.changes == ()
+    (only,) = result.refusals
     assert (only.finding.table, only.finding.column, only.finding.line) == ("u", "f", 2)
 
 
-def test_the_diff_gives_the_reason_of_each_change() -> None:
+def test_diff_includes_the_reason_for_each_change() -> None:
     sql = "SET a = 1;\n\nCREATE TABLE t (\n  a text,\n  KEY k (a(9))\n) ENGINE=InnoDB;\n"
-    done = conversion(sql)
-    assert diff("t.sql", sql, done.text, done.changes) == (
-        "# t.sql:5: t.k: key-blob: removed: column 'a' of this index is TEXT; it only saves time, so queries that"
-        " USE INDEX or FORCE INDEX it need a change\n"
-        "# t.sql:6: t: engine: InnoDB becomes NDB\n"
+    result = conversion(sql)
+    assert diff("t.sql", sql, result.text, result.changes) == (
+        "# t.sql:5: t.k: key-blob: column 'a' of this index is TEXT; index removed, so update any query that names it"
+        " in USE INDEX or FORCE INDEX\n"
+        "# t.sql:6: t: engine: changed from InnoDB to NDB\n"
         "--- t.sql\n+++ t.sql (NDB)\n@@ -1,6 +1,5 @@\n SET a = 1;\n \n CREATE TABLE t (\n"
         "-  a text,\n-  KEY k (a(9))\n-) ENGINE=InnoDB;\n+  a text\n+) ENGINE=NDB;\n"
     )
-    assert diff("t.sql", done.text, done.text, ()) == ""
+    assert diff("t.sql", result.text, result.text, ()) == ""
     last = conversion("CREATE TABLE t (a int)")
     assert diff("t", "CREATE TABLE t (a int)", last.text, ()).count("\\ No newline at end of file\n") == 2
 
 
-def test_the_converted_is_clean_and_stays() -> None:
+def test_converted_schema_has_no_findings_and_is_stable() -> None:
     sql = PARENT + (
         "CREATE TABLE c (x int, t text, b bit(1), v int AS (x) VIRTUAL, KEY k (b), KEY (x, b), KEY (v),"
         "FOREIGN KEY (x) REFERENCES p (id) ON DELETE CASCADE)"
     )
     once = converted(sql)
-    assert ids(once) == []
+    assert rule_ids(once) == []
     assert converted(once) == once
     assert conversion(once).changes == ()

@@ -1,4 +1,4 @@
-"""Which primary keys of small tables do without their ordered index."""
+"""Tests for hash-only primary keys."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ def table(keys: str, engine: str = "NDB") -> str:
         ("KEY (a)", "KEY (a)"),
     ],
 )
-def test_a_key_of_one_column_is_a_hash_unless_somebody_chose(before: str, after: str) -> None:
+def test_single_column_key_becomes_hash_only_unless_its_type_is_explicit(before: str, after: str) -> None:
     assert convert(schema(table(before)), small=True).text == table(after)
     assert convert(schema(table(after)), small=True).changes == ()
 
 
-def test_only_small_tables_of_ndb() -> None:
+def test_hash_only_requires_small_and_an_ndb_table() -> None:
     assert convert(schema(table("PRIMARY KEY (a)"))).changes == ()
     assert convert(schema(table("PRIMARY KEY (a)", "MEMORY")), small=True).changes == ()
 
 
-def test_a_live_table_gets_its_key_anew_in_one_statement() -> None:
+def test_alter_recreates_the_primary_key_in_one_statement() -> None:
     text = alters(convert(schema(table("PRIMARY KEY (a)")), small=True))
     assert "ALTER TABLE `t`\n  DROP INDEX `PRIMARY`,\n  ADD PRIMARY KEY (a) USING HASH;" in text

@@ -1,4 +1,4 @@
-"""The ALTERs for a live database: their order, and what no ALTER can do."""
+"""Tests for the ALTER statements that convert a live database."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ CREATE TABLE `role_option` (
 def statements(sql: str) -> list[str]:
     """The statements without their comments."""
     lines = [line for line in alters(conversion(sql)).splitlines() if not line.startswith("--")]
-    return [" ".join(one.split()) for one in "\n".join([*lines, ""]).split(";\n")[:-1]]
+    return [" ".join(statement.split()) for statement in "\n".join([*lines, ""]).split(";\n")[:-1]]
 
 
-def test_foreign_keys_go_first_and_come_last() -> None:
+def test_foreign_keys_are_dropped_first_and_restored_last() -> None:
     first, *rest = statements(KEYSTONE)
     assert first.startswith("SET SESSION sql_mode = ")
     assert "STRICT_ALL_TABLES" in first
@@ -45,11 +45,12 @@ def test_foreign_keys_go_first_and_come_last() -> None:
 
 def test_each_change_has_its_reason() -> None:
     text = alters(conversion(KEYSTONE))
-    assert "-- option_value: ON DELETE CASCADE, and this table has option_value (TEXT); VARCHAR(9247) fits" in text
-    assert "-- role: InnoDB becomes NDB\nALTER TABLE `role`\n" in text
+    assert "-- option_value: NDB does not support ON DELETE CASCADE in a table with option_value (TEXT);" in text
+    assert "; changed to VARCHAR(9247)" in text
+    assert "-- role: changed from InnoDB to NDB\nALTER TABLE `role`\n" in text
 
 
-def test_a_foreign_key_to_a_changed_table_goes_too_and_names_are_whole() -> None:
+def test_foreign_key_to_a_changed_table_is_recreated_with_qualified_names() -> None:
     sql = (
         "USE `a`; CREATE TABLE p (id int PRIMARY KEY, t text, KEY k (t(9))) ENGINE=NDB;"
         "CREATE TABLE b.c (`x``y` int, CONSTRAINT f FOREIGN KEY (`x``y`) REFERENCES a.p) ENGINE=NDB;"
@@ -61,25 +62,25 @@ def test_a_foreign_key_to_a_changed_table_goes_too_and_names_are_whole() -> None
     ]
 
 
-def test_tables_that_need_nothing_are_left_alone() -> None:
+def test_unchanged_tables_produce_no_statements() -> None:
     sql = "CREATE TABLE a (i int) ENGINE=NDB; CREATE TEMPORARY TABLE b (i int); CREATE TABLE c (i int) ENGINE=MEMORY"
     assert alters(conversion(sql)) == "-- Nothing to change.\n"
 
 
 @pytest.mark.parametrize(
-    ("sql", "says"),
+    ("sql", "message"),
     [
         (
             "CREATE TABLE p (id int PRIMARY KEY);\nCREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id))",
-            "t.sql:2: the foreign key of c (x) has no name to drop it by",
+            "t.sql:2: cannot drop the unnamed foreign key of c (x)",
         ),
         (
             "CREATE TABLE t (a int,\n v int AS (a), KEY (v))",
-            "t.sql:2: MySQL makes no live column STORED that is VIRTUAL (t.v)",
+            "t.sql:2: ALTER TABLE cannot change t.v from VIRTUAL to STORED",
         ),
     ],
 )
-def test_what_no_alter_can_do(sql: str, says: str) -> None:
+def test_change_that_alter_cannot_make_is_rejected(sql: str, message: str) -> None:
     with pytest.raises(Failed) as caught:
         alters(conversion(sql))
-    assert str(caught.value).startswith(says)
+    assert str(caught.value).startswith(message)

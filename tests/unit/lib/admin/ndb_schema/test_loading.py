@@ -1,4 +1,4 @@
-"""A converted dump in the order in which NDB takes its tables."""
+"""Tests for ordering the tables of a dump by their foreign keys."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ def table(name: str) -> str:
     return f"DROP TABLE IF EXISTS `{name}`;\nCREATE TABLE `{name}` (\n  `id` int NOT NULL\n) ENGINE=NDB;\n"
 
 
-def test_a_table_comes_after_those_that_it_refers_to() -> None:
+def test_table_follows_its_parents() -> None:
     dump = HEAD + table("a") + table("b") + table("c") + TAIL
     parents = {"a": {"b", "a"}, "b": {"c", "elsewhere"}, "c": set()}
     assert parents_first(dump, parents) == HEAD + table("c") + table("b") + table("a") + TAIL
 
 
-def test_a_file_that_is_in_order_stays_as_it_is() -> None:
+def test_ordered_dump_is_unchanged() -> None:
     dump = HEAD + table("a") + table("c") + table("b") + table("d") + TAIL
     assert parents_first(dump, {"b": {"a"}, "d": {"c"}}) == dump
 
 
-def test_comments_and_rows_go_with_their_table() -> None:
-    """And nothing is lost of a view, which older tools write down twice."""
+def test_comments_and_rows_move_with_their_table() -> None:
+    """Older dump tools write a view twice. Both sections must be kept."""
     a, b = (f"--\n-- Table {name}\n--\n\n{table(name)}INSERT INTO `{name}` VALUES (1);\n" for name in "ab")
     view = "DROP TABLE IF EXISTS `v`;\nCREATE VIEW v AS SELECT 1;\n"
     assert parents_first(HEAD + a + view + b + view + TAIL, {"a": {"b"}}) == HEAD + view + b + a + view + TAIL
 
 
-def test_the_tables_of_a_database_stay_in_it() -> None:
+def test_tables_stay_in_their_database() -> None:
     def child(name: str, parent: str) -> str:
         return table(name).replace(
             "NOT NULL\n", f"NOT NULL PRIMARY KEY,\n  FOREIGN KEY (`id`) REFERENCES `{parent}` (`id`)\n"
@@ -49,14 +49,19 @@ def test_views_come_after_their_tables() -> None:
     assert parents_first(dump, {"a": {"b"}}) == HEAD + table("b") + table("a") + view + TAIL
 
 
-def test_a_circle_keeps_its_order() -> None:
+def test_cycle_keeps_its_order() -> None:
     dump = HEAD + table("a") + table("b") + TAIL
     assert parents_first(dump, {"a": {"b"}, "b": {"a"}}) == dump
 
 
-def test_nothing_to_order() -> None:
+def test_child_of_a_cycle_follows_its_parent() -> None:
+    dump = table("a") + table("b") + table("c")
+    assert parents_first(dump, {"a": {"c"}, "b": {"c"}, "c": {"b"}}) == table("b") + table("c") + table("a")
+
+
+def test_dump_without_tables_is_unchanged() -> None:
     assert parents_first(HEAD, {}) == HEAD
 
 
-def test_the_line_that_only_mariadbs_tools_read_goes() -> None:
+def test_mariadb_sandbox_line_is_removed() -> None:
     assert portable("/*M!999999\\- enable the sandbox mode */ \n" + table("a")) == table("a")

@@ -1,4 +1,4 @@
-"""Tables in one partition for each node group: what is written for it, and which tables are left alone."""
+"""Tests for reducing small tables to one partition per node group."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ from quorate.lib.admin.ndb_schema.convert import convert
 from quorate.lib.admin.ndb_schema.live import alters
 from tests.support.schemas import schema
 
-WANTED = "NDB_TABLE=PARTITION_BALANCE=FOR_RA_BY_NODE"
+OPTION = "NDB_TABLE=PARTITION_BALANCE=FOR_RA_BY_NODE"
 
 
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        (") ENGINE=InnoDB CHARSET=utf8mb3;", f") COMMENT='{WANTED}' ENGINE=NDB CHARSET=utf8mb3;"),
-        (");", f") ENGINE=NDB COMMENT='{WANTED}';"),
-        (") ENGINE=InnoDB COMMENT='a; b';", f") ENGINE=NDB COMMENT='a; b {WANTED}';"),
-        (') COMMENT "" ENGINE=NDB;', f') COMMENT "{WANTED}" ENGINE=NDB;'),
-        (") ENGINE=NDB COMMENT='a NDB_TABLE=READ_BACKUP=0';", f") ENGINE=NDB COMMENT='a {WANTED},READ_BACKUP=0';"),
+        (") ENGINE=InnoDB CHARSET=utf8mb3;", f") COMMENT='{OPTION}' ENGINE=NDB CHARSET=utf8mb3;"),
+        (");", f") ENGINE=NDB COMMENT='{OPTION}';"),
+        (") ENGINE=InnoDB COMMENT='a; b';", f") ENGINE=NDB COMMENT='a; b {OPTION}';"),
+        (') COMMENT "" ENGINE=NDB;', f') COMMENT "{OPTION}" ENGINE=NDB;'),
+        (") ENGINE=NDB COMMENT='a NDB_TABLE=READ_BACKUP=0';", f") ENGINE=NDB COMMENT='a {OPTION},READ_BACKUP=0';"),
         (
             ") ENGINE=NDB COMMENT='NDB_TABLE=FULLY_REPLICATED=1';",
             ") ENGINE=NDB COMMENT='NDB_TABLE=FULLY_REPLICATED=1';",
@@ -28,16 +28,16 @@ WANTED = "NDB_TABLE=PARTITION_BALANCE=FOR_RA_BY_NODE"
         (") ENGINE=NDB PARTITION BY KEY (id);", ") ENGINE=NDB PARTITION BY KEY (id);"),
     ],
 )
-def test_a_small_table_has_one_partition_unless_somebody_chose(before: str, after: str) -> None:
+def test_small_table_gets_one_partition_unless_partitioning_is_explicit(before: str, after: str) -> None:
     start = "CREATE TABLE t (id int PRIMARY KEY COMMENT 'NDB_TABLE='"
-    done = convert(schema(start + before), small=True)
-    assert done.refusals == ()
-    assert done.text == start + after
+    result = convert(schema(start + before), small=True)
+    assert result.refusals == ()
+    assert result.text == start + after
 
 
-def test_a_live_table_gets_its_whole_comment() -> None:
+def test_alter_preserves_the_existing_comment() -> None:
     sql = "CREATE TABLE t (id int PRIMARY KEY) COMMENT='it''s'; CREATE TABLE u (id int PRIMARY KEY) ENGINE=NDB;"
     text = alters(convert(schema(sql), small=True))
-    assert f"ALTER TABLE `t`\n  ENGINE=NDB,\n  COMMENT='it''s {WANTED}';" in text
-    assert f"ALTER TABLE `u`\n  COMMENT='{WANTED}';" in text
-    assert "-- u: one partition for each node group" in text
+    assert f"ALTER TABLE `t`\n  ENGINE=NDB,\n  COMMENT='it''s {OPTION}';" in text
+    assert f"ALTER TABLE `u`\n  COMMENT='{OPTION}';" in text
+    assert "-- u: one partition per node group" in text

@@ -1,13 +1,15 @@
-"""On tables made at random: converting the converted changes nothing, and what is not concerned stays as it was."""
+"""Property tests: conversion is idempotent and preserves unrelated text."""
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorate.lib.admin.ndb_schema.live import alters
+from quorate.lib.admin.ndb_schema.rewriting import STRICT
 from quorate.lib.admin.ndb_schema.schema import Table
-from tests.support.schemas import conversion, converted, refused, schema
+from tests.support.schemas import conversion, converted, error_ids, schema
 
 LENGTHS = st.sampled_from((1, 20, 255, 600, 900, 4000, 7000))
 KINDS = st.one_of(
@@ -18,8 +20,8 @@ KINDS = st.one_of(
     LENGTHS.map("VARBINARY ({})".format),
     LENGTHS.map("varchar({}) CHARACTER SET latin1".format),
 )
-AFTER = st.sampled_from(("", " NOT NULL", " DEFAULT NULL", " COMMENT 'a, (b) -- c; ENGINE=InnoDB'", " /* , ( */"))
-BLANK = st.sampled_from((" ", "\n  ", "\t", " -- c, KEY (\n", " /* ; */ ", "\r\n"))
+ATTRIBUTES = st.sampled_from(("", " NOT NULL", " DEFAULT NULL", " COMMENT 'a, (b) -- c; ENGINE=InnoDB'", " /* , ( */"))
+WHITESPACE = st.sampled_from((" ", "\n  ", "\t", " -- c, KEY (\n", " /* ; */ ", "\r\n"))
 ENGINES = st.sampled_from(
     ("", " ENGINE=InnoDB", " engine = 'myisam' COMMENT=';'", " ENGINE=NDB", " /*!40101 ENGINE=InnoDB */")
 )
@@ -37,21 +39,21 @@ BETWEEN = st.sampled_from(
 def keys(draw: st.DrawFn, name: str, kinds: list[str]) -> str:
     used = draw(st.lists(st.sampled_from(range(len(kinds))), min_size=1, max_size=4, unique=True))
     parts = [f"`c{at}`{draw(st.sampled_from(('', ' (5)'))) if 'CHAR' in kinds[at].upper() else ''}" for at in used]
-    word = draw(st.sampled_from(("KEY", "index", "KEY", "INDEX", "UNIQUE KEY")))
-    return f"{word} {name} ({draw(BLANK)}{', '.join(parts)})"
+    keyword = draw(st.sampled_from(("KEY", "index", "KEY", "INDEX", "UNIQUE KEY")))
+    return f"{keyword} {name} ({draw(WHITESPACE)}{', '.join(parts)})"
 
 
 @st.composite
 def tables(draw: st.DrawFn, name: str, parent: str = "") -> str:
-    blank = draw(BLANK)
+    whitespace = draw(WHITESPACE)
     kinds = draw(st.lists(KINDS, min_size=1, max_size=6))
-    elements = [f"`c{number}` {kind}{draw(AFTER)}" for number, kind in enumerate(kinds)]
+    elements = [f"`c{number}` {kind}{draw(ATTRIBUTES)}" for number, kind in enumerate(kinds)]
     elements += [draw(keys(f"k{number}", kinds)) for number in range(draw(st.integers(0, 2)))]
     if parent:
         action = draw(st.sampled_from(("", " ON DELETE CASCADE")))
         elements.append(f"CONSTRAINT f{name} FOREIGN KEY (id) REFERENCES {parent} (id){action}")
     elements = ["id int NOT NULL PRIMARY KEY", *draw(st.permutations(elements))]
-    return f"CREATE TABLE {name} ({blank}" + f",{blank}".join(elements) + f"{blank}){draw(ENGINES)};"
+    return f"CREATE TABLE {name} ({whitespace}" + f",{whitespace}".join(elements) + f"{whitespace}){draw(ENGINES)};"
 
 
 @st.composite
@@ -59,17 +61,18 @@ def files(draw: st.DrawFn) -> str:
     return "".join((draw(BETWEEN), draw(tables("p")), draw(BETWEEN), draw(tables("c", "p")), draw(BETWEEN)))
 
 
+@pytest.mark.slow
 @given(files())
 @settings(max_examples=80)
-def test_converting_again_changes_nothing(sql: str) -> None:
-    done = conversion(sql)
-    if done.refusals:
-        assert done.text == sql
-        assert refused(sql) != []
+def test_conversion_is_idempotent(sql: str) -> None:
+    result = conversion(sql)
+    if result.refusals:
+        assert result.text == sql
+        assert error_ids(sql) != []
         return
-    assert refused(done.text) == []
-    assert converted(done.text) == done.text
-    assert alters(conversion(done.text)) == "-- Nothing to change.\n"
+    assert error_ids(result.text) == []
+    assert converted(result.text) == result.text
+    assert alters(conversion(result.text)) == "-- Nothing to change.\n"
 
 
 def elements(table: Table) -> dict[str, str]:
@@ -80,37 +83,39 @@ def elements(table: Table) -> dict[str, str]:
     return {name: text[element.span.start : element.span.end] for name, element in named if element is not None}
 
 
-def around(sql: str) -> list[str]:
-    """What stands between the columns of one table and those of the next, but for the engines."""
-    pieces, here = [], 0
+def surrounding_text(sql: str) -> list[str]:
+    """Return the text outside the tables' definition lists, excluding the engine names."""
+    pieces, offset = [], 0
     for table in schema(sql).tables:
-        pieces.append(sql[here : table.elements[0].start])
-        here = table.options_at
+        pieces.append(sql[offset : table.elements[0].start])
+        offset = table.options_at
         if table.engine_span:
-            pieces.append(sql[here : table.engine_span.start])
-            here = table.engine_span.end
+            pieces.append(sql[offset : table.engine_span.start])
+            offset = table.engine_span.end
         else:
             pieces.append("")
-    return [*pieces, sql[here:]]
+    return [*pieces, sql[offset:]]
 
 
+@pytest.mark.slow
 @given(files())
 @settings(max_examples=80)
-def test_what_is_not_concerned_stays(sql: str) -> None:
-    done = conversion(sql)
-    if done.refusals:
+def test_unrelated_text_is_preserved(sql: str) -> None:
+    result = conversion(sql)
+    if result.refusals:
         return
-    after = schema(done.text)
+    after = schema(result.text)
     for before in schema(sql).tables:
-        changed = {change.column for change in done.changes if change.table == before.title}
-        now = after.table(before.database, before.name)
-        assert now is not None
-        were, are = elements(before), elements(now)
-        assert set(were) - set(are) <= changed
-        assert set(are) <= set(were)
-        assert {name: text for name, text in were.items() if name not in changed} == {
-            name: text for name, text in are.items() if name not in changed
+        changed = {change.column for change in result.changes if change.table == before.label}
+        converted_table = after.table(before.database, before.name)
+        assert converted_table is not None
+        original, current = elements(before), elements(converted_table)
+        assert set(original) - set(current) <= changed
+        assert set(current) <= set(original)
+        assert {name: text for name, text in original.items() if name not in changed} == {
+            name: text for name, text in current.items() if name not in changed
         }
     engines = [bool(table.engine_span) for table in schema(sql).tables]
     if all(engines):
-        assert around(done.text) == around(sql)
+        # The fk-cascade-blob fix deliberately inserts a statement that enables strict mode.
+        assert surrounding_text(result.text.replace(f"{STRICT}\n", "")) == surrounding_text(sql)

@@ -1,4 +1,4 @@
-"""Every rule of NDB on a table that has it, and on its nearest neighbour that has not."""
+"""Test each NDB rule on a schema that violates it and on a similar schema that does not."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 
 from quorate.lib.admin.ndb_schema import rules
 from quorate.lib.admin.ndb_schema.rules import RULES, Severity
-from tests.support.schemas import findings, ids, refused
+from tests.support.schemas import error_ids, findings, rule_ids
 
 PARENT = "CREATE TABLE p (id int PRIMARY KEY, u int, v int, w int, UNIQUE (u), KEY (v), UNIQUE (u, w));"
 
@@ -19,7 +19,7 @@ def child(reference: str, more: str = "") -> str:
     return f"{PARENT} CREATE TABLE c (id int PRIMARY KEY, x int, y int{more}, CONSTRAINT f {reference})"
 
 
-# Rule, a schema that has it, one that has not.
+# Rule ID, violating schema, compliant schema.
 CASES = [
     (
         "row-size",
@@ -199,15 +199,15 @@ CASES = [
 
 
 @pytest.mark.parametrize(
-    ("rule", "has", "has_not"), CASES, ids=[f"{number}-{case[0]}" for number, case in enumerate(CASES)]
+    ("rule", "violating", "compliant"), CASES, ids=[f"{number}-{case[0]}" for number, case in enumerate(CASES)]
 )
-def test_a_rule_on_what_has_it_and_on_what_has_not(rule: str, has: str, has_not: str) -> None:
-    assert ids(has) == [rule]
-    assert rule not in ids(has_not)
-    assert refused(has_not) == []
+def test_rule_matches_only_the_violating_schema(rule: str, violating: str, compliant: str) -> None:
+    assert rule_ids(violating) == [rule]
+    assert rule not in rule_ids(compliant)
+    assert error_ids(compliant) == []
 
 
-def test_every_rule_has_its_case_and_its_own_id() -> None:
+def test_every_rule_has_a_test_case_and_a_unique_id() -> None:
     assert {rule.id for rule in RULES} == {case[0] for case in CASES}
     assert len({rule.id for rule in RULES}) == len(RULES)
     named = {value for name, value in vars(rules).items() if name.isupper() and isinstance(value, rules.Rule)}
@@ -234,23 +234,23 @@ def test_every_rule_has_its_case_and_its_own_id() -> None:
     ],
 )
 def test_measured_errors(rule: str, error: str) -> None:
-    (found,) = (one for one in RULES if one.id == rule)
-    assert (found.error, str(found.known), found.severity) == (error, "measured", Severity.REFUSES)
+    (matched,) = (candidate for candidate in RULES if candidate.id == rule)
+    assert (matched.error, str(matched.evidence), matched.severity) == (error, "measured", Severity.ERROR)
 
 
-def test_a_finding_names_its_place_and_reason() -> None:
+def test_finding_includes_location_and_reason() -> None:
     sql = (
         "USE nova;\nCREATE TABLE m (\n deleted int,\n host varchar(600),\n node varchar(600),\n"
         " KEY by_host (deleted,\n host(100), node(100))\n) CHARSET=utf8mb3"
     )
-    found, *prefixes = findings(sql)
-    assert (found.rule.id, found.table, found.column, found.line) == ("key-size", "nova.m", "by_host", 6)
-    assert found.reason == "the whole columns of this index have 3,604 bytes (prefix lengths are ignored)"
+    finding, *prefixes = findings(sql)
+    assert (finding.rule.id, finding.table, finding.column, finding.line) == ("key-size", "nova.m", "by_host", 6)
+    assert finding.reason == "this index is 3,604 bytes long; the limit is 3,072 (prefix lengths are ignored)"
     assert [prefix.rule.id for prefix in prefixes] == ["index-prefix", "index-prefix"]
 
 
-def test_the_index_that_novas_migration_drops() -> None:
-    # NDB ties a foreign key to one of two equal indexes: 1553, though InnoDB takes the other then.
+def test_nova_migration_drops_an_index_used_by_a_foreign_key() -> None:
+    # NDB binds a foreign key to one index and fails with error 1553. InnoDB switches to the equivalent index.
     sql = (
         "CREATE TABLE instances (id int PRIMARY KEY, uuid varchar(36) NOT NULL,"
         " UNIQUE KEY uuid (uuid), UNIQUE KEY uniq_instances0uuid (uuid));"
@@ -258,9 +258,9 @@ def test_the_index_that_novas_migration_drops() -> None:
         " CONSTRAINT fk FOREIGN KEY (instance_uuid) REFERENCES instances (uuid));\n"
         "DROP INDEX uuid ON instances;"
     )
-    (found,) = findings(sql)
-    assert (found.rule.error, found.table, found.column, found.line) == ("1553", "instances", "uuid", 2)
-    assert "'uniq_instances0uuid' does not help" in found.reason
+    (finding,) = findings(sql)
+    assert (finding.rule.error, finding.table, finding.column, finding.line) == ("1553", "instances", "uuid", 2)
+    assert "does not switch to the equivalent index 'uniq_instances0uuid'" in finding.reason
 
 
 def test_foreign_keys_across_databases_and_to_the_table_itself() -> None:
@@ -269,10 +269,10 @@ def test_foreign_keys_across_databases_and_to_the_table_itself() -> None:
         " CONSTRAINT f FOREIGN KEY (up) REFERENCES p (id) ON DELETE CASCADE);"
         "USE b; CREATE TABLE c (x int, CONSTRAINT g FOREIGN KEY (x) REFERENCES a.p (id));"
     )
-    assert ids(sql) == []
+    assert rule_ids(sql) == []
 
 
-def test_a_table_that_stays_outside_is_not_measured() -> None:
-    assert ids("CREATE TABLE t (a text, FULLTEXT KEY f (a)) ENGINE=MEMORY") == ["other-engine"]
+def test_ndb_limits_do_not_apply_to_special_engines() -> None:
+    assert rule_ids("CREATE TABLE t (a text, FULLTEXT KEY f (a)) ENGINE=MEMORY") == ["other-engine"]
     sql = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=MEMORY; CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id))"
-    assert ids(sql) == ["other-engine", "fk-engine"]
+    assert rule_ids(sql) == ["other-engine", "fk-engine"]

@@ -1,4 +1,4 @@
-"""Savepoints on a database that has none, with SQLAlchemy's own sessions. SQLite stands for NDB: it rolls back, too."""
+"""Test the savepoint emulation with real SQLAlchemy sessions, using SQLite in place of NDB."""
 
 from __future__ import annotations
 
@@ -21,34 +21,34 @@ class Row(Base):  # type: ignore[misc, valid-type]
 
 @pytest.fixture
 def engine(tmp_path: Path) -> Iterator[Engine]:
-    """One whose connections refuse what NDB refuses."""
-    made = create_engine(f"sqlite:///{tmp_path}/rows?plugin=quorate_ndb")
+    """An engine that uses the plugin and, like NDB, rejects SAVEPOINT statements."""
+    engine = create_engine(f"sqlite:///{tmp_path}/rows?plugin=quorate_ndb")
 
-    @event.listens_for(made, "connect")
+    @event.listens_for(engine, "connect")
     def connect(connection: object, _record: object) -> None:
         connection.isolation_level = None  # type: ignore[attr-defined]
 
-    @event.listens_for(made, "begin")
+    @event.listens_for(engine, "begin")
     def begin(connection: object) -> None:
         connection.exec_driver_sql("BEGIN")  # type: ignore[attr-defined]
 
-    @event.listens_for(made, "before_cursor_execute")
-    def refuse(_connection: object, _cursor: object, statement: str, *_: object) -> None:
+    @event.listens_for(engine, "before_cursor_execute")
+    def reject_savepoints(_connection: object, _cursor: object, statement: str, *_: object) -> None:
         assert "SAVEPOINT" not in statement.upper()
 
-    @event.listens_for(made, "engine_connect")
+    @event.listens_for(engine, "engine_connect")
     def ping(connection: Connection, *_: object) -> None:
-        """As oslo.db does, before anything is begun."""
+        """Ping the server outside a transaction, as oslo.db does."""
         connection.scalar(select(1))  # type: ignore[call-overload]
         if connection.in_transaction():
-            # SQLAlchemy 2 begins one by itself.
+            # SQLAlchemy 2 begins a transaction implicitly.
             connection.rollback()
 
-    Base.metadata.create_all(made)
-    with Session(made) as session, session.begin():
+    Base.metadata.create_all(engine)
+    with Session(engine) as session, session.begin():
         session.add(Row(id=1))
-    yield made
-    made.dispose()
+    yield engine
+    engine.dispose()
 
 
 def rows(engine: Engine) -> list[int]:
@@ -56,7 +56,7 @@ def rows(engine: Engine) -> list[int]:
         return list(session.scalars(select(Row.id).order_by(Row.id)))
 
 
-def test_what_is_written_in_a_savepoint_is_committed(engine: Engine) -> None:
+def test_writes_inside_a_savepoint_are_committed(engine: Engine) -> None:
     with Session(engine) as session, session.begin():
         session.add(Row(id=2))
         with session.begin_nested():
@@ -64,7 +64,7 @@ def test_what_is_written_in_a_savepoint_is_committed(engine: Engine) -> None:
     assert rows(engine) == [1, 2, 3]
 
 
-def test_a_duplicate_after_reads_is_caught_and_the_transaction_goes_on(engine: Engine) -> None:
+def test_transaction_without_earlier_writes_continues_after_a_duplicate_key(engine: Engine) -> None:
     with Session(engine) as session, session.begin():
         assert session.scalars(select(Row.id)).all() == [1]
         with pytest.raises(IntegrityError), session.begin_nested():
@@ -73,11 +73,11 @@ def test_a_duplicate_after_reads_is_caught_and_the_transaction_goes_on(engine: E
     assert rows(engine) == [1, 4]
 
 
-def test_a_transaction_that_had_written_before_is_not_committed_by_half(engine: Engine) -> None:
+def test_transaction_with_earlier_writes_is_never_partially_committed(engine: Engine) -> None:
     with Session(engine) as session:
         session.add(Row(id=5))
         session.flush()
-        with pytest.raises(InvalidRequestError, match="can only be rolled back"), session.begin_nested():
+        with pytest.raises(InvalidRequestError, match="Roll back the transaction"), session.begin_nested():
             session.execute(Row.__table__.insert().values(id=1))
         session.add(Row(id=6))
         with pytest.raises(InvalidRequestError):

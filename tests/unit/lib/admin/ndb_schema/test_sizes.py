@@ -1,23 +1,27 @@
-"""The arithmetic of rows and keys, against what was measured on MySQL Cluster 9.7."""
+"""Check the row and key size calculations against measurements on MySQL Cluster 9.7."""
 
 from __future__ import annotations
 
 import pytest
 
 from quorate.lib.admin.ndb_schema.sizes import KINDS, ROW_LIMIT, column_size, fixed_offset, key_size, row_size, width
-from tests.support.schemas import ids, table
+from tests.support.schemas import rule_ids, table
 
 
-def wide(count: int, charset: str) -> str:
+def wide_table(count: int, charset: str) -> str:
     columns = ", ".join(f"c{number} varchar(255)" for number in range(count))
     return f"CREATE TABLE t (id int PRIMARY KEY, {columns}) CHARSET={charset}"
 
 
-@pytest.mark.parametrize(("charset", "most"), [("utf8mb3", 39), ("utf8mb4", 29)])
-def test_the_measured_limits_of_a_row(charset: str, most: int) -> None:
-    assert row_size(table(wide(most, charset))) <= ROW_LIMIT < row_size(table(wide(most + 1, charset)))
-    assert ids(wide(most, charset)) == []
-    assert ids(wide(most + 1, charset)) == ["row-size"]
+@pytest.mark.parametrize(("charset", "max_columns"), [("utf8mb3", 39), ("utf8mb4", 29)])
+def test_row_limit_matches_measurements(charset: str, max_columns: int) -> None:
+    assert (
+        row_size(table(wide_table(max_columns, charset)))
+        <= ROW_LIMIT
+        < row_size(table(wide_table(max_columns + 1, charset)))
+    )
+    assert rule_ids(wide_table(max_columns, charset)) == []
+    assert rule_ids(wide_table(max_columns + 1, charset)) == ["row-size"]
 
 
 @pytest.mark.parametrize(
@@ -64,13 +68,13 @@ def test_the_measured_limits_of_a_row(charset: str, most: int) -> None:
         ("varchar(255) AS (1) STORED", 1024),
     ],
 )
-def test_the_size_of_a_column(kind: str, size: int) -> None:
+def test_column_size(kind: str, size: int) -> None:
     column = table(f"CREATE TABLE t (a {kind})").columns[0]
     assert column.kind in KINDS
     assert column_size(column) == size
 
 
-def test_what_a_row_has_beside_its_columns() -> None:
+def test_row_overhead() -> None:
     assert row_size(table("CREATE TABLE t (a int NOT NULL PRIMARY KEY)")) == 4
     assert row_size(table("CREATE TABLE t (a int, PRIMARY KEY (a))")) == 4, "a primary key is never NULL"
     assert row_size(table("CREATE TABLE t (a int NOT NULL)")) == 4 + 8, "the hidden primary key"
@@ -80,15 +84,15 @@ def test_what_a_row_has_beside_its_columns() -> None:
     assert row_size(table("CREATE TABLE t (a int PRIMARY KEY, b bit(32) NOT NULL)")) == 4 + 4, "BIT counts as bits"
 
 
-def test_a_key_counts_whole_columns() -> None:
-    made = table(
+def test_key_size_ignores_prefix_lengths() -> None:
+    parsed = table(
         "CREATE TABLE t (a varchar(768), b int, c varchar(100) CHARACTER SET latin1, d enum('x'), e text,"
         " KEY k (a(10), b), KEY l (c, d), KEY m (e(10), b)) CHARSET=utf8mb4"
     )
-    assert [key_size(made, key) for key in made.keys] == [3072 + 4, 101, 4]
-    assert width(made.columns[0]) == 3072
+    assert [key_size(parsed, key) for key in parsed.keys] == [3072 + 4, 101, 4]
+    assert width(parsed.columns[0]) == 3072
 
 
-def test_the_offset_of_fixed_columns_leaves_out_the_last() -> None:
-    made = table("CREATE TABLE t (a char(10), v varchar(100), b int, t text, c char(20)) CHARSET=latin1")
-    assert fixed_offset(made.columns) == 12 + 4
+def test_fixed_offset_excludes_the_last_column() -> None:
+    parsed = table("CREATE TABLE t (a char(10), v varchar(100), b int, t text, c char(20)) CHARSET=latin1")
+    assert fixed_offset(parsed.columns) == 12 + 4

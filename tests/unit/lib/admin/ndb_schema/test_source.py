@@ -1,4 +1,4 @@
-"""A file of SQL as statements: where each begins, what MySQL runs of its comments, and what is refused by name."""
+"""Tests for reading SQL files: statement positions, versioned comments and error messages."""
 
 from __future__ import annotations
 
@@ -36,34 +36,34 @@ UNLOCK TABLES;
 """
 
 
-def test_a_dump_is_read_whole() -> None:
-    read = schema(DUMP)
-    (made,) = read.tables
-    assert (made.name, made.engine, made.line) == ("t", "InnoDB", 6)
-    assert [(column.name, column.kind, column.charset) for column in made.columns] == [
+def test_mariadb_dump_is_parsed() -> None:
+    result = schema(DUMP)
+    (parsed,) = result.tables
+    assert (parsed.name, parsed.engine, parsed.line) == ("t", "InnoDB", 6)
+    assert [(column.name, column.kind, column.charset) for column in parsed.columns] == [
         ("id", "INT", "binary"),
         ("name", "VARCHAR", "latin1"),
         ("doc", "LONGTEXT", "utf8mb4"),
         ("kind", "ENUM", "utf8mb3"),
         ("twice", "INT", "binary"),
     ]
-    assert [(key.kind, key.name, [part.column for part in key.parts], key.line) for key in made.keys] == [
+    assert [(key.kind, key.name, [part.column for part in key.parts], key.line) for key in parsed.keys] == [
         (KeyKind.PRIMARY, "PRIMARY", ["id"], 12),
         (KeyKind.UNIQUE, "u", ["name"], 13),
         (KeyKind.INDEX, "k", ["kind", "name"], 14),
     ]
-    assert made.keys[2].parts[1].prefix == 10
-    assert made.columns[4].generated is Generated.STORED
+    assert parsed.keys[2].parts[1].prefix == 10
+    assert parsed.columns[4].generated is Generated.STORED
 
 
-def test_comments_that_the_server_runs_are_read() -> None:
-    made = table(
+def test_versioned_comments_are_parsed() -> None:
+    parsed = table(
         "CREATE TABLE t (a int /*!50100 , b int */ /*M! , c int */ /*!100100 , d int */ /*! , e int */ /* f */)"
     )
-    assert [column.name for column in made.columns] == ["a", "b", "e"]
+    assert [column.name for column in parsed.columns] == ["a", "b", "e"]
 
 
-def test_offsets_and_lines_are_those_of_the_file() -> None:
+def test_offsets_and_lines_match_the_original_file() -> None:
     sql = "/*!40101 SET NAMES utf8 */;\n\n  /* é */ SET a = '\n;';\nSELECT 1"
     source = read_source(sql, "t.sql")
     assert [statement.line for statement in source.statements] == [1, 3, 5]
@@ -72,34 +72,34 @@ def test_offsets_and_lines_are_those_of_the_file() -> None:
     assert sql[first.start : first.end + 1] == "SET"
 
 
-def test_the_character_set_comes_from_the_nearest_that_says() -> None:
+def test_most_specific_character_set_applies() -> None:
     sql = (
         "CREATE DATABASE /*!32312 IF NOT EXISTS*/ `d` /*!40100 DEFAULT CHARACTER SET latin1 */; USE `d`;"
         "CREATE TABLE a (c varchar(9)); CREATE TABLE b (c varchar(9)) CHARSET=utf8mb3;"
         "CREATE TABLE e (c varchar(9), f varchar(9) COLLATE 'ascii_bin', n nchar(3)) COLLATE ucs2_general_ci;"
     )
-    made = schema(sql).tables
-    charsets = [column.charset for one in made for column in one.columns]
+    parsed = schema(sql).tables
+    charsets = [column.charset for entry in parsed for column in entry.columns]
     assert charsets == ["latin1", "utf8mb3", "ucs2", "ascii", "utf8mb3"]
-    assert made[0].title == "d.a"
+    assert parsed[0].label == "d.a"
     assert table("CREATE TABLE t (c char(1))", "gbk").columns[0].charset == "gbk"
 
 
 def test_later_statements_change_the_table() -> None:
-    made = table(
+    parsed = table(
         "CREATE TABLE t (a int, b varchar(10), c int, KEY kb (b), PRIMARY KEY (a));"
         "ALTER TABLE t ADD COLUMN d text, MODIFY COLUMN c bigint NOT NULL, CHANGE b bb varchar(20),"
         " ADD UNIQUE KEY u (c), ADD KEY (a, c), DROP INDEX kb, ENGINE=MEMORY;"
         "CREATE UNIQUE INDEX v ON t (`bb`(5), a DESC); CREATE FULLTEXT INDEX f ON t (d);"
         "ALTER TABLE t DROP COLUMN a; ALTER TABLE t RENAME TO r; ALTER TABLE r ALTER COLUMN c SET DEFAULT 3;"
     )
-    assert (made.name, made.engine, made.altered) == ("r", "MEMORY", True)
-    assert [(column.name, column.kind) for column in made.columns] == [
+    assert (parsed.name, parsed.engine, parsed.altered) == ("r", "MEMORY", True)
+    assert [(column.name, column.kind) for column in parsed.columns] == [
         ("bb", "VARCHAR"),
         ("c", "BIGINT"),
         ("d", "TEXT"),
     ]
-    assert [(key.kind.name, [(part.column, part.prefix) for part in key.parts]) for key in made.keys] == [
+    assert [(key.kind.name, [(part.column, part.prefix) for part in key.parts]) for key in parsed.keys] == [
         ("UNIQUE", [("c", None)]),
         ("INDEX", [("c", None)]),
         ("UNIQUE", [("bb", 5)]),
@@ -107,50 +107,52 @@ def test_later_statements_change_the_table() -> None:
     ]
 
 
-def test_what_is_dropped_is_gone() -> None:
-    made = schema("CREATE TABLE a (i int); CREATE TABLE b (i int); CREATE TABLE c (i int); DROP TABLE IF EXISTS a, c;")
-    assert [one.name for one in made.tables] == ["b"]
+def test_dropped_tables_are_removed() -> None:
+    parsed = schema(
+        "CREATE TABLE a (i int); CREATE TABLE b (i int); CREATE TABLE c (i int); DROP TABLE IF EXISTS a, c;"
+    )
+    assert [entry.name for entry in parsed.tables] == ["b"]
     assert schema("USE d; CREATE TABLE a (i int); DROP DATABASE d").tables == ()
 
 
-def test_keys_without_a_name_get_the_servers() -> None:
-    made = table("CREATE TABLE t (a int, b int UNIQUE, KEY (a), KEY (a, b), UNIQUE (A))")
-    assert [key.name for key in made.keys] == ["b", "a", "a_2", "A_3"]
+def test_unnamed_keys_are_named_as_mysql_does() -> None:
+    parsed = table("CREATE TABLE t (a int, b int UNIQUE, KEY (a), KEY (a, b), UNIQUE (A))")
+    assert [key.name for key in parsed.keys] == ["b", "a", "a_2", "A_3"]
 
 
 @pytest.mark.parametrize(
-    ("sql", "line", "says"),
+    ("sql", "line", "message"),
     [
         ("CREATE TABLE t (a int,\n b frobnicate(3))", 1, "line 2"),
-        ("SET a = 1;\nCREATE TABLE t (a geometry SRID 4326)", 2, "not understood"),
-        ("CREATE TABLE t (a int);\n\nCREATE TABLE u LIKE t", 3, "columns are written out"),
-        ("CREATE TABLE u (a int) SELECT 1 AS a", 1, "does not say its columns"),
-        ("CREATE TABLE t (a uuid)", 1, "column 'a' has a type that is not known here (UUID)"),
+        ("SET a = 1;\nCREATE TABLE t (a geometry SRID 4326)", 2, "unsupported"),
+        ("CREATE TABLE t (a int);\n\nCREATE TABLE u LIKE t", 3, "explicit column list"),
+        ("CREATE TABLE u (a int) SELECT 1 AS a", 1, "SELECT is not supported"),
+        ("CREATE TABLE t (a uuid)", 1, "column 'a' has the unsupported type UUID"),
         ("CREATE TABLE t (\n a varchar(3) CHARACTER SET klingon)", 2, "character set 'klingon'"),
-        ("CREATE TABLE t (a int); CREATE TABLE t (b int)", 1, "made a second time"),
+        ("CREATE TABLE t (a int); CREATE TABLE t (b int)", 1, "already defined"),
         ("CREATE TABLE t (a int) CHARSET=klingon", 1, "character set 'klingon'"),
-        ("ALTER TABLE t ADD a int", 1, "table 't' is not made by this file"),
-        ("CREATE TABLE t (a int);\nALTER TABLE t ADD x int, ADD (y int, z int)", 2, "not understood"),
-        ("CREATE TABLE t (a int);\nALTER TABLE t CONVERT TO CHARACTER SET utf8", 2, "not understood"),
+        ("ALTER TABLE t ADD a int", 1, "table 't' is not defined in this file"),
+        ("CREATE TABLE t (a int);\nALTER TABLE t ADD x int, ADD (y int, z int)", 2, "unsupported"),
+        ("CREATE TABLE t (a int);\nALTER TABLE t CONVERT TO CHARACTER SET utf8", 2, "unsupported"),
         ("CREATE TABLE t (a int);\nDROP INDEX k ON t", 2, "table 't' has no index 'k'"),
         ("CREATE TABLE t (a int); DROP INDEX k", 1, "DROP INDEX … ON"),
-        ("CREATE TABLE t (a int, KEY k (b))", 1, "index 'k' of table 't' has the column 'b'"),
+        ("CREATE TABLE t (a int, KEY k (b))", 1, "index 'k' of table 't' uses the unknown column 'b'"),
         (
             "CREATE TABLE t (a int, FOREIGN KEY f (b) REFERENCES t (a))",
             1,
-            "foreign key 'f' of table 't' has the column 'b'",
+            "foreign key 'f' of table 't' uses the unknown column 'b'",
         ),
-        ("CREATE TABLE t (a int, UNIQUE)", 1, "an element is not understood"),
-        ("RENAME TABLE a TO b", 1, "not known here"),
-        ("DELIMITER ;;", 1, "leave triggers and routines out"),
-        ("FROB THE TABLE", 1, "not known here"),
+        ("CREATE TABLE t (a int, UNIQUE)", 1, "unsupported table element"),
+        ("RENAME TABLE a TO b", 1, "unsupported statement type"),
+        ("DELIMITER ;;", 1, "dump without triggers and routines"),
+        ("FROB THE TABLE", 1, "unsupported statement type"),
     ],
 )
-def test_what_is_not_understood_is_named(sql: str, line: int, says: str) -> None:
+def test_unsupported_sql_is_reported_with_its_location(sql: str, line: int, message: str) -> None:
     with pytest.raises(Problem) as caught:
         schema(sql)
     assert str(caught.value).startswith(f"t.sql:{line}: in the statement `")
-    assert says in str(caught.value)
+    assert message in str(caught.value)
     assert "\n" not in str(caught.value)
     assert "\x1b" not in str(caught.value)
 
@@ -159,17 +161,17 @@ def test_files_that_cannot_be_read(tmp_path: Path) -> None:
     with pytest.raises(Problem, match="cannot be read"):
         load_source(str(tmp_path / "none.sql"))
     (tmp_path / "latin.sql").write_bytes(b"SET a = '\xe9'")
-    with pytest.raises(Problem, match="is not UTF-8 at byte 9"):
+    with pytest.raises(Problem, match="invalid UTF-8 at byte 9"):
         load_source(str(tmp_path / "latin.sql"))
-    with pytest.raises(Problem, match="open quote"):
+    with pytest.raises(Problem, match="unterminated quote"):
         read_source("SET a = 'x", "t.sql")
 
 
-def test_what_makes_no_table_is_passed_over() -> None:
-    made = schema(
+def test_unrelated_statements_are_ignored() -> None:
+    parsed = schema(
         "CREATE TABLE t (a int); CREATE ALGORITHM=UNDEFINED DEFINER=`r`@`%` SQL SECURITY DEFINER VIEW v AS SELECT 1;"
         "CREATE TRIGGER x BEFORE INSERT ON t FOR EACH ROW SET NEW.a = 1; GRANT ALL ON *.* TO x; BEGIN; COMMIT;"
         "START TRANSACTION; ROLLBACK; DROP VIEW v; TRUNCATE TABLE t; CREATE USER x; FLUSH TABLES; DROP USER x"
     )
-    assert [one.name for one in made.tables] == ["t"]
-    assert made.savepoints == ()
+    assert [entry.name for entry in parsed.tables] == ["t"]
+    assert parsed.savepoints == ()
