@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 from quorate.cli import sentinel as commands
 from quorate.cli.lab import bench
 from quorate.cli.main import quorate_command
-from quorate.lab.bench import detection_time, false_positives, idle_cpu, recovery_time
+from quorate.lab.bench import detection_time, false_positives, idle_cpu, recorder_overhead, recovery_time
 from quorate.lab.bench.detection_time import Detection, Run
 from quorate.lab.cluster import sentinels
 from quorate.lib.errors import Failed, Problem
@@ -191,3 +191,12 @@ def test_sentinel_status_reports_an_unreachable_node(monkeypatch: pytest.MonkeyP
     data = json.loads(single_node.stdout)
     assert data["errors"] == {}
     assert data["nodes"][0]["watched"][0]["state"] == "alive"
+
+
+@pytest.mark.parametrize(("recorded", "exit_code"), [(98.0, 0), (90.0, 1)])
+def test_recorder_overhead_sets_the_exit_code(monkeypatch: pytest.MonkeyPatch, recorded: float, exit_code: int) -> None:
+    overhead = recorder_overhead.Overhead("sql-set", (recorded, recorded), (100.0, 100.0), 0.001, 0.001)
+    monkeypatch.setattr(recorder_overhead, "measure", lambda lab, workload: overhead)
+    result = run("lab", "bench", "recorder")
+    assert result.return_value == exit_code, result.output
+    assert f"{100 - recorded:.1f}%" in result.output
