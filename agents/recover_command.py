@@ -37,6 +37,7 @@ RETRY_TIMEOUT = 20.0
 DESCRIPTIONS = {
     Condition.NOT_READ: "online, but no start has read its data (standby, banned or failed)",
     Condition.EMPTY: "no data, or an incomplete copy",
+    Condition.ERASED: "was a member, but its datadir is empty (is the volume mounted?)",
     Condition.USABLE: "waiting to start",
     Condition.STANDALONE: "has databases but no cluster history",
     Condition.UNREADABLE: "has data whose position cannot be read",
@@ -86,7 +87,7 @@ class Situation:
             return "running"
         if node not in self.reports:
             return "absent"
-        _, timeline, data = self.reports[node]
+        _, timeline, data, _ = self.reports[node]
         if node in self._ignored:
             return "left out by --without"
         if data.condition is Condition.USABLE and not data.can_follow(timeline, self._timeline):
@@ -118,10 +119,14 @@ class Situation:
         if not sources:
             raise Refused("No available node has usable data. Bring back the other nodes, or restore a backup")
         source = max(sources, key=lambda node: self.data(node).position)
-        taking_part = {*sources, *self._in(Condition.EMPTY)}.difference(self._ignored)
+        empty = self._in(Condition.EMPTY) if self.usable else self._in(Condition.EMPTY, Condition.ERASED)
+        taking_part = {*sources, *empty}.difference(self._ignored)
         excluded = tuple(node for node in self.peers if node not in taking_part)
         if not excluded:
-            raise Refused("Every node has reported its data. If Pacemaker no longer starts one, add --without NODE")
+            raise Refused(
+                "Every node has reported its data. If Pacemaker no longer starts one, add --without NODE. "
+                f"After a split brain, choose the side to give up and {self.discard_hint()}"
+            )
         names, data = ", ".join(excluded), self.data(source)
         after = f" after position {data.position}" if data.condition is Condition.USABLE else ""
         warning = (
@@ -224,7 +229,9 @@ def _recover(host: Host, options: argparse.Namespace) -> None:
         if not discard:
             return bool(running_nodes(host, resource))
         now = Situation(host, resource)
-        return discard in now.running or (not now.running and now.data(discard).condition is Condition.EMPTY)
+        return discard in now.running or (
+            not now.running and now.data(discard).condition in (Condition.EMPTY, Condition.ERASED)
+        )
 
     operation = Operation.DISCARD if discard else Operation.START_WITHOUT
     approval = Approval(operation, nodes, data, int(host.clock.time()) + options.timeout)

@@ -2,7 +2,8 @@
 
 None of it is in the CIB, where ``crm configure load`` would erase it:
 
-* ``DATADIR.timeline`` holds the node's timeline. It is beside the datadir, because an SST empties that.
+* ``DATADIR/quorate.timeline`` holds the timeline, so that it stays with the data when a volume is swapped. The copy
+  ``DATADIR.timeline`` survives an SST, and shows that a node with an empty datadir used to be a member.
 * The private node attribute ``quorate-RESOURCE-data`` holds the node's :class:`Report`. Probes and starts publish it,
   and a stop leaves it in place, so it can be read between two start attempts.
 * The private node attribute ``quorate-RESOURCE-approval`` holds the operator's :class:`Approval`.
@@ -11,6 +12,7 @@ None of it is in the CIB, where ``crm configure load`` would erase it:
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -30,6 +32,7 @@ class Condition(StrEnum):
 
     NOT_READ = "not-read"
     EMPTY = "empty"
+    ERASED = "erased"
     USABLE = "usable"
     STANDALONE = "standalone"
     UNREADABLE = "unreadable"
@@ -54,24 +57,28 @@ class DataState(NamedTuple):
     def can_follow(self, own: Timeline, target: Timeline) -> bool:
         """Return whether this data, on timeline *own*, loses nothing by switching to *target*."""
         position = self.position if self.condition is Condition.USABLE else None
-        return self.condition is Condition.EMPTY or timelines.can_follow(own, position, target)
+        return self.condition in (Condition.EMPTY, Condition.ERASED) or timelines.can_follow(own, position, target)
 
 
 class Report(NamedTuple):
-    """A node's configured peers, its timeline, and what its last start attempt found in the datadir."""
+    """A node's configured peers, its timeline, and what its last start attempt found in the datadir.
+
+    *was_member* is false for a new or reinstalled node, whose empty timeline proves nothing.
+    """
 
     peers: tuple[str, ...]
     timeline: Timeline = ()
     data: DataState = DataState()
+    was_member: bool = True
 
     def encode(self) -> str:
-        return f"{','.join(self.peers)}|{timelines.encode(self.timeline)}|{self.data.encode()}"
+        return f"{','.join(self.peers)}|{timelines.encode(self.timeline)}|{self.data.encode()}|{self.was_member:d}"
 
     @classmethod
     def decode(cls, text: str) -> Report:
         """Parse the output of :meth:`encode`. Raises ValueError."""
-        peers, timeline, data = text.split("|")
-        return cls(tuple(peers.split(",")), timelines.decode(timeline), DataState.decode(data))
+        peers, timeline, data, was_member = text.split("|")
+        return cls(tuple(peers.split(",")), timelines.decode(timeline), DataState.decode(data), was_member == "1")
 
 
 class Operation(StrEnum):
@@ -130,29 +137,57 @@ class RecoveryState:
         self._resource = resource
         self._node = node
         self._peers = tuple(peers)
-        self._path = f"{datadir.rstrip('/')}.timeline"
+        self._inner_path = f"{datadir.rstrip('/')}/quorate.timeline"
+        self._outer_path = f"{datadir.rstrip('/')}.timeline"
         self._data = DataState()
 
-    def timeline(self) -> Timeline:
-        """Read this node's timeline from disk."""
+    def _read(self, path: str) -> Timeline | None:
         try:
-            return timelines.decode(self._host.files.read(self._path).decode("utf-8", "replace").strip())
+            return timelines.decode(self._host.files.read(path).decode("utf-8", "replace").strip())
         except FileNotFoundError:
-            return ()
+            return None
         except OSError:
             return timelines.DAMAGED
+
+    def _copies(self) -> list[Timeline]:
+        return [copy for copy in map(self._read, (self._inner_path, self._outer_path)) if copy is not None]
+
+    def _write(self, timeline: Timeline) -> None:
+        for path in (self._outer_path, self._inner_path):
+            if self._read(path) != timeline:
+                self._host.files.write(path, timelines.encode(timeline).encode() + b"\n")
+
+    def timeline(self) -> Timeline:
+        """Read this node's timeline from the first intact copy."""
+        return min(self._copies(), key=lambda copy: copy == timelines.DAMAGED, default=())
+
+    def empty_state(self) -> DataState:
+        """Describe a datadir without data. A former member's data may only be on a volume that is not mounted."""
+        erased = self._read(self._inner_path) is None and self._read(self._outer_path) is not None
+        return DataState(Condition.ERASED if erased else Condition.EMPTY)
+
+    def mark_running(self) -> None:
+        """Record that this node is a member, restoring a lost copy of its timeline, and publish the report."""
+        # A full disk must not fail a running service. Every change of the timeline was stored before the start.
+        with suppress(OSError):
+            self._write(self.timeline())
+        self.publish()
 
     def publish(self, data: DataState | None = None) -> None:
         """Publish this node's timeline with *data*. Omit *data* when it has not been read or is about to change."""
         self._data = data or DataState()
-        report = Report(self._peers, self.timeline(), self._data)
-        self._host.attributes.set(report_attribute(self._resource), report.encode())
+        self._host.attributes.set(report_attribute(self._resource), self._report().encode())
+
+    def _report(self) -> Report:
+        return Report(self._peers, self.timeline(), self._data, bool(self._copies()))
+
+    def _reports(self) -> dict[str, Report]:
+        reports = {**read_reports(self._host, self._resource), self._node: self._report()}
+        return {node: report for node, report in reports.items() if node in self._peers}
 
     def timelines(self) -> dict[str, Timeline]:
         """Return each node's timeline. Call it after reading the node states, which are published after these."""
-        reports = read_reports(self._host, self._resource)
-        published = {node: report.timeline for node, report in reports.items() if node in self._peers}
-        return {**published, self._node: self.timeline()}
+        return {node: report.timeline for node, report in self._reports().items()}
 
     def timeline_of(self, nodes: Iterable[str]) -> Timeline:
         """Return the newest timeline among *nodes*."""
@@ -161,7 +196,10 @@ class RecoveryState:
 
     def survey(self, positions: Mapping[str, int]) -> Survey:
         """Compare the *positions* of the starting nodes that have usable data."""
-        return Survey(len(self._peers), self.timelines(), positions)
+        reports = self._reports()
+        members = {node: report.timeline for node, report in reports.items() if report.was_member}
+        erased = [node for node, report in reports.items() if report.data.condition is Condition.ERASED]
+        return Survey(len(self._peers), members, positions, erased)
 
     def can_follow(self, target: Timeline) -> bool:
         """Return whether the data last given to :meth:`publish` is entirely contained in *target*."""
@@ -179,9 +217,9 @@ class RecoveryState:
         if target == self.timeline():
             return
         try:
-            self._host.files.write(self._path, timelines.encode(target).encode() + b"\n")
+            self._write(target)
         except OSError as error:
-            raise OcfError(ERR_GENERIC, f"Cannot write {self._path}: {error.strerror}") from None
+            raise OcfError(ERR_GENERIC, f"Cannot store the timeline ({self._inner_path}): {error.strerror}") from None
         self.publish(self._data)
 
     def approved_absent(self, position: int) -> frozenset[str]:

@@ -68,18 +68,26 @@ class Survey:
 
     Args:
         peer_count: Number of configured nodes.
-        timelines: Timeline of every node that has published one, whether or not it is starting.
+        timelines: Timeline of every former member that has published one, whether or not it is starting.
         positions: Position of every node that is starting and has usable data.
+        erased: Former members whose datadir is now empty.
 
     Attributes:
         timeline: The timeline to continue: the latest one on which any of these nodes has written.
         position: The highest position on that timeline, or -1 if no node has data.
         diverged: Nodes with transactions that this timeline does not contain.
+        ineligible: Diverged and erased nodes. In an election they count as absent.
         is_current: True if no later forced start can have happened. Only then can the databases' own records, such
             as ``safe_to_bootstrap``, prove that an absent node has nothing newer.
     """
 
-    def __init__(self, peer_count: int, timelines: Mapping[str, Timeline], positions: Mapping[str, int]) -> None:
+    def __init__(
+        self,
+        peer_count: int,
+        timelines: Mapping[str, Timeline],
+        positions: Mapping[str, int],
+        erased: Iterable[str] = (),
+    ) -> None:
         def rank(node: str) -> tuple[Timeline, int, Timeline]:
             own = timelines.get(node, ())
             written_on = tuple(fork for fork in own if positions[node] > fork.position)
@@ -91,6 +99,7 @@ class Survey:
         self.diverged = frozenset(
             node for node, at in positions.items() if not can_follow(timelines.get(node, ()), at, self.timeline)
         )
+        self.ineligible = self.diverged.union(erased if positions else ())
         self._other_forks = {fork for each in timelines.values() for fork in each} - set(self.timeline)
         self._number = self.timeline[-1].number if self.timeline else 0
         # Half of the nodes include at least one member of any majority that recorded a fork.

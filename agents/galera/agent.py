@@ -190,7 +190,7 @@ class Galera(Clustered):
         store = self.store()
         store.absent().reset()
         self.datadir().mark_running(uuid)
-        store.recovery().publish()
+        store.recovery().mark_running()
         store.publish(NodeState(RUN, uuid).encode())
         self.reload()
 

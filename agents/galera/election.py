@@ -42,7 +42,7 @@ def decide(
     *,
     quorate: bool,
     lost: frozenset[str] = frozenset(),
-    diverged: frozenset[str] = frozenset(),
+    ineligible: frozenset[str] = frozenset(),
     timeline_is_current: bool = True,
 ) -> Decision:
     """Decide what node *me* does next.
@@ -53,7 +53,7 @@ def decide(
         states: Each node's published state. A running node whose group port does not answer is UNREACHABLE.
         quorate: Whether this Pacemaker partition has quorum.
         lost: Nodes whose newer data the operator accepts losing, by command or by timeout.
-        diverged: Nodes whose seqno belongs to an abandoned timeline.
+        ineligible: Nodes that count as absent, because their data has diverged or was erased.
         timeline_is_current: Whether a forced bootstrap unknown to the best node can be ruled out.
     """
     return (
@@ -61,7 +61,7 @@ def decide(
         or _wait_for_quorum_and_bootstrap(me, states, quorate)
         or _refuse_unrelated_data(states)
         or _wait_for_servers_to_stop(states)
-        or _elect(me, peers, _candidates(states, diverged), lost, timeline_is_current)
+        or _elect(me, peers, _candidates(states, ineligible), lost, timeline_is_current)
     )
 
 
@@ -109,10 +109,10 @@ def _wait_for_servers_to_stop(states: dict[str, NodeState]) -> Decision | None:
     return Decision(Step.WAIT, f"{', '.join(active)} has not reported its position yet") if active else None
 
 
-def _candidates(states: dict[str, NodeState], diverged: frozenset[str]) -> dict[str, NodeState]:
+def _candidates(states: dict[str, NodeState], ineligible: frozenset[str]) -> dict[str, NodeState]:
     """Return the nodes whose data can be ranked. The others count as absent, never as empty."""
     unranked = (UNKNOWN, STANDALONE) if any(state.comparable for state in states.values()) else (UNKNOWN,)
-    return {name: state for name, state in states.items() if name not in diverged and state.condition not in unranked}
+    return {name: state for name, state in states.items() if name not in ineligible and state.condition not in unranked}
 
 
 def _elect(
@@ -138,7 +138,8 @@ def _elect(
     if best != me:
         return Decision(Step.WAIT, f"{best} has the newest data ({candidates[best].seqno}) and should bootstrap")
     reason = f"this node has the newest data ({candidates[me].seqno}) of {', '.join(present)}"
-    return Decision(Step.BOOTSTRAP, reason, () if left_last else missing, unproven=not proven)
+    # Even a proven bootstrap records a fork: operators set safe_to_bootstrap by hand, e.g. after restoring a backup.
+    return Decision(Step.BOOTSTRAP, reason, missing, unproven=not proven)
 
 
 def last_views_complete(peers: tuple[str, ...], present: list[str], states: dict[str, NodeState]) -> bool:

@@ -59,8 +59,8 @@ def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Lo
     if seqno < 0:
         return _without_position(datadir, cluster if intact else NO_UUID)
     if grastate is None and datadir.joining and uuid == cluster:
-        # InnoDB's files may have arrived before the rest of an SST.
-        return NodeState(WAIT, condition=INCOMPLETE_SST)
+        # InnoDB's files may have arrived before the rest of an SST, or a backup was restored after a failed join.
+        return NodeState(WAIT, cluster, condition=UNKNOWN)
     if grastate is None:
         return NodeState(WAIT, uuid, seqno, RECOVERED, datadir.view())
     if grastate.safe:
@@ -91,6 +91,10 @@ def _parse_recovery(result: Result, cluster: str) -> tuple[str, int]:
             uuid, _, seqno = value.strip().partition(":")
             if position := parse_position(uuid, seqno.partition(",")[0]):
                 return position
+    if "WSREP: disabled" in result.err:
+        raise OcfError(
+            ERR_GENERIC, "Galera is disabled: set wsrep_on=ON and wsrep_provider in the MariaDB configuration"
+        )
     if result.rc in INTERRUPTED_EXIT_CODES:
         raise OcfError(
             ERR_GENERIC,

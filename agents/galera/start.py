@@ -229,7 +229,7 @@ class Start:
             states,
             quorate=self._host.attributes.quorate(),
             lost=lost,
-            diverged=survey.diverged,
+            ineligible=survey.ineligible,
             timeline_is_current=survey.is_current,
         )
 
@@ -391,7 +391,9 @@ class Start:
             self._log.warning(f"start: discarding the data at {own.uuid}:{own.seqno}, as the operator confirmed")
             self._datadir.discard(own.uuid)
             own, failure = NodeState(WAIT, condition=INCOMPLETE_SST), None
-        self._recovery.publish(_data_state(own))
+        self._recovery.publish(
+            self._recovery.empty_state() if own.empty and own.condition == NORMAL else _data_state(own)
+        )
         if failure:
             raise failure
         return own

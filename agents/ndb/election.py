@@ -28,7 +28,7 @@ def decide(
     states: dict[str, NodeState],
     *,
     quorate: bool,
-    diverged: frozenset[str] = frozenset(),
+    ineligible: frozenset[str] = frozenset(),
     timeline_is_current: bool = True,
 ) -> Decision:
     """Decide what data node *me* does next.
@@ -38,7 +38,7 @@ def decide(
         groups: The node groups. The nodes of one group hold the same rows.
         states: Each node's published state. A running node that no management node sees started is UNREACHABLE.
         quorate: Whether this Pacemaker partition has quorum.
-        diverged: Nodes whose checkpoints belong to an abandoned timeline.
+        ineligible: Nodes that count as absent, because their data has diverged or was erased.
         timeline_is_current: Whether a forced start unknown to the node with the newest data can be ruled out.
     """
     nodes = [node for group in groups for node in group]
@@ -52,10 +52,10 @@ def decide(
     present = {
         node: state
         for node, state in states.items()
-        if state.phase == WAIT and state.gci != UNREADABLE and node not in diverged
+        if state.phase == WAIT and state.gci != UNREADABLE and node not in ineligible
     }
     if me not in present:
-        cause = "data has diverged from its peers" if me in diverged else "system files cannot be read"
+        cause = "data has diverged or was erased" if me in ineligible else "system files cannot be read"
         return Decision(Step.WAIT, f"Cannot start: this node's {cause}", unproven=True)
     if split := find_split_brain(present):
         return Decision(Step.REFUSE, f"Split brain: {split[0]} and {split[1]} each ran without the other")

@@ -135,7 +135,7 @@ class Start:
             self._host.files.rename(path, f"{path}.discarded-{attempt}")
             self._log.warning(f"start: moved the data to {path}.discarded-{attempt}, as the operator confirmed")
             self._own = NodeState(WAIT, EMPTY, attempt=attempt)
-        self._recovery.publish(_data_state(self._own))
+        self._recovery.publish(self._recovery.empty_state() if self._own.gci == EMPTY else _data_state(self._own))
         self._store.publish(self._own.encode())
 
     def _read_states(self) -> dict[str, NodeState]:
@@ -208,7 +208,7 @@ class Start:
             self._data_node.groups(),
             states,
             quorate=quorate,
-            diverged=survey.diverged,
+            ineligible=survey.ineligible,
             timeline_is_current=survey.is_current,
         )
 

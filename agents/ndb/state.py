@@ -96,7 +96,7 @@ class DataNodeStore(DatabaseStore):
     def publish_running(self) -> None:
         """Reset the absent-node timers, then publish the timeline and RUN."""
         self.absent().reset()
-        self.recovery().publish()
+        self.recovery().mark_running()
         self.publish(f"{RUN}:{self.config_digest()}")
 
     def nodes_running_with(self, digest: str) -> set[str]:

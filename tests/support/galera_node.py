@@ -90,7 +90,9 @@ def others_wait_at(cluster: FakeCluster, seqno: int) -> None:
 def others_probed(cluster: FakeCluster) -> None:
     """Pacemaker has probed the resource on n2 and n3, but does not start it there."""
     for name in ("n2", "n3"):
-        GaleraNode(cluster, name).act("monitor", probe=True)
+        node = GaleraNode(cluster, name)
+        node.host.files.put("/var/lib/mysql.timeline", "[]")
+        node.act("monitor", probe=True)
 
 
 def gvwstate(own: str, *others: str) -> str:

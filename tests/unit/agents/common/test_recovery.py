@@ -10,9 +10,11 @@ from quorate.agents import recover_command
 from quorate.agents.common import timeline
 from quorate.agents.common.recovery import Approval, Condition, DataState, Operation, Report
 from quorate.agents.common.timeline import Fork, Survey, Timeline
+from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
 from quorate.agents.registry import BY_NAME
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import Result
 from tests.support.damage import DAMAGES
 from tests.support.fake_host import FakeCluster, FakeProcess
 from tests.support.galera_node import GaleraNode, U, others_probed
@@ -164,3 +166,44 @@ def test_the_command_rejects_bad_input(waiting: GaleraNode, argv: list[str]) -> 
     writes = len(waiting.host.cluster.history)
     assert recover_command.run([*argv, "--yes"], waiting.host) == 1
     assert len(waiting.host.cluster.history) == writes
+
+
+def test_a_bootstrap_from_safe_to_bootstrap_records_the_missing_nodes(cluster: FakeCluster) -> None:
+    """The flag may have been set by hand, on data older than that of a missing node."""
+    node = GaleraNode(cluster)
+    node.grastate(42, 1)
+    others_probed(cluster)
+    assert node.act("start") == (SUCCESS, "")
+    assert node.host.files.content["/var/lib/mysql/quorate.timeline"] == b"[1@42@n2+n3]\n"
+
+
+def test_a_reinstalled_node_does_not_rule_out_a_forced_start(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(42, 1)
+    GaleraNode(cluster, "n2").act("monitor", probe=True)
+    assert node.act("start")[1].endswith(HINT)
+
+
+@pytest.mark.parametrize(
+    ("note", "innodb"),
+    [("timeline", f"{NO_UUID}:-1"), ("joining", f"{U}:50")],
+    ids=["volume not mounted", "restored after a failed join"],
+)
+def test_a_former_member_without_grastate_may_have_newer_data(cluster: FakeCluster, note: str, innodb: str) -> None:
+    former = GaleraNode(cluster, "n3")
+    former.host.files.put(f"/var/lib/mysql.{note}", "[]" if note == "timeline" else U)
+    former.host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"Recovered position: {innodb}")
+    former.act("start")
+    cluster.write("n2", "quorate-galera", NodeState(WAIT, U, 41).encode())
+    node = GaleraNode(cluster)
+    node.grastate(42, 0)
+    assert node.act("start")[1].endswith(f"n3 may have newer data. {HINT}")
+
+
+def test_a_returning_volume_keeps_its_own_timeline(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(43, 0)
+    node.host.files.put("/var/lib/mysql.timeline", timeline.encode(WITHOUT_N1))
+    node.host.files.put("/var/lib/mysql/quorate.timeline", "[]")
+    peer_runs(node, WITHOUT_N1)
+    assert node.act("start")[1].startswith("Data diverged")

@@ -804,7 +804,7 @@ def test_election_with_absent_or_impaired_nodes(
 
 def test_a_diverged_node_is_not_elected() -> None:
     states = {"n1": wait(8, True), "n2": wait(7), "n3": wait(9, True)}
-    actions = [decide(name, PEERS, states, quorate=True, diverged=LOST).action for name in PEERS]
+    actions = [decide(name, PEERS, states, quorate=True, ineligible=LOST).action for name in PEERS]
     assert actions == ["bootstrap", "wait", "wait"]
 
 

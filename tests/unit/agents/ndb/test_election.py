@@ -294,7 +294,7 @@ class Restarts(RuleBasedStateMachine):
         states = self.view(name)
         timelines = {other: self.nodes[other].timeline for other in states}
         survey = Survey(3, timelines, {other: state.gci for other, state in states.items() if state.gci > 0})
-        result = decision(name, states, diverged=survey.diverged, timeline_is_current=survey.is_current)
+        result = decision(name, states, ineligible=survey.ineligible, timeline_is_current=survey.is_current)
         if result.action == "join":
             target = newest_timeline(timelines[other] for other in states if states[other].phase == RUN)
             if not node.checkpoint or can_follow(node.timeline, None if node.damage else node.checkpoint, target):
