@@ -1,11 +1,14 @@
-"""What agents say of themselves: ours by their declarations, installed ones by their ``meta-data`` action."""
+"""Parse OCF resource agent metadata, and look it up for Quorate's agents and for installed ones."""
 
 from __future__ import annotations
 
 import os
+import re
+import shutil
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Protocol
 
@@ -15,18 +18,22 @@ import quorate
 from quorate.agents.registry import BY_NAME
 from quorate.cib.duration import milliseconds
 from quorate.cib.query.values import boolean
-from quorate.cib.topology.names import valid_agent_name
 from quorate.lib.ocf.metadata import render
 
 OCF_ROOT = Path("/usr/lib/ocf")
 QUORATE_PROVIDER = "quorate"
-TIMEOUT = 10
-"""Seconds for ``meta-data``: it must only print."""
+META_DATA_TIMEOUT = 10
+"""Seconds allowed for an agent's ``meta-data`` action."""
+CRM_RESOURCE_TIMEOUT = 20
+"""Seconds allowed for ``crm_resource --show-metadata``."""
+
+_AGENT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+-]*")
+_PARSER = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False)
 
 
 @dataclass(frozen=True)
 class AdvisedAction:
-    """An action and the least timeout that the agent advises, in milliseconds (None: it advises none)."""
+    """An ``<action>`` of the metadata. *timeout* and *interval* are in milliseconds, or None if not given."""
 
     name: str
     timeout: int | None
@@ -36,7 +43,7 @@ class AdvisedAction:
 
 @dataclass(frozen=True)
 class AgentParameter:
-    """One parameter. *unique* names the group that its value must be unique in, or is empty."""
+    """A ``<parameter>`` of the metadata. *unique* is its unique-group, or empty if the value need not be unique."""
 
     name: str
     type: str
@@ -45,6 +52,7 @@ class AgentParameter:
     choices: tuple[str, ...]
     deprecated: bool
     default: str | None
+    reloadable: bool
 
 
 @dataclass(frozen=True)
@@ -55,17 +63,28 @@ class Metadata:
     actions: tuple[AdvisedAction, ...]
 
     def has(self, action: str) -> bool:
-        """Whether the agent names that action."""
+        """Return whether the agent advertises *action*."""
         return any(each.name == action for each in self.actions)
 
     def advised_timeout(self, action: str, role: str = "") -> int | None:
-        """The timeout for *action* in milliseconds: for that role if there is one, else the least of all."""
-        found = [each for each in self.actions if each.name == action and each.timeout is not None]
-        exact = [each for each in found if role and each.role.lower() in _SAME_ROLE.get(role.lower(), (role.lower(),))]
-        return min((each.timeout for each in exact or found if each.timeout is not None), default=None)
+        """Return the advised timeout in milliseconds for *role*, or else the shortest one advised for *action*."""
+        candidates = [each for each in self.actions if each.name == action and each.timeout is not None]
+        exact = [
+            each
+            for each in candidates
+            if role and each.role.lower() in _ROLE_ALIASES.get(role.lower(), (role.lower(),))
+        ]
+        return min((each.timeout for each in exact or candidates if each.timeout is not None), default=None)
+
+    @property
+    def reloadable_parameters(self) -> frozenset[str]:
+        """The parameters that can change without a restart. Empty unless the agent has ``reload-agent``."""
+        if not self.has("reload-agent"):
+            return frozenset()
+        return frozenset(name for name, parameter in self.parameters.items() if parameter.reloadable)
 
 
-_SAME_ROLE = {
+_ROLE_ALIASES = {
     "master": ("master", "promoted"),
     "promoted": ("master", "promoted"),
     "slave": ("slave", "unpromoted"),
@@ -74,20 +93,20 @@ _SAME_ROLE = {
 
 
 class Catalogue(Protocol):
-    """Knows agents."""
+    """A source of agent metadata."""
 
     def provides(self, provider: str) -> bool:
-        """Whether the agents of that OCF provider are known here at all."""
+        """Return whether the catalogue covers this OCF provider."""
 
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
-        """An agent's metadata, or None for one that is not known here."""
+        """Return the agent's metadata, or None if it is not available."""
 
 
 class BuiltinCatalogue:
-    """Our own agents only. It runs nothing."""
+    """Metadata of the ``ocf:quorate`` agents, taken from their declarations without running them."""
 
     def __init__(self) -> None:
-        self._found: dict[str, Metadata] = {}
+        self._builtin: dict[str, Metadata] = {}
 
     def provides(self, provider: str) -> bool:
         return provider == QUORATE_PROVIDER
@@ -95,19 +114,19 @@ class BuiltinCatalogue:
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
         if (standard, provider) != ("ocf", QUORATE_PROVIDER) or type not in BY_NAME:
             return None
-        if type not in self._found:
+        if type not in self._builtin:
             document = render(BY_NAME[type], quorate.__version__)
-            self._found[type] = parse_metadata(etree.fromstring(document.encode()))
-        return self._found[type]
+            self._builtin[type] = parse_metadata(etree.fromstring(document.encode()))
+        return self._builtin[type]
 
 
 class InstalledCatalogue(BuiltinCatalogue):
-    """Ours, and the OCF agents under *root*, each asked once. What cannot answer is not known."""
+    """Metadata of Quorate's agents and of the OCF agents under *root*, whose ``meta-data`` action is run once."""
 
     def __init__(self, root: Path = OCF_ROOT) -> None:
         super().__init__()
         self._root = root
-        self._asked: dict[tuple[str, str], Metadata | None] = {}
+        self._installed: dict[tuple[str, str], Metadata | None] = {}
 
     def provides(self, provider: str) -> bool:
         if provider == QUORATE_PROVIDER:
@@ -118,13 +137,13 @@ class InstalledCatalogue(BuiltinCatalogue):
         if standard != "ocf" or provider == QUORATE_PROVIDER:
             return super().find(standard, provider, type)
         key = provider, type
-        if key not in self._asked:
-            self._asked[key] = self._ask(provider, type)
-        return self._asked[key]
+        if key not in self._installed:
+            self._installed[key] = self._run_meta_data(provider, type)
+        return self._installed[key]
 
-    def _ask(self, provider: str, type: str) -> Metadata | None:
+    def _run_meta_data(self, provider: str, type: str) -> Metadata | None:
         program = self._root / "resource.d" / provider / type
-        # A name in a CIB must not lead anywhere else.
+        # The names come from an untrusted CIB: prevent path traversal.
         if not all(valid_agent_name(part) for part in (provider, type)) or not os.access(program, os.X_OK):
             return None
         environment = {
@@ -139,26 +158,59 @@ class InstalledCatalogue(BuiltinCatalogue):
             "__OCF_ACTION": "meta-data",
         }
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 [str(program), "meta-data"],
                 capture_output=True,
                 stdin=subprocess.DEVNULL,
                 env=environment,
-                timeout=TIMEOUT,
+                timeout=META_DATA_TIMEOUT,
                 check=False,
             )
-            return parse_metadata(etree.fromstring(done.stdout, _PARSER))
-        except (OSError, subprocess.TimeoutExpired, etree.XMLSyntaxError):
+        except (OSError, subprocess.TimeoutExpired):
             return None
+        return parse_metadata_output(result.stdout)
 
 
-_PARSER = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False)
+def valid_agent_name(text: str) -> bool:
+    """Return whether *text* is a provider or agent type that cannot lead out of the OCF directory."""
+    return _AGENT_NAME.fullmatch(text) is not None
+
+
+@cache
+def query_metadata(agent: str) -> Metadata | None:
+    """Return the metadata of an agent of any class (``systemd:haproxy``) from the local ``crm_resource``.
+
+    Returns None if the agent or crm_resource is not installed, or if the query fails.
+    """
+    program = shutil.which("crm_resource")
+    # crm_resource runs the agent. '@' separates a systemd template from its instance.
+    if program is None or not all(map(valid_agent_name, agent.replace("@", ":").split(":"))):
+        return None
+    try:
+        result = subprocess.run(
+            [program, "--show-metadata", agent],
+            capture_output=True,
+            timeout=CRM_RESOURCE_TIMEOUT,
+            check=False,
+            stdin=subprocess.DEVNULL,
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    return parse_metadata_output(result.stdout) if result.returncode == 0 else None
+
+
+def parse_metadata_output(output: bytes) -> Metadata | None:
+    """Parse the output of a ``meta-data`` action. Return None if it is not well-formed XML."""
+    try:
+        return parse_metadata(etree.fromstring(output, _PARSER))
+    except etree.XMLSyntaxError:
+        return None
 
 
 def parse_metadata(root: etree._Element) -> Metadata:
-    """The metadata document *root* (OCF 1.0 or 1.1) as values."""
+    """Parse a ``<resource-agent>`` element of OCF 1.0 or 1.1."""
     parameters = {}
-    for element in root.iterfind("parameters/parameter"):
+    for element in root.iterfind("parameters/parameter[@name]"):
         name = element.get("name", "")
         content = element.find("content")
         unique = element.get("unique-group") or (name if boolean(element.get("unique")) else "")
@@ -170,6 +222,7 @@ def parse_metadata(root: etree._Element) -> Metadata:
             choices=tuple(option.get("value", "") for option in element.iterfind("content/option")),
             deprecated=element.find("deprecated") is not None or boolean(element.get("deprecated")) is True,
             default=content.get("default") if content is not None else None,
+            reloadable=boolean(element.get("reloadable")) is True,
         )
     actions = tuple(
         AdvisedAction(

@@ -1,4 +1,4 @@
-"""Any CIB, wherever it comes from: a file in XML, crmsh text, a topology, the running cluster."""
+"""Load a CIB from XML, crmsh text, a topology file or the running cluster."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from lxml import etree
 
 from quorate.cib.crmsh.commands import READERS
 from quorate.cib.crmsh.parser import read_crm
-from quorate.cib.generate.xml import SCHEMA, render_cib
+from quorate.cib.generate.xml import new_cib, render_cib
 from quorate.cib.safe_xml import parse_xml
-from quorate.cib.source_line import mark
+from quorate.cib.source_line import set_source_line
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.yaml_source import read_text
@@ -22,15 +22,15 @@ from quorate.lib.errors import Problem, Unavailable
 
 LIVE = "live"
 LIVE_TIMEOUT = 30
-"""Seconds for cibadmin: it answers at once, or waits for a cluster that is not there."""
+"""Seconds allowed for ``cibadmin --query``, which can hang when the cluster is down."""
 
 
 @dataclass(frozen=True)
 class Document:
-    """A CIB. *root* is the whole ``<cib>``: read-only, copy it before changing it.
+    """A parsed CIB and its origin.
 
-    *name* is what complaints call it (a file's name, or ``live``), *form* is ``xml`` or ``crm``, *lines* has the
-    line of each id in the source, where known.
+    *root* is the ``<cib>`` element; copy it before changing it. *name* identifies the source in messages (a file name,
+    or ``live``). *form* is ``xml`` or ``crm``. *lines* maps ids to source line numbers, where known.
     """
 
     name: str
@@ -39,7 +39,7 @@ class Document:
     lines: Mapping[str, int] = field(default_factory=dict)
 
     def line(self, element: etree._Element) -> int | None:
-        """The line of *element* in the source, or of what it is in; None when not known."""
+        """Return the source line of *element* or of its nearest ancestor that has one, or None."""
         current: etree._Element | None = element
         while current is not None:
             if current.sourceline:
@@ -48,50 +48,50 @@ class Document:
         return None
 
     def xml(self) -> str:
-        """The whole CIB as text."""
+        """Serialize the CIB as XML."""
         return etree.tostring(self.root, encoding="unicode") + "\n"
 
 
 def parse_document(text: str, name: str) -> Document:
-    """The CIB in *text*: XML if it starts with ``<``, else crmsh text. *name* is used in complaints.
+    """Parse *text* as XML if it starts with ``<``, otherwise as crmsh text.
 
-    An XML document may be the ``<configuration>`` section alone. Raises :class:`Problem` for text that is neither.
+    The XML root may be ``<cib>`` or ``<configuration>``. Invalid input raises :class:`Problem`, prefixed with *name*.
     """
     if text.lstrip("\ufeff \t\r\n").startswith("<"):
-        root, form = _xml(text.lstrip("\ufeff \t\r\n"), text, name), "xml"
+        root, form = _parse_cib_xml(text.lstrip("\ufeff \t\r\n"), text, name), "xml"
     else:
         root, form = read_crm(text, name), "crm"
         if not any(len(section) for section in root[0]):
-            raise Problem(f"{name}: has no configuration in it")
-    return Document(name, root, form, _lines(root))
+            raise Problem(f"{name}: contains no configuration")
+    return Document(name, root, form, _lines_by_id(root))
 
 
 def load_document(source: str) -> Document:
-    """The CIB in the file *source*, on standard input (``-``) or of the running cluster (``live``).
+    """Load a CIB from a file, standard input (``-``) or the running cluster (``live``).
 
-    Raises :class:`Problem`; :class:`Unavailable` when no cluster answers.
+    Raises :class:`Problem` for invalid input, and :class:`Unavailable` if the cluster cannot be queried.
     """
     return parse_document(read_source(source), source_name(source))
 
 
 def document_of(source: str) -> Document:
-    """The same, and the CIB of a Quorate topology file (YAML), generated first. What follows speaks of that CIB."""
+    """Like :func:`load_document`, but also accept a topology file and return the CIB generated from it."""
     return document_of_text(read_source(source), source_name(source))
 
 
 def document_of_text(text: str, name: str) -> Document:
-    """What :func:`document_of` makes of a source with this *text*; *name* is used in complaints."""
+    """Like :func:`parse_document`, but also accept a topology and return the CIB generated from it."""
     if is_topology(text):
         generated = parse_document(render_cib(build(parse_topology(text, name))), name)
-        # Its lines are those of the generated text, which nobody has seen.
+        # Drop the line numbers: they refer to the generated XML, not to the user's file.
         for element in generated.root.iter():
-            mark(element, 0)
+            set_source_line(element, 0)
         return Document(name, generated.root, "xml", {})
     return parse_document(text, name)
 
 
 def is_topology(text: str) -> bool:
-    """Whether *text* is a topology: neither XML nor crmsh text (its first word is no command of crmsh)."""
+    """Return whether *text* looks like a topology, that is, starts with neither XML nor a crmsh command."""
     for line in text.lstrip("\ufeff").splitlines():
         stripped = line.strip()
         if not stripped or stripped.startswith("#"):
@@ -104,9 +104,9 @@ def is_topology(text: str) -> bool:
 
 
 def read_source(source: str) -> str:
-    """The text of a file, of standard input (``-``), or of the running cluster's CIB (``live``)."""
+    """Read a file, standard input (``-``) or the CIB of the running cluster (``live``)."""
     if source == LIVE:
-        return _live()
+        return _query_live_cib()
     if source != "-":
         return read_text(source)
     try:
@@ -116,31 +116,24 @@ def read_source(source: str) -> str:
 
 
 def source_name(source: str) -> str:
-    """What complaints call *source*."""
+    """Return the name to use for *source* in messages."""
     return "standard input" if source == "-" else source
 
 
-def _xml(data: str, whole: str, name: str) -> etree._Element:
-    skipped = whole[: len(whole) - len(data)].count("\n")
+def _parse_cib_xml(data: str, original: str, name: str) -> etree._Element:
+    skipped = original[: len(original) - len(data)].count("\n")
     try:
-        # Blank lines keep the numbers of the lines: the declaration must come first, so it goes.
+        # Pad with blank lines to preserve line numbers. An XML declaration is not allowed after them.
         root = parse_xml("\n" * skipped + _without_declaration(data))
     except etree.XMLSyntaxError as error:
         line = error.lineno or 1
         raise Problem(f"{name}:{line}: not well-formed XML: {error.msg}") from None
     if root.tag == "configuration":
-        return _around(root)
+        return new_cib(root)
     if root.tag != "cib":
         raise Problem(f"{name}: is not a CIB: the root element is <{root.tag!s}>")
     if root.find("configuration") is None:
         raise Problem(f"{name}: is not a CIB: it has no <configuration>")
-    return root
-
-
-def _around(configuration: etree._Element) -> etree._Element:
-    root = etree.Element("cib", {"validate-with": SCHEMA, "admin_epoch": "0", "epoch": "1", "num_updates": "0"})
-    root.append(configuration)
-    etree.SubElement(root, "status")
     return root
 
 
@@ -152,24 +145,26 @@ def _without_declaration(data: str) -> str:
     return "\n" * declaration.count("\n") + data[end + 2 :]
 
 
-def _lines(root: etree._Element) -> dict[str, int]:
-    found: dict[str, int] = {}
+def _lines_by_id(root: etree._Element) -> dict[str, int]:
+    lines: dict[str, int] = {}
     for element in root.iterfind("configuration//*[@id]"):
         identifier = element.get("id", "")
-        if element.sourceline and element.tag not in ("resource_ref", "obj_ref", "role") and identifier not in found:
-            found[identifier] = int(element.sourceline)
-    return found
+        if element.sourceline and element.tag not in ("resource_ref", "obj_ref", "role") and identifier not in lines:
+            lines[identifier] = int(element.sourceline)
+    return lines
 
 
-def _live() -> str:
+def _query_live_cib() -> str:
     program = shutil.which("cibadmin")
     if program is None:
-        raise Unavailable("cibadmin is not installed, so no running cluster can be asked for its CIB")
+        raise Unavailable("cannot read the live CIB: cibadmin is not installed; run this on a cluster node")
     try:
-        done = subprocess.run([program, "--query"], capture_output=True, text=True, timeout=LIVE_TIMEOUT, check=False)
+        result = subprocess.run([program, "--query"], capture_output=True, text=True, timeout=LIVE_TIMEOUT, check=False)
     except subprocess.TimeoutExpired:
-        raise Unavailable(f"the cluster did not give its CIB within {LIVE_TIMEOUT} s") from None
-    if done.returncode != 0:
-        words = " ".join((done.stderr or done.stdout).split()) or f"cibadmin ended with {done.returncode}"
-        raise Unavailable(f"no running cluster gave its CIB: {words}")
-    return done.stdout
+        raise Unavailable(
+            f"cannot read the live CIB: cibadmin timed out after {LIVE_TIMEOUT} s; check that Pacemaker is running"
+        ) from None
+    if result.returncode != 0:
+        detail = " ".join((result.stderr or result.stdout).split()) or f"cibadmin exited with code {result.returncode}"
+        raise Unavailable(f"cannot read the live CIB: {detail}")
+    return result.stdout

@@ -1,4 +1,4 @@
-"""Times as Pacemaker and the agents write them: ``20``, ``20s``, ``500ms``, ``2m``, ``2min``, ``1h``, ``PT20S``."""
+"""Parse and format Pacemaker durations: ``20``, ``20s``, ``500ms``, ``2m``, ``2min``, ``1h``, ``PT20S``."""
 
 from __future__ import annotations
 
@@ -18,24 +18,24 @@ _UNITS = {
     "hr": 3_600_000,
 }
 _TIME = re.compile(r"(\d{1,12})\s*([a-z]*)", re.ASCII)
-# Pacemaker does without the T where it is clear what is meant.
+# Pacemaker accepts ISO 8601 durations without the T separator.
 _ISO = re.compile(r"p(?:(\d+)y)?(?:(\d+)m)?(?:(\d+)w)?(?:(\d+)d)?t?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?", re.ASCII)
 _ISO_SECONDS = (31_536_000, 2_592_000, 604_800, 86_400, 3600, 60, 1)
 
 
 def milliseconds(text: str | None) -> int | None:
-    """*text* in milliseconds (a bare number is seconds), or None when Pacemaker takes it for no time."""
-    word = (text or "").strip().lower()
-    match = _TIME.fullmatch(word)
+    """Convert a duration to milliseconds, or return None if it is invalid. A bare number is in seconds."""
+    normalized = (text or "").strip().lower()
+    match = _TIME.fullmatch(normalized)
     if match is not None:
         unit = _UNITS.get(match[2])
         return None if unit is None else int(int(match[1]) * unit)
-    iso = _ISO.fullmatch(word)
+    iso = _ISO.fullmatch(normalized)
     if iso is None or not any(iso.groups()):
         return None
     return 1000 * sum(int(part) * each for part, each in zip(iso.groups(), _ISO_SECONDS, strict=True) if part)
 
 
 def canonical(value: int) -> str:
-    """*value* milliseconds in the one way we write it: ``90s``, or ``1500ms`` when it is no whole second."""
+    """Format *value* milliseconds in seconds if that is exact (``90s``), otherwise in milliseconds (``1500ms``)."""
     return f"{value // 1000}s" if value % 1000 == 0 else f"{value}ms"

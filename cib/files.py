@@ -1,4 +1,4 @@
-"""Writing a result: all of it or nothing, and never at the price of what was there before."""
+"""Atomic writing of output files."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from quorate.lib.errors import Problem
 
 
 def write_atomically(path: str | Path, text: str) -> None:
-    """Write *text* to *path* through a temporary file beside it, which then takes its name.
+    """Write *text* to a temporary file and rename it to *path*.
 
-    An existing file keeps its mode, and its content when anything fails. A pipe or a device (``/dev/stdout``)
-    is written directly. Raises :class:`Problem` in one sentence.
+    An existing file keeps its mode. On failure it keeps its content too, and :class:`Problem` is raised. A pipe or
+    device (``/dev/stdout``) is written directly.
     """
     target = Path(path).resolve()
     try:
@@ -47,7 +47,7 @@ def _replace(target: Path, text: str) -> None:
 
 
 def _umask() -> int:
-    # The only way to ask is to set it.
+    # The umask can only be read by setting it.
     current = os.umask(0o022)
     os.umask(current)
     return current

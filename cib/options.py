@@ -1,7 +1,6 @@
-"""The options of Pacemaker that a topology may set, with their kinds, and the values that we choose.
+"""The Pacemaker options that a topology may set, their value types, and Quorate's defaults.
 
-The kinds serve to catch a slip of the pen (``stonith-timeot``, ``migration-threshold: five``) before it
-reaches a cluster, which would ignore it without a word.
+The types catch typos (``stonith-timeot``, ``migration-threshold: five``) that Pacemaker would silently ignore.
 """
 
 from __future__ import annotations
@@ -19,20 +18,20 @@ BOOLEAN = ("true", "false", "yes", "no", "on", "off", "y", "n", "1", "0")
 
 @dataclass(frozen=True)
 class Kind:
-    """What an option's value must look like: a sentence for people and a pattern, or a time."""
+    """The type of an option's value: a *description* for error messages and a regular expression."""
 
     description: str
     pattern: str
 
     def check(self, entry: Entry) -> str:
-        """The value of *entry* as text, or a Problem that names its place."""
+        """Return the value of *entry* as written to the CIB. Raises Problem if it is not of this type."""
         text = entry.scalar(self.description)
         if re.fullmatch(self.pattern, text) is None:
-            raise entry.wrong(self.description)
+            raise entry.type_error(self.description)
         return text
 
     def schema(self) -> dict[str, object]:
-        """What an editor is told of the value, as JSON Schema."""
+        """Return the JSON Schema of this type."""
         types = ["string", "integer"] if re.fullmatch(self.pattern, "5") else ["string"]
         return {"type": types, "pattern": f"^({self.pattern})$", "description": self.description}
 
@@ -41,7 +40,7 @@ Kinds = Mapping[str, Kind]
 
 
 def one_of(*choices: str) -> Kind:
-    """A kind with a few words to choose from."""
+    """Return an enumeration type."""
     return Kind(f"one of {', '.join(choices)}", "|".join(re.escape(choice) for choice in choices))
 
 
@@ -49,7 +48,7 @@ class _Time(Kind):
     def check(self, entry: Entry) -> str:
         value = duration.milliseconds(entry.scalar(self.description))
         if value is None:
-            raise entry.wrong(self.description)
+            raise entry.type_error(self.description)
         return duration.canonical(value)
 
     def schema(self) -> dict[str, object]:
@@ -61,19 +60,19 @@ class _Boolean(Kind):
     def check(self, entry: Entry) -> str:
         text = entry.scalar(self.description).lower()
         if text not in BOOLEAN:
-            raise entry.wrong(self.description)
-        # One spelling, so that 'yes' and 'true' give the same bytes.
+            raise entry.type_error(self.description)
+        # Normalize, so that 'yes' and 'true' generate the same CIB.
         return "true" if text in ("true", "yes", "on", "y", "1") else "false"
 
     def schema(self) -> dict[str, object]:
         return {"enum": [True, False, 0, 1, *BOOLEAN], "description": self.description}
 
 
-TIME = _Time("a time such as 20s, 500ms or 2min", "")
+TIME = _Time("a duration such as 20s, 500ms or 2min", "")
 FLAG = _Boolean("true or false", "")
-COUNT = Kind("a whole number, 0 or more", r"\d{1,9}")
-NUMBER = Kind("a whole number", r"-?\d{1,9}")
-SCORE = Kind("a score: a whole number, INFINITY or -INFINITY", r"[+-]?(\d{1,9}|INFINITY)")
+COUNT = Kind("a non-negative integer", r"\d{1,9}")
+NUMBER = Kind("an integer", r"-?\d{1,9}")
+SCORE = Kind("a score: an integer, INFINITY or -INFINITY", r"[+-]?(\d{1,9}|INFINITY)")
 PERCENTAGE = Kind("a percentage such as 80%", r"\d{1,3}%")
 
 ROLE = one_of("Promoted", "Unpromoted")
@@ -115,7 +114,7 @@ CLUSTER: Mapping[str, Kind] = {
     "stonith-action": one_of("reboot", "off"),
     "stonith-max-attempts": COUNT,
     "stonith-timeout": TIME,
-    "stonith-watchdog-timeout": Kind("a time such as 20s, or -1", r"-1|\d{1,9}\s*[a-z]*"),
+    "stonith-watchdog-timeout": Kind("a duration such as 20s, or -1", r"-1|\d{1,9}\s*[a-z]*"),
     "stop-all-resources": FLAG,
     "stop-orphan-actions": FLAG,
     "stop-orphan-resources": FLAG,
@@ -124,12 +123,12 @@ CLUSTER: Mapping[str, Kind] = {
 }
 
 RESERVED_PROPERTIES: Mapping[str, str] = {
-    "stonith-enabled": "is decided by the key fencing: list devices there, or write 'fencing: none'",
-    "cluster-name": "is written from cluster.name",
-    "cluster-infrastructure": "is written by pacemaker itself",
-    "dc-version": "is written by pacemaker itself",
-    "have-watchdog": "is written by pacemaker itself",
-    "last-lrm-refresh": "is written by pacemaker itself",
+    "stonith-enabled": "is set automatically; list devices under 'fencing', or write 'fencing: none'",
+    "cluster-name": "is set automatically; use 'cluster.name' instead",
+    "cluster-infrastructure": "is maintained by Pacemaker; remove it",
+    "dc-version": "is maintained by Pacemaker; remove it",
+    "have-watchdog": "is maintained by Pacemaker; remove it",
+    "last-lrm-refresh": "is maintained by Pacemaker; remove it",
 }
 """Cluster properties that a topology must not set, and why."""
 
@@ -174,38 +173,44 @@ OPERATION: Mapping[str, Kind] = {
 }
 
 CLUSTER_DEFAULTS: Mapping[str, str] = {
-    # The scheduler already wakes up when a failure expires; this is only the safety net behind it, and 15
-    # minutes (pacemaker's own choice) is a long time to leave a recovered service down.
+    # A fallback only, because the scheduler already runs when a failure expires. Pacemaker's default of 15 minutes
+    # would be a long time to leave a service down.
     "cluster-recheck-interval": "120s",
-    # Two nodes lost at once are two powers to cut: the second must not wait for a first that does not answer.
+    # When two nodes fail together, an unresponsive fencing device for one must not delay fencing the other.
     "concurrent-fencing": "true",
     "no-quorum-policy": "stop",
-    # By default ONE failed start bans an instance from its node for good. Here an instance has no other node
-    # to go to, and starts fail for passing reasons (a donor busy, a peer not up yet): let a failed start count
-    # like any other failure, towards migration-threshold.
+    # By default one failed start bans an instance from its node. A clone instance has no other node to move to, and
+    # starts fail for transient reasons (a busy SST donor, a peer not up yet). So count a failed start towards
+    # migration-threshold like any other failure.
     "start-failure-is-fatal": "false",
     "stonith-action": "reboot",
     "stonith-timeout": "60s",
 }
 
 RESOURCE_DEFAULTS: Mapping[str, str] = {
-    # Five failures in a row give an instance a rest instead of a tight loop of restarts; two minutes after
-    # the last one it is forgiven and tried again without an operator. The rest is longer than the slowest
-    # monitor's interval (60 s), or a failure that only this monitor sees would be forgiven each time.
+    # After five failures an instance stays stopped for two minutes, which avoids a restart loop, and is then retried
+    # automatically. failure-timeout must exceed the longest monitor interval (60 s), or failures that only that monitor
+    # detects would expire before they accumulate.
     "failure-timeout": "120s",
     "migration-threshold": "5",
-    # For what runs in one place only (an address, a fencing device): stay where it is when a node comes back.
+    # Resources that are not cloned (IP addresses, fencing devices) do not move back when a node returns.
     "resource-stickiness": "100",
 }
 
-WATCHED_RESOURCE_DEFAULTS: Mapping[str, str] = {
+SENTINEL_RESOURCE_DEFAULTS: Mapping[str, str] = {
     **RESOURCE_DEFAULTS,
-    # Beside a sentinel the monitors come every 30 s. While it is away, five failures that only they see take five
-    # times that and as many starts: they must still add up.
+    # With the sentinel, monitors run every 30 s. If the sentinel is down, detecting five failures takes five intervals
+    # and five starts. The fail count must not expire during that time.
     "failure-timeout": "600s",
 }
 
 
-def merge(defaults: Mapping[str, str], given: Pairs) -> Pairs:
-    """*defaults* with what is *given* in their place, sorted by name."""
-    return tuple(sorted({**defaults, **dict(given)}.items()))
+def read_options(entry: Entry | None, kinds: Kinds, label: str = "meta attribute") -> Pairs:
+    """Validate a mapping of options and return them sorted by name. Error messages call an option *label*."""
+    items = entry.mapping(kinds, label) if entry else {}
+    return tuple((name, kinds[name].check(item)) for name, item in sorted(items.items()))
+
+
+def merge(defaults: Mapping[str, str], overrides: Pairs) -> Pairs:
+    """Return *defaults* updated with *overrides*, sorted by name."""
+    return tuple(sorted({**defaults, **dict(overrides)}.items()))

@@ -22,7 +22,7 @@ _IDENTIFIERS = ("id", "uname", "name", "type", "provider")
 def objection(key: str, value: str) -> str | None:
     """Return why *key* with *value* must not be stored in the CIB, or None if it may."""
     if is_secret(key, value):
-        return _sentence(f"{key!r} is a secret")
+        return _refusal_message(f"{key!r} is a secret")
     return _embedded_objection(key, value)
 
 
@@ -83,11 +83,11 @@ class Redactor:
 
 def _embedded_objection(key: str, value: str) -> str | None:
     found = find_secrets(value)
-    return _sentence(f"the value of {key!r} contains a password ({found[0][0]})") if found else None
+    return _refusal_message(f"the value of {key!r} contains a password ({found[0][0]})") if found else None
 
 
-def _sentence(what: str) -> str:
+def _refusal_message(cause: str) -> str:
     return (
-        f"{what}, and secrets never enter the CIB, which every node and every report carries; "
-        "give the agent a file or script on the node instead (a key that ends in _script or _file)"
+        f"{cause}; secrets must not be stored in the CIB, which is copied to every node and into cluster reports; "
+        "keep it in a file or script on the nodes and use a parameter that ends in _file or _script"
     )

@@ -1,14 +1,14 @@
-"""The line of the source that an element of a CIB stands for, kept on the element itself."""
+"""Source line numbers for CIB elements that were not parsed from an XML file."""
 
 from __future__ import annotations
 
 from lxml import etree
 
-# libxml2 keeps 16 bits.
-_MOST = 65_534
+# libxml2 stores line numbers in 16 bits.
+_MAX_LINE = 65_534
 
 
-def mark(element: etree._Element, line: int | None) -> None:
-    """Say that *element* comes from *line* (from 1); 0 or None: from nowhere in particular."""
-    # lxml lets it be set; its type hints do not know.
-    element.sourceline = min(line or 0, _MOST)  # type: ignore[misc]
+def set_source_line(element: etree._Element, line: int | None) -> None:
+    """Set the 1-based source line of *element*. 0 or None means unknown."""
+    # The attribute is writable, although lxml's type stubs declare it read-only.
+    element.sourceline = min(line or 0, _MAX_LINE)  # type: ignore[misc]

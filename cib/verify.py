@@ -1,4 +1,4 @@
-"""Whether a CIB is good, asked of those who know: Pacemaker's schema and its own ``crm_verify``."""
+"""Validate a CIB with Pacemaker's RELAX NG schema and ``crm_verify``."""
 
 from __future__ import annotations
 
@@ -17,15 +17,14 @@ from quorate.lib.errors import Failed, Unavailable
 SCHEMAS = Path("/usr/share/pacemaker")
 PACKAGE = "pacemaker-cli-utils"
 TIMEOUT = 120
-"""Seconds for crm_verify: it takes a second for a hundred nodes, minutes only beyond a thousand."""
+"""Seconds allowed for crm_verify. It takes a second for 100 nodes, and minutes only beyond 1000."""
 
 
 def verify(xml: str, name: str = "the CIB") -> None:
-    """Check the whole CIB *xml* against its schema and with crm_verify; *name* is used in complaints.
+    """Validate the configuration of the CIB *xml*, ignoring its status section. Errors are prefixed with *name*.
 
-    Only the configuration is judged, not the state of the cluster that a dumped CIB carries with it.
-    Raises :class:`Failed` with their words (crm_verify must print nothing at all), :class:`Unavailable` when
-    Pacemaker's tools are not installed.
+    Raises :class:`Failed` if the schema rejects it or crm_verify prints anything, even a warning. Raises
+    :class:`Unavailable` if Pacemaker's tools are not installed.
     """
     try:
         root = parse_xml(xml)
@@ -34,21 +33,21 @@ def verify(xml: str, name: str = "the CIB") -> None:
     program = shutil.which("crm_verify")
     if program is None:
         raise Unavailable(f"crm_verify is not installed; install it with: apt-get install {PACKAGE}")
-    _schema(root, name)
-    # The state would add warnings about a node that is down or an action that once failed.
+    _validate_schema(root, name)
+    # The real status section would cause warnings about offline nodes and past failures.
     set_running_status(root)
-    _crm_verify(program, etree.tostring(root, encoding="unicode"), name)
+    _run_crm_verify(program, etree.tostring(root, encoding="unicode"), name)
 
 
-def _schema(root: etree._Element, name: str) -> None:
+def _validate_schema(root: etree._Element, name: str) -> None:
     if root.tag != "cib":
         raise Failed(f"{name}: is not a CIB: the root element is <{root.tag!s}>")
     schema = root.get("validate-with", "")
     path = SCHEMAS / f"{schema}.rng"
     if not SCHEMAS.is_dir():
-        raise Unavailable(f"pacemaker's schemas are not in {SCHEMAS}; install them with: apt-get install {PACKAGE}")
+        raise Unavailable(f"Pacemaker's schemas are not in {SCHEMAS}; install them with: apt-get install {PACKAGE}")
     if "/" in schema or not path.is_file():
-        raise Failed(f"{name}: the installed pacemaker has no schema {schema!r}")
+        raise Failed(f"{name}: the installed Pacemaker has no schema {schema!r}")
     grammar = etree.RelaxNG(etree.parse(str(path)))
     if not grammar.validate(root):
         error = grammar.error_log[0]
@@ -56,23 +55,23 @@ def _schema(root: etree._Element, name: str) -> None:
         raise Failed(f"{where}: not valid under {schema}: {error.message}")
 
 
-def _crm_verify(program: str, xml: str, name: str) -> None:
-    with tempfile.TemporaryDirectory(prefix="quorate-verify-") as folder:
-        file = Path(folder, "cib.xml")
+def _run_crm_verify(program: str, xml: str, name: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="quorate-verify-") as directory:
+        file = Path(directory, "cib.xml")
         file.write_text(xml, encoding="utf-8")
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 [program, "-V", "--xml-file", str(file)],
                 capture_output=True,
                 text=True,
                 errors="replace",
                 timeout=TIMEOUT,
                 check=False,
-                cwd=folder,
+                cwd=directory,
                 env={**os.environ, "LC_ALL": "C"},
             )
         except subprocess.TimeoutExpired:
-            raise Failed(f"{name}: crm_verify gave no answer within {TIMEOUT} s") from None
-    words = " ".join((done.stdout + done.stderr).split())
-    if done.returncode != 0 or words:
-        raise Failed(f"{name}: crm_verify says: {words or f'exit code {done.returncode}'}")
+            raise Failed(f"{name}: crm_verify timed out after {TIMEOUT} s") from None
+    output = " ".join((result.stdout + result.stderr).split())
+    if result.returncode != 0 or output:
+        raise Failed(f"{name}: crm_verify reported: {output or f'exit code {result.returncode}'}")

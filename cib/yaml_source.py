@@ -1,7 +1,6 @@
-"""A YAML file as entries that know their place, so that every complaint can name file, line and key.
+"""Parse YAML into entries that keep their position, so that errors can name the file, line and key.
 
-Nothing here knows what a topology is. Scalars keep their text as written: ``port: 05672`` asked for as a
-string stays ``05672``, and ``1:30`` never becomes 90.
+Scalars keep their original text: ``05672`` stays ``05672``, and ``1:30`` is not converted to 90.
 """
 
 from __future__ import annotations
@@ -15,17 +14,17 @@ import yaml
 
 from quorate.lib.errors import Problem
 
-# A topology has some hundreds of entries. The bound stops a small file that aliases expand into millions.
+# Guards against alias expansion ("billion laughs"). A real topology has a few hundred entries.
 MAX_ENTRIES = 50_000
 
 _TAG = "tag:yaml.org,2002:"
-_WORDS = {
+_TYPE_DESCRIPTIONS = {
     "map": "a mapping",
     "seq": "a list",
     "str": "a string",
-    "int": "a whole number",
+    "int": "an integer",
     "float": "a number",
-    "bool": "true or false",
+    "bool": "a boolean",
     "null": "empty",
     "timestamp": "a date",
 }
@@ -36,21 +35,21 @@ _SCALARS = {"str", "int", "float", "bool", "null", "timestamp"}
 
 @dataclass(frozen=True)
 class Place:
-    """Where something stands: the file, its line (from 1) and the dotted key."""
+    """A position in a YAML file: file name, 1-based line and dotted key path."""
 
     file: str
     line: int
     key: str = ""
 
-    def problem(self, sentence: str) -> Problem:
-        """A :class:`Problem` of one sentence that starts with this place."""
-        return Problem(f"{self}: {sentence}")
+    def problem(self, message: str) -> Problem:
+        """Return a :class:`Problem` whose message is prefixed with this position."""
+        return Problem(f"{self}: {message}")
 
-    def below(self, key: str, line: int) -> Place:
-        """The place of *key* inside this one."""
-        shown = key if key.isprintable() else repr(key)
-        dot = "." if self.key and not shown.startswith("[") else ""
-        return Place(self.file, line, f"{self.key}{dot}{shown}")
+    def child(self, key: str, line: int) -> Place:
+        """Return the position of the child *key*, which is a mapping key or ``[index]``."""
+        printable = key if key.isprintable() else repr(key)
+        dot = "." if self.key and not printable.startswith("[") else ""
+        return Place(self.file, line, f"{self.key}{dot}{printable}")
 
     def __str__(self) -> str:
         return f"{self.file}:{self.line}: {self.key}" if self.key else f"{self.file}:{self.line}"
@@ -58,7 +57,11 @@ class Place:
 
 @dataclass(frozen=True)
 class Entry:
-    """One value of the file: a scalar (``text``), a mapping (``items``) or a list (``elements``)."""
+    """A YAML value: a scalar (``text``), a mapping (``items``) or a list (``elements``).
+
+    *kind* is the YAML tag, such as ``map``, ``seq`` or ``str``. The accessors raise :class:`Problem` for a value of
+    another type, using *expected* to describe the correct one.
+    """
 
     place: Place
     kind: str
@@ -66,45 +69,45 @@ class Entry:
     items: dict[str, Entry] = field(default_factory=dict)
     elements: tuple[Entry, ...] = ()
     content_line: int = 0
-    """The line (from 1) on which a scalar's text begins: one below its key for a ``|`` block."""
+    """The line where a scalar's text begins. For a ``|`` block, this is the line after its key."""
 
-    def wrong(self, wanted: str) -> Problem:
-        """The complaint about a value of the wrong type."""
+    def type_error(self, expected: str) -> Problem:
+        """Return the error for a value of the wrong type."""
         if self.kind in ("map", "seq", "null"):
-            return self.place.problem(f"must be {wanted}, not {_WORDS[self.kind]}")
-        return self.place.problem(f"must be {wanted}, not {self.text!r} ({_WORDS[self.kind]})")
+            return self.place.problem(f"must be {expected}, not {_TYPE_DESCRIPTIONS[self.kind]}")
+        return self.place.problem(f"must be {expected}, not {self.text!r} ({_TYPE_DESCRIPTIONS[self.kind]})")
 
-    def mapping(self, allowed: Iterable[str] | None = None, what: str = "key") -> dict[str, Entry]:
-        """The items of a mapping (an empty value is an empty mapping); every key must be in *allowed*."""
+    def mapping(self, allowed: Iterable[str] | None = None, label: str = "key") -> dict[str, Entry]:
+        """Return the items of a mapping; null counts as empty. A key not in *allowed* is an "unknown *label*" error."""
         if self.kind == "null":
             return {}
         if self.kind != "map":
-            raise self.wrong("a mapping")
+            raise self.type_error("a mapping")
         if allowed is not None:
             known = list(allowed)
             for key, item in self.items.items():
                 if key not in known:
-                    raise item.place.problem(f"unknown {what} {key!r}{suggest(key, known)}")
+                    raise item.place.problem(f"unknown {label} {key!r}{suggest(key, known)}")
         return self.items
 
-    def sequence(self, wanted: str = "a list") -> tuple[Entry, ...]:
-        """The elements of a list."""
+    def sequence(self, expected: str = "a list") -> tuple[Entry, ...]:
+        """Return the elements of a list."""
         if self.kind != "seq":
-            raise self.wrong(wanted)
+            raise self.type_error(expected)
         return self.elements
 
-    def string(self, wanted: str = "a string") -> str:
-        """The text of a string; a number or a boolean is not one."""
+    def string(self, expected: str = "a string") -> str:
+        """Return a non-empty string. Unquoted numbers and booleans are rejected."""
         if self.kind != "str":
-            raise self.wrong(wanted + self._quote_hint())
+            raise self.type_error(expected + self._quote_hint())
         if not self.text:
             raise self.place.problem("must not be empty")
         return self.text
 
-    def scalar(self, wanted: str = "a single value") -> str:
-        """The text of any scalar as it was written (``5672``, ``true``, ``10s``)."""
+    def scalar(self, expected: str = "a single value") -> str:
+        """Return the original text of any non-null scalar (``5672``, ``true``, ``10s``)."""
         if self.kind in ("map", "seq", "null"):
-            raise self.wrong(wanted)
+            raise self.type_error(expected)
         return self.text
 
     def _quote_hint(self) -> str:
@@ -112,24 +115,24 @@ class Entry:
 
 
 def suggest(word: str, known: Iterable[str]) -> str:
-    """``; did you mean 'port'?``, or what is known when nothing is close."""
+    """Return a suffix for an error about *word*: the closest match, else a short list of valid values, else ""."""
     candidates = list(known)
     lower = {name.lower(): name for name in candidates}
     close = difflib.get_close_matches(word.lower(), list(lower), n=1)
     if close:
         return f"; did you mean {lower[close[0]]!r}?"
     if 0 < len(candidates) <= 12:
-        return f"; known here: {', '.join(candidates)}"
+        return f"; expected one of: {', '.join(candidates)}"
     return ""
 
 
 def load(path: str | Path) -> Entry:
-    """The root entry of the YAML file at *path*. Raises what :func:`read_text` and :func:`parse` raise."""
+    """Read and parse a YAML file. Raises :class:`Problem`."""
     return parse(read_text(path), str(path))
 
 
 def read_text(path: str | Path) -> str:
-    """The text of the file at *path*. Raises :class:`Problem` when it is missing, unreadable or not UTF-8."""
+    """Read a UTF-8 file. Raises :class:`Problem` if it is missing, unreadable or not UTF-8."""
     try:
         data = Path(path).read_bytes()
     except OSError as error:
@@ -142,9 +145,9 @@ def read_text(path: str | Path) -> str:
 
 
 def parse(text: str, file: str) -> Entry:
-    """The root entry of YAML *text*; *file* is the name used in complaints.
+    """Parse YAML *text* and return its root entry. *file* is used in error messages.
 
-    Raises :class:`Problem` for text that is not YAML, empty, more than one document, or has a duplicate key.
+    Raises :class:`Problem` for invalid or empty input, multiple documents and duplicate keys.
     """
     try:
         node = yaml.compose(text, Loader=yaml.SafeLoader)
@@ -153,11 +156,11 @@ def parse(text: str, file: str) -> Entry:
         return _Converter(file).entry(node, Place(file, node.start_mark.line + 1))
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
-        raise Problem(f"{file}:{line}: is not YAML: a character that YAML does not allow") from None
+        raise Problem(f"{file}:{line}: invalid YAML: non-printable character") from None
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         where = f"{file}:{mark.line + 1}" if mark else file
-        raise Problem(f"{where}: is not YAML: {error.problem or error.context}") from None
+        raise Problem(f"{where}: invalid YAML: {error.problem or error.context}") from None
     except RecursionError:
         raise Problem(f"{file}: is nested too deeply") from None
 
@@ -167,33 +170,33 @@ class _Converter:
 
     def __init__(self, file: str) -> None:
         self._file = file
-        self._open: set[int] = set()
+        self._ancestors: set[int] = set()
         self._count = 0
 
     def entry(self, node: yaml.Node, place: Place) -> Entry:
         self._count += 1
         if self._count > MAX_ENTRIES:
             raise Problem(f"{self._file}: has more than {MAX_ENTRIES} entries")
-        if id(node) in self._open:
+        if id(node) in self._ancestors:
             raise place.problem("an alias refers to the value that contains it")
-        self._open.add(id(node))
+        self._ancestors.add(id(node))
         try:
             return self._convert(node, place)
         finally:
-            self._open.discard(id(node))
+            self._ancestors.discard(id(node))
 
     def _convert(self, node: yaml.Node, place: Place) -> Entry:
         if isinstance(node, yaml.MappingNode):
             return Entry(place, "map", items=dict(self._items(node, place)))
         if isinstance(node, yaml.SequenceNode):
             elements = tuple(
-                self.entry(child, place.below(f"[{index}]", child.start_mark.line + 1))
+                self.entry(child, place.child(f"[{index}]", child.start_mark.line + 1))
                 for index, child in enumerate(node.value)
             )
             return Entry(place, "seq", elements=elements)
         kind = node.tag.removeprefix(_TAG)
         if kind not in _SCALARS:
-            raise place.problem(f"has the tag {node.tag!r}, which means nothing here")
+            raise place.problem(f"unsupported YAML tag {node.tag!r}")
         line = node.start_mark.line + (2 if getattr(node, "style", None) in ("|", ">") else 1)
         return Entry(place, kind, text=str(node.value), content_line=line)
 
@@ -202,10 +205,10 @@ class _Converter:
         for key_node, value_node in node.value:
             line = key_node.start_mark.line + 1
             if not isinstance(key_node, yaml.ScalarNode):
-                raise Place(place.file, line, place.key).problem("a key must be a single word")
+                raise Place(place.file, line, place.key).problem("a key must not be a list or mapping")
             key = str(key_node.value)
-            here = place.below(key, line)
+            key_place = place.child(key, line)
             if key in seen:
-                raise here.problem(f"duplicate key, first given on line {seen[key]}")
+                raise key_place.problem(f"duplicate key, first given on line {seen[key]}")
             seen[key] = line
-            yield key, self.entry(value_node, here)
+            yield key, self.entry(value_node, key_place)

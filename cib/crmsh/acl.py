@@ -1,4 +1,4 @@
-"""The access control lists of crmsh text: roles with their permissions, and who has them."""
+"""Parse the crmsh ACL commands: ``role``, ``user``, ``acl_target`` and ``acl_group``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from lxml import etree
 
 from quorate.cib.crmsh.clauses import child, description, element
 from quorate.cib.crmsh.lexer import Cursor
-from quorate.cib.source_line import mark
+from quorate.cib.source_line import set_source_line
 
 _NAME = r"[A-Za-z0-9_#$-][^=]*"
 _KINDS = {
@@ -20,7 +20,7 @@ _KINDS = {
     "attr": "attribute",
     "attribute": "attribute",
 }
-# Each piece takes one argument per {}; further pieces follow with further arguments.
+# XPath templates for crmsh's shortcuts. Each {} consumes an argument; later pieces are used if arguments remain.
 _SHORTCUTS = {
     "meta": ("//primitive[@id='{}']/meta_attributes", "/nvpair[@name='{}']"),
     "params": ("//primitive[@id='{}']/instance_attributes", "/nvpair[@name='{}']"),
@@ -37,43 +37,43 @@ _SHORTCUTS = {
 
 def role(cursor: Cursor) -> etree._Element:
     """``role ID [description=...] read|write|deny [ID:] KIND:SPEC ...``"""
-    made = element("acl_role", cursor.head)
-    made.set("id", cursor.need(_NAME, "an id")[0])
-    description(cursor, made)
-    while match := cursor.take("read|write|deny"):
+    acl_role = element("acl_role", cursor.head)
+    acl_role.set("id", cursor.expect(_NAME, "an id")[0])
+    description(cursor, acl_role)
+    while match := cursor.accept("read|write|deny"):
         base = element("acl_permission", cursor, kind=match[0].lower())
-        if named := cursor.take(r"([\w-]+):"):
+        if named := cursor.accept(r"([\w-]+):"):
             base.set("id", named[1])
         description(cursor, base)
-        _permissions(cursor, made, base)
-    return made
+        _permissions(cursor, acl_role, base)
+    return acl_role
 
 
-def _permissions(cursor: Cursor, holder: etree._Element, base: etree._Element) -> None:
-    found: dict[str, str] = {}
+def _permissions(cursor: Cursor, acl_role: etree._Element, base: etree._Element) -> None:
+    selectors: dict[str, str] = {}
     while (text := cursor.peek()) is not None:
         kind, _, value = text.partition(":")
         if kind in _SHORTCUTS:
-            found["xpath"] = _expand(cursor, kind, value)
+            selectors["xpath"] = _expand_shortcut(cursor, kind, value)
         elif kind in _KINDS and value:
-            found[_KINDS[kind]] = value
+            selectors[_KINDS[kind]] = value
         else:
             break
         cursor.position += 1
-    if "attribute" in found and "object-type" not in found:
-        raise cursor.problem("an attribute needs the type of the object that has it")
-    if not found:
-        raise cursor.problem("xpath:, ref: or type: is expected")
+    if "attribute" in selectors and "object-type" not in selectors:
+        raise cursor.problem("attribute: must be combined with type:")
+    if not selectors:
+        raise cursor.problem("expected xpath:, ref: or type:")
     for kind in ("xpath", "reference", "object-type"):
-        if kind in found:
-            made = child(holder, "acl_permission", cursor, **dict(base.attrib))
-            mark(made, base.sourceline)
-            made.set(kind, found[kind])
-            if kind == "object-type" and "attribute" in found:
-                made.set("attribute", found["attribute"])
+        if kind in selectors:
+            permission = child(acl_role, "acl_permission", cursor, **dict(base.attrib))
+            set_source_line(permission, base.sourceline)
+            permission.set(kind, selectors[kind])
+            if kind == "object-type" and "attribute" in selectors:
+                permission.set("attribute", selectors["attribute"])
 
 
-def _expand(cursor: Cursor, kind: str, value: str) -> str:
+def _expand_shortcut(cursor: Cursor, kind: str, value: str) -> str:
     pieces = _SHORTCUTS[kind]
     arguments = value.split(":") if value else []
     path = ""
@@ -90,36 +90,36 @@ def _expand(cursor: Cursor, kind: str, value: str) -> str:
 
 
 def user(cursor: Cursor) -> etree._Element:
-    """``user ID role:ROLE ...``, or rules of its own, as Pacemaker before 1.1.12 knew it."""
-    made = element("acl_user", cursor.head)
-    made.set("id", cursor.need(_NAME, "an id")[0])
+    """``user ID role:ROLE ...``, optionally with inline rules (the syntax before Pacemaker 1.1.12)."""
+    acl_user = element("acl_user", cursor.head)
+    acl_user.set("id", cursor.expect(_NAME, "an id")[0])
     while cursor.peek() is not None:
-        if match := cursor.take(r"role:(.+)"):
-            child(made, "role_ref", cursor, id=match[1])
+        if match := cursor.accept(r"role:(.+)"):
+            child(acl_user, "role_ref", cursor, id=match[1])
             continue
-        rule = child(made, cursor.need("read|write|deny", "role:ROLE, read, write or deny")[0].lower(), cursor)
-        while match := cursor.take(r"(xpath|ref|tag|attribute):(.+)"):
+        rule = child(acl_user, cursor.expect("read|write|deny", "role:ROLE, read, write or deny")[0].lower(), cursor)
+        while match := cursor.accept(r"(xpath|ref|tag|attribute):(.+)"):
             rule.set(match[1].lower(), match[2])
         if (text := cursor.peek()) is not None and re.match(r"\w+", text).group() in _SHORTCUTS:  # type: ignore[union-attr]
             kind, _, value = text.partition(":")
-            rule.set("xpath", _expand(cursor, kind, value))
+            rule.set("xpath", _expand_shortcut(cursor, kind, value))
             cursor.position += 1
-    return made
+    return acl_user
 
 
 def acl_target(cursor: Cursor) -> etree._Element:
     """``acl_target USER ROLE ...``"""
-    return _holder(cursor, "acl_target")
+    return _role_assignment(cursor, "acl_target")
 
 
 def acl_group(cursor: Cursor) -> etree._Element:
     """``acl_group GROUP ROLE ...``"""
-    return _holder(cursor, "acl_group")
+    return _role_assignment(cursor, "acl_group")
 
 
-def _holder(cursor: Cursor, tag: str) -> etree._Element:
-    made = element(tag, cursor.head)
-    made.set("id", cursor.need(_NAME, "an id")[0])
+def _role_assignment(cursor: Cursor, tag: str) -> etree._Element:
+    target = element(tag, cursor.head)
+    target.set("id", cursor.expect(_NAME, "an id")[0])
     for text in cursor.rest():
-        child(made, "role", text, id=text)
-    return made
+        child(target, "role", text, id=text)
+    return target

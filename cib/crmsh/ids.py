@@ -1,4 +1,4 @@
-"""The ids that crmsh 4.4 gives to what has none in its text (crmsh's idmgmt.py and fix_node_ids in cibconfig.py)."""
+"""Generate missing ids as crmsh 4.4 does (idmgmt.py, and fix_node_ids in cibconfig.py)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _SUFFIX = {
     "write": "write",
     "deny": "deny",
 }
-_WITHOUT = {
+_TAGS_WITHOUT_ID = {
     "operations",
     "fencing-topology",
     "network",
@@ -35,7 +35,7 @@ _WITHOUT = {
     "obj_ref",
     "crmsh-ref",
 }
-_HINTS = {
+_DEFAULT_PREFIXES = {
     "node": "node",
     "primitive": "rsc",
     "template": "rsc",
@@ -49,49 +49,49 @@ _HINTS = {
 }
 
 
-class Ids:
-    """The ids in use; gives new ones."""
+class IdGenerator:
+    """Tracks the ids in use and generates unique new ones."""
 
     def __init__(self) -> None:
         self._used: set[str] = set()
         self._next: dict[str, int] = {}
 
     def fill(self, element: etree._Element, prefix: str | None = None) -> None:
-        """Give *element* and everything below it the ids that they lack."""
-        self._fill(element, _HINTS.get(str(element.tag), "") if prefix is None else prefix)
+        """Add missing ids to *element* and its descendants."""
+        self._fill(element, _DEFAULT_PREFIXES.get(str(element.tag), "") if prefix is None else prefix)
 
     def _fill(self, element: etree._Element, prefix: str) -> None:
-        if element.tag not in _WITHOUT and "id-ref" not in element.attrib:
-            given = element.get("id") or element.get("uname")
-            identifier = given or self._new(element, prefix)
+        if element.tag not in _TAGS_WITHOUT_ID and "id-ref" not in element.attrib:
+            explicit = element.get("id") or element.get("uname")
+            identifier = explicit or self._generate(element, prefix)
             self._used.add(identifier)
             if element.get("id") is None:
-                # The id comes first, as crmsh and everybody else writes it.
+                # Make id the first attribute, as crmsh does.
                 others = dict(element.attrib)
                 element.attrib.clear()
                 element.set("id", identifier)
                 for name, value in others.items():
                     element.set(name, value)
-        below = element.get("uname") if element.tag == "node" else None
-        below = below or element.get("id") or prefix
+        child_prefix = element.get("uname") if element.tag == "node" else None
+        child_prefix = child_prefix or element.get("id") or prefix
         for child in element:
             if isinstance(child.tag, str):
-                self._fill(child, below)
+                self._fill(child, child_prefix)
 
-    def _new(self, element: etree._Element, prefix: str) -> str:
+    def _generate(self, element: etree._Element, prefix: str) -> str:
         if prefix.isdigit() and element.tag != "node":
             prefix = f"num-{prefix}"
         if element.tag == "nvpair":
-            wanted = f"{prefix}-{element.get('name')}"
+            candidate = f"{prefix}-{element.get('name')}"
         elif element.tag == "op":
-            wanted = "-".join(part for part in (prefix, element.get("name"), element.get("interval")) if part)
+            candidate = "-".join(part for part in (prefix, element.get("name"), element.get("interval")) if part)
         else:
             suffix = _SUFFIX.get(str(element.tag), "")
-            wanted = f"{prefix}-{suffix}" if suffix else prefix
-        if wanted not in self._used:
-            return wanted
-        count = self._next.get(wanted, 0)
-        while f"{wanted}-{count}" in self._used:
+            candidate = f"{prefix}-{suffix}" if suffix else prefix
+        if candidate not in self._used:
+            return candidate
+        count = self._next.get(candidate, 0)
+        while f"{candidate}-{count}" in self._used:
             count += 1
-        self._next[wanted] = count + 1
-        return f"{wanted}-{count}"
+        self._next[candidate] = count + 1
+        return f"{candidate}-{count}"

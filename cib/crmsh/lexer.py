@@ -1,6 +1,6 @@
-"""crmsh text as words: lines joined at a trailing backslash, comments left out, quotes resolved as a shell does.
+"""Split crmsh text into commands and tokens, handling continuation lines, comments and shell-style quoting.
 
-Each word knows its line, so that every complaint and every element made from it can name one.
+Tokens keep their source line, for error messages and lint findings.
 """
 
 from __future__ import annotations
@@ -12,115 +12,116 @@ from dataclasses import dataclass, field
 from quorate.lib.errors import Problem
 
 
-class Word(str):
-    """A word of the text; *line* is where it starts, from 1."""
+class Token(str):
+    """A string with the 1-based source *line* on which it starts."""
 
     line: int
     __slots__ = ("line",)
 
 
-def word(text: str, line: int) -> Word:
-    """*text* as a word of *line*."""
-    made = Word(text)
-    made.line = line
-    return made
+def make_token(text: str, line: int) -> Token:
+    """Return *text* as a token that starts on *line*."""
+    token = Token(text)
+    token.line = line
+    return token
 
 
 @dataclass
 class Cursor:
-    """One command's words, and how far they have been read: at first, up to the command itself (*head*)."""
+    """A read position in the tokens of one command. It starts after *head*, the command's name."""
 
     file: str
-    words: Sequence[Word]
+    tokens: Sequence[Token]
     position: int = 1
-    head: Word = field(init=False)
+    head: Token = field(init=False)
 
     def __post_init__(self) -> None:
-        self.head = self.words[0]
+        self.head = self.tokens[0]
 
     @property
     def line(self) -> int:
-        """The line of the next word; of the last one at the end."""
-        return self.words[min(self.position, len(self.words) - 1)].line
+        """The line of the next token, or of the last one at the end of the command."""
+        return self.tokens[min(self.position, len(self.tokens) - 1)].line
 
-    def peek(self) -> Word | None:
-        """The next word, not consumed; None at the end."""
-        return self.words[self.position] if self.position < len(self.words) else None
+    def peek(self) -> Token | None:
+        """Return the next token without consuming it, or None at the end."""
+        return self.tokens[self.position] if self.position < len(self.tokens) else None
 
-    def next(self, wanted: str) -> Word:
-        """Consume a word. Raises :class:`Problem` at the end, saying what was *wanted*."""
-        found = self.peek()
-        if found is None:
-            raise self.problem(f"the command ends where {wanted} is expected")
+    def next(self, expected: str) -> Token:
+        """Consume the next token. At the end, raise :class:`Problem` naming what was *expected*."""
+        token = self.peek()
+        if token is None:
+            raise self.problem(f"expected {expected}, but the command ends here")
         self.position += 1
-        return found
+        return token
 
-    def take(self, pattern: str) -> re.Match[str] | None:
-        """Consume the next word if all of it matches *pattern* (case does not matter)."""
-        found = self.peek()
-        match = re.fullmatch(pattern, found, re.IGNORECASE | re.DOTALL) if found is not None else None
+    def accept(self, pattern: str) -> re.Match[str] | None:
+        """Consume the next token if it fully matches *pattern*, ignoring case."""
+        token = self.peek()
+        match = re.fullmatch(pattern, token, re.IGNORECASE | re.DOTALL) if token is not None else None
         if match is not None:
             self.position += 1
         return match
 
-    def need(self, pattern: str, wanted: str) -> re.Match[str]:
-        """The same, and :class:`Problem` if it does not."""
-        match = self.take(pattern)
+    def expect(self, pattern: str, expected: str) -> re.Match[str]:
+        """Like :meth:`accept`, but raise :class:`Problem` if the token does not match."""
+        match = self.accept(pattern)
         if match is None:
-            found = self.peek()
-            if found is None:
-                raise self.problem(f"the command ends where {wanted} is expected")
-            raise self.problem(f"{found!r} stands where {wanted} is expected")
+            token = self.peek()
+            if token is None:
+                raise self.problem(f"expected {expected}, but the command ends here")
+            raise self.problem(f"expected {expected}, found {token!r}")
         return match
 
-    def take_last(self, pattern: str) -> re.Match[str] | None:
-        """Consume the last word of the command if it matches *pattern*."""
-        if self.position >= len(self.words):
+    def expect_end(self) -> None:
+        """Raise :class:`Problem` if any token remains."""
+        if (token := self.peek()) is not None:
+            raise self.problem(f"unexpected {str(token)!r}")
+
+    def accept_last(self, pattern: str) -> re.Match[str] | None:
+        """Consume the last token of the command if it matches *pattern*."""
+        if self.position >= len(self.tokens):
             return None
-        match = re.fullmatch(pattern, self.words[-1], re.IGNORECASE)
+        match = re.fullmatch(pattern, self.tokens[-1], re.IGNORECASE)
         if match is not None:
-            self.words = self.words[:-1]
+            self.tokens = self.tokens[:-1]
         return match
 
-    def rest(self) -> Sequence[Word]:
-        """All the words that are left, consumed."""
-        left = self.words[self.position :]
-        self.position = len(self.words)
-        return left
+    def rest(self) -> Sequence[Token]:
+        """Consume and return all remaining tokens."""
+        remaining = self.tokens[self.position :]
+        self.position = len(self.tokens)
+        return remaining
 
-    def problem(self, sentence: str) -> Problem:
-        """A complaint that names the file, the line and the command."""
-        return Problem(f"{self.file}:{self.line}: {self.head}: {sentence}")
+    def problem(self, message: str) -> Problem:
+        """Return an error prefixed with the file, line and command name."""
+        return Problem(f"{self.file}:{self.line}: {self.head}: {message}")
 
 
 @dataclass(frozen=True)
 class Command:
-    """One command of the text: *line* from 1, *text* with the continuation lines joined."""
+    """One command. *line* is its first line (1-based), and *text* has its continuation lines joined."""
 
     file: str
     line: int
     text: str
     starts: tuple[tuple[int, int], ...]
-    """(offset in *text*, line) of each piece that was joined."""
+    """The (offset in *text*, line number) of each source line."""
 
-    def words(self) -> Cursor:
-        """The command's words. Raises :class:`Problem` for an open quote."""
-        return Cursor(self.file, list(_split(self)))
-
-    def line_at(self, offset: int) -> int:
-        """The line of the source that *offset* of the joined text stands on."""
-        return max((line for start, line in self.starts if start <= offset), default=self.line)
+    def tokens(self) -> Cursor:
+        """Tokenize the command. Raises :class:`Problem` for an unclosed quote."""
+        return Cursor(self.file, list(_tokenize(self)))
 
 
 def commands(text: str, file: str) -> Iterator[Command]:
-    """The commands of crmsh *text*; *file* is the name for complaints."""
+    """Yield the commands in *text*, skipping comments and blank lines. *file* is used in error messages."""
     pieces: list[tuple[int, str]] = []
     lines = text.split("\n")
     for number, raw in enumerate(lines, 1):
         stripped = raw.strip()
-        goes_on = stripped.endswith("\\")
-        pieces.append((number, stripped.rstrip("\\") if goes_on else stripped))
-        if goes_on and number < len(lines):
+        continued = stripped.endswith("\\")
+        pieces.append((number, stripped.rstrip("\\") if continued else stripped))
+        if continued and number < len(lines):
             continue
         joined = _join(pieces, file)
         pieces = []
@@ -137,14 +138,14 @@ def _join(pieces: list[tuple[int, str]], file: str) -> Command:
     return Command(file, pieces[0][0], "".join(piece for _, piece in pieces), tuple(starts))
 
 
-def _split(command: Command) -> Iterator[Word]:
-    """The words as POSIX shlex splits them: ``"`` keeps ``\\"`` and ``\\\\`` as escapes, ``'`` keeps all."""
+def _tokenize(command: Command) -> Iterator[Token]:
+    """Split like POSIX shlex: in double quotes a backslash escapes a quote or backslash; single quotes are literal."""
     text = command.text
     line = iter(command.starts)
     _, current = next(line)
     following = next(line, None)
     collected: list[str] | None = None
-    started = current
+    start_line = current
     quote = ""
     index = 0
     while index < len(text):
@@ -155,11 +156,11 @@ def _split(command: Command) -> Iterator[Word]:
         index += 1
         if not quote and char.isspace():
             if collected is not None:
-                yield word("".join(collected), started)
+                yield make_token("".join(collected), start_line)
             collected = None
             continue
         if collected is None:
-            collected, started = [], current
+            collected, start_line = [], current
         if char == quote:
             quote = ""
         elif not quote and char in "\"'":
@@ -170,6 +171,6 @@ def _split(command: Command) -> Iterator[Word]:
         else:
             collected.append(char)
     if quote:
-        raise Problem(f"{command.file}:{started}: a quote ({quote}) is not closed")
+        raise Problem(f"{command.file}:{start_line}: unclosed quote ({quote})")
     if collected is not None:
-        yield word("".join(collected), started)
+        yield make_token("".join(collected), start_line)

@@ -1,6 +1,6 @@
-"""Reads crmsh text (what ``crm configure show`` prints) into the CIB that ``crm configure load`` makes of it.
+"""Parse crmsh text, as printed by ``crm configure show``, into the CIB that ``crm configure load`` would create.
 
-Syntax, ids and expansions are those of crmsh 4.4.
+Syntax, generated ids and expansions follow crmsh 4.4.
 """
 
 from __future__ import annotations
@@ -10,17 +10,17 @@ import re
 from lxml import etree
 
 from quorate.cib.crmsh.commands import READERS, monitor
-from quorate.cib.crmsh.ids import Ids
+from quorate.cib.crmsh.ids import IdGenerator
 from quorate.cib.crmsh.lexer import Command, Cursor, commands
-from quorate.cib.generate.xml import BOOTSTRAP_OPTIONS, SCHEMA
+from quorate.cib.generate.xml import BOOTSTRAP_OPTIONS, new_cib
 from quorate.cib.safe_xml import parse_xml
-from quorate.cib.source_line import mark
+from quorate.cib.source_line import set_source_line
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
-_CONTENT = ("primitive", "group", "clone", "master", "bundle")
+_RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")
 _SECTION_OF_TAG = {
-    **dict.fromkeys((*_CONTENT, "template"), "resources"),
+    **dict.fromkeys((*_RESOURCE_TAGS, "template"), "resources"),
     **dict.fromkeys(("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket"), "constraints"),
     **dict.fromkeys(("acl_role", "acl_user", "acl_target", "acl_group"), "acls"),
     "node": "nodes",
@@ -29,195 +29,195 @@ _SECTION_OF_TAG = {
     "alert": "alerts",
     "fencing-topology": "",
 }
-_SETS = {"crm_config": BOOTSTRAP_OPTIONS, "rsc_defaults": "rsc-options", "op_defaults": "op-options"}
-_ALWAYS = ("crm_config", "nodes", "resources", "constraints")
-_ORDER = (*_ALWAYS, "fencing-topology", "rsc_defaults", "op_defaults", "acls", "tags", "alerts")
+_DEFAULT_SET_IDS = {"crm_config": BOOTSTRAP_OPTIONS, "rsc_defaults": "rsc-options", "op_defaults": "op-options"}
+_REQUIRED_SECTIONS = ("crm_config", "nodes", "resources", "constraints")
+_ORDER = (*_REQUIRED_SECTIONS, "fencing-topology", "rsc_defaults", "op_defaults", "acls", "tags", "alerts")
 
 
 def read_crm(text: str, name: str) -> etree._Element:
-    """The whole ``<cib>`` that crmsh *text* describes; every element's ``sourceline`` is its line in *text*.
+    """Parse *text* into a ``<cib>`` element. Each element's ``sourceline`` is its line in *text*.
 
-    *name* is the file's name for complaints. Raises :class:`Problem` in one sentence that names the line.
+    Raises :class:`Problem`, prefixed with the file *name* and the line.
     """
-    reading = _Reading(name)
+    builder = _CibBuilder(name)
     for command in commands(text, name):
-        reading.add(command)
-    return reading.cib()
+        builder.add(command)
+    return builder.cib()
 
 
 def read_command(text: str) -> etree._Element:
-    """The element that one command of crmsh *text* makes; what it holds is left as ``<crmsh-ref id="..."/>``.
+    """Parse a single command, leaving child resources as ``<crmsh-ref id="..."/>`` placeholders.
 
-    Raises :class:`Problem` for text that is not exactly one such command.
+    Raises :class:`Problem` unless *text* is exactly one valid command.
     """
-    found = list(commands(text, "text"))
-    if len(found) != 1:
-        raise Problem(f"text: has {len(found)} commands instead of one")
-    element = _element(found[0].words())[1]
-    Ids().fill(element)
+    parsed = list(commands(text, "text"))
+    if len(parsed) != 1:
+        raise Problem(f"expected one crmsh command, found {len(parsed)}")
+    element = _parse_command(parsed[0].tokens())[1]
+    IdGenerator().fill(element)
     return element
 
 
-def _element(cursor: Cursor) -> tuple[str, etree._Element]:
-    """The section and the element of the command that *cursor* is at."""
+def _parse_command(cursor: Cursor) -> tuple[str, etree._Element]:
+    """Return the CIB section and the element for the command at *cursor*."""
     section, read = READERS[cursor.head.lower()]
     element = read(cursor)
-    if (left := cursor.peek()) is not None:
-        raise cursor.problem(f"{str(left)!r} is not understood here")
+    cursor.expect_end()
     return section, element
 
 
-class _Reading:
-    """What has been read so far: the objects by section, in the order of the text."""
+class _CibBuilder:
+    """Collects parsed commands by CIB section, in source order, and assembles the CIB."""
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._ids = Ids()
+        self._ids = IdGenerator()
         self._sections: dict[str, list[etree._Element]] = {section: [] for section in _ORDER}
         self._objects: dict[str, etree._Element] = {}
         self._monitors: list[etree._Element] = []
 
     def add(self, command: Command) -> None:
-        """Read one command."""
+        """Parse one command and store its element."""
         keyword = command.text.split(None, 1)[0].lower()
         if keyword == "xml":
-            self._keep(*self._raw(command))
+            self._add_element(*self._parse_xml_command(command))
         elif keyword == "monitor":
-            self._monitors.append(monitor(command.words()))
+            self._monitors.append(monitor(command.tokens()))
         elif keyword in READERS:
-            self._keep(*_element(command.words()))
+            self._add_element(*_parse_command(command.tokens()))
         else:
             raise Problem(f"{self._name}:{command.line}: unknown command {keyword!r}{suggest(keyword, READERS)}")
 
-    def _raw(self, command: Command) -> tuple[str, etree._Element]:
-        # crmsh joins the words with single blanks before it parses them.
+    def _parse_xml_command(self, command: Command) -> tuple[str, etree._Element]:
+        # crmsh collapses whitespace before parsing the XML.
         data = " ".join(command.text.split()[1:])
         try:
             element = parse_xml(data, remove_blank_text=True, remove_comments=True)
         except etree.XMLSyntaxError as error:
             raise Problem(f"{self._name}:{command.line}: xml: not well-formed XML: {error.msg}") from None
         for each in element.iter():
-            mark(each, command.line)
+            set_source_line(each, command.line)
         tag = str(element.tag)
         if tag in ("rsc_defaults", "op_defaults"):
             if not len(element):
-                raise Problem(f"{self._name}:{command.line}: xml: <{tag}> has nothing in it")
+                raise Problem(f"{self._name}:{command.line}: xml: <{tag}> is empty")
             return tag, element[0]
         if tag not in _SECTION_OF_TAG:
-            raise Problem(f"{self._name}:{command.line}: xml: <{tag}> is no object of a configuration")
+            raise Problem(f"{self._name}:{command.line}: xml: <{tag}> is not a configuration element")
         return _SECTION_OF_TAG[tag], element
 
-    def _keep(self, section: str, element: etree._Element) -> None:
+    def _add_element(self, section: str, element: etree._Element) -> None:
         section = section or "fencing-topology"
-        if section in _SETS:
-            self._keep_set(section, element)
+        if section in _DEFAULT_SET_IDS:
+            self._add_nvset(section, element)
             return
         if section == "nodes" and element.get("id") is None:
             element.set("id", element.get("uname", ""))
         identifier = element.get("id")
-        # The id of an ACL's user is a name, and may be that of anything else.
+        # The id of an acl_target is a user name, so it may equal another id.
         if identifier is not None and section != "nodes" and element.tag != "acl_target":
             if identifier in self._objects:
                 first = self._objects[identifier].sourceline
-                raise Problem(f"{self._name}:{element.sourceline}: {identifier!r} is there already, on line {first}")
+                raise Problem(
+                    f"{self._name}:{element.sourceline}: duplicate id {identifier!r}, first given on line {first}"
+                )
             self._objects[identifier] = element
         self._sections[section].append(element)
         if section != "fencing-topology":
             self._ids.fill(element)
 
-    def _keep_set(self, section: str, element: etree._Element) -> None:
-        """A set of properties of a name that is there already adds to that one: the later value wins."""
+    def _add_nvset(self, section: str, element: etree._Element) -> None:
+        """Add a set of properties or defaults. Sets with the same id are merged, and later values win."""
         if element.get("id") is None and element.get("id-ref") is None:
-            element.set("id", _SETS[section])
+            element.set("id", _DEFAULT_SET_IDS[section])
         self._ids.fill(element)
-        same = next((each for each in self._sections[section] if each.get("id") == element.get("id")), None)
-        if same is None:
+        existing = next((each for each in self._sections[section] if each.get("id") == element.get("id")), None)
+        if existing is None:
             self._sections[section].append(element)
             return
-        by_name = {pair.get("name"): pair for pair in same.iterfind("nvpair")}
+        by_name = {pair.get("name"): pair for pair in existing.iterfind("nvpair")}
         for child in list(element):
             old = by_name.get(child.get("name")) if child.tag == "nvpair" else None
             if old is not None:
                 old.set("value", child.get("value") or "")
-                mark(old, child.sourceline)
+                set_source_line(old, child.sourceline)
             else:
                 if child.tag == "nvpair" and re.search(r"-\d+$", child.get("id", "")):
-                    child.set("id", f"{same.get('id')}-{child.get('name')}")
-                same.append(child)
+                    child.set("id", f"{existing.get('id')}-{child.get('name')}")
+                existing.append(child)
 
     def cib(self) -> etree._Element:
-        """The whole CIB."""
-        self._embed()
+        """Resolve references between the commands and return the ``<cib>`` element."""
+        self._nest_resources()
         self._add_monitors()
-        root = etree.Element("cib", {"validate-with": SCHEMA, "admin_epoch": "0", "epoch": "1", "num_updates": "0"})
-        configuration = etree.SubElement(root, "configuration")
+        configuration = etree.Element("configuration")
         self._expand_levels()
         for section in _ORDER:
-            found = self._sections[section]
+            elements = self._sections[section]
             if section == "fencing-topology":
-                configuration.extend(found)
-            elif found or section in _ALWAYS:
-                made = etree.SubElement(configuration, section)
-                mark(made, found[0].sourceline if found else None)
-                made.extend(found)
-        etree.SubElement(root, "status")
-        self._resolve(root)
+                configuration.extend(elements)
+            elif elements or section in _REQUIRED_SECTIONS:
+                container = etree.SubElement(configuration, section)
+                set_source_line(container, elements[0].sourceline if elements else None)
+                container.extend(elements)
+        root = new_cib(configuration)
+        self._resolve_id_refs(root)
         return root
 
-    def _embed(self) -> None:
-        """Put the resources that groups, clones and bundles name into them."""
-        held: dict[str, str] = {}
-        for holder in list(self._sections["resources"]):
-            for reference in list(holder.iterchildren("crmsh-ref")):
+    def _nest_resources(self) -> None:
+        """Move child resources into their groups, clones and bundles."""
+        parent_ids: dict[str, str] = {}
+        for parent in list(self._sections["resources"]):
+            for reference in list(parent.iterchildren("crmsh-ref")):
                 name = reference.get("id", "")
-                where = f"{self._name}:{reference.sourceline}: {holder.tag!s} {holder.get('id')}"
-                found = self._objects.get(name)
-                if found is None or found.tag not in _CONTENT:
-                    raise Problem(f"{where}: there is no resource {name!r}{suggest(name, self._resource_ids())}")
-                if name in held:
-                    raise Problem(f"{where}: {name!r} is already in {held[name]}")
-                if found is holder or any(above is found for above in holder.iterancestors()):
+                where = f"{self._name}:{reference.sourceline}: {parent.tag!s} {parent.get('id')}"
+                resource = self._objects.get(name)
+                if resource is None or resource.tag not in _RESOURCE_TAGS:
+                    raise Problem(f"{where}: unknown resource {name!r}{suggest(name, self._resource_ids())}")
+                if name in parent_ids:
+                    raise Problem(f"{where}: {name!r} is already in {parent_ids[name]}")
+                if resource is parent or any(ancestor is resource for ancestor in parent.iterancestors()):
                     raise Problem(f"{where}: contains itself")
-                held[name] = str(holder.get("id"))
-                holder.replace(reference, found)
+                parent_ids[name] = str(parent.get("id"))
+                parent.replace(reference, resource)
         self._sections["resources"] = [each for each in self._sections["resources"] if each.getparent() is None]
 
     def _resource_ids(self) -> list[str]:
-        return [name for name, found in self._objects.items() if found.tag in _CONTENT]
+        return [name for name, resource in self._objects.items() if resource.tag in _RESOURCE_TAGS]
 
     def _add_monitors(self) -> None:
         for operation in self._monitors:
             name = operation.attrib.pop("rsc")
-            found = self._objects.get(name)
-            if found is None or found.tag != "primitive":
-                raise Problem(f"{self._name}:{operation.sourceline}: monitor: there is no primitive {name!r}")
-            holder = found.find("operations")
-            if holder is None:
-                holder = etree.SubElement(found, "operations")
-                mark(holder, operation.sourceline)
-            holder.append(operation)
+            resource = self._objects.get(name)
+            if resource is None or resource.tag != "primitive":
+                raise Problem(f"{self._name}:{operation.sourceline}: monitor: unknown primitive {name!r}")
+            parent = resource.find("operations")
+            if parent is None:
+                parent = etree.SubElement(resource, "operations")
+                set_source_line(parent, operation.sourceline)
+            parent.append(operation)
             self._ids.fill(operation, name)
 
     def _expand_levels(self) -> None:
-        """A level without a target is meant for every node."""
+        """Replace each fencing level that has no target with one copy per node."""
         nodes = [node.get("uname", "") for node in self._sections["nodes"]]
         for topology in self._sections["fencing-topology"]:
-            general = [level for level in topology if not any(name.startswith("target") for name in level.attrib)]
-            for level in general:
+            untargeted = [level for level in topology if not any(name.startswith("target") for name in level.attrib)]
+            for level in untargeted:
                 topology.remove(level)
             for node in nodes:
-                for level in general:
-                    made = etree.SubElement(topology, "fencing-level", {"target": node, **dict(level.attrib)})
-                    mark(made, level.sourceline)
+                for level in untargeted:
+                    node_level = etree.SubElement(topology, "fencing-level", {"target": node, **dict(level.attrib)})
+                    set_source_line(node_level, level.sourceline)
             self._ids.fill(topology)
 
-    def _resolve(self, root: etree._Element) -> None:
-        """``$id-ref`` may name an object: then its first set of that kind is meant."""
+    def _resolve_id_refs(self, root: etree._Element) -> None:
+        """Resolve an ``$id-ref`` that names a resource or constraint to its first element of the same type."""
         for element in root.iter():
             reference = element.get("id-ref")
             if reference is None:
                 continue
-            found = self._objects.get(reference)
-            target = found.find(f".//{element.tag!s}[@id]") if found is not None else None
+            resource = self._objects.get(reference)
+            target = resource.find(f".//{element.tag!s}[@id]") if resource is not None else None
             if target is not None:
                 element.set("id-ref", target.get("id", ""))

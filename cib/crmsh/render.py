@@ -1,7 +1,7 @@
-"""A configuration as crmsh text: the form that ``crm configure load update`` takes and people read.
+"""Render any configuration as crmsh text for ``crm configure load update``.
 
-Any configuration, our own or not. What crmsh has no words for stays XML, behind its word ``xml``: each command is read
-again, as crmsh 4.4 would, and is kept only if it says what the element says.
+Each command from :mod:`.writer` is parsed again and compared with the original element. If crmsh 4.4 syntax would lose
+information, the element is written as an ``xml`` command instead.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.cib.canonical.values import CONSTRAINT
 from quorate.cib.crmsh.parser import read_command
-from quorate.cib.crmsh.writer import HELD, command
+from quorate.cib.crmsh.writer import RESOURCE_TAGS, command
 from quorate.cib.generate.model import Cib
 from quorate.cib.generate.xml import configuration
 from quorate.lib.errors import Problem
@@ -31,7 +31,7 @@ _SECTIONS = (
     "acls",
 )
 _WRAPPED = ("rsc_defaults", "op_defaults")
-_NAMELESS = (
+_AUTO_ID_TAGS = (
     "expression",
     "date_expression",
     "date_spec",
@@ -41,78 +41,87 @@ _NAMELESS = (
     "recipient",
     "attribute",
 )
-"""What crmsh names as it likes: these ids are lost, and so must not be referred to."""
+"""Elements whose ids crmsh generates itself. Their original ids are lost in crmsh syntax."""
 _SETS = ("instance_attributes", "meta_attributes", "utilization", "operations")
 
 
 def render_crm(cib: Cib) -> str:
-    """The configuration as crmsh text. The same value gives the same bytes."""
+    """Render the CIB model as crmsh text. The output is deterministic."""
     return crm_text(configuration(cib))
 
 
 def crm_text(section: etree._Element) -> str:
-    """The ``<configuration>`` *section* as crmsh text, every command on a logical line of its own."""
-    found = {name: section.find(name) for name in _SECTIONS}
-    used = frozenset(value for name in ("id-ref", "reference") for value in section.xpath(f"//@{name}"))
-    return "".join(text for name, part in found.items() if part is not None for text in _section(name, part, used))
+    """Render a ``<configuration>`` element as crmsh text, one command per logical line."""
+    sections = {name: section.find(name) for name in _SECTIONS}
+    referenced_ids = frozenset(value for name in ("id-ref", "reference") for value in section.xpath(f"//@{name}"))
+    return "".join(
+        text for name, part in sections.items() if part is not None for text in _section(name, part, referenced_ids)
+    )
 
 
-def _section(name: str, part: etree._Element, used: frozenset[str]) -> Iterator[str]:
+def _section(name: str, part: etree._Element, referenced_ids: frozenset[str]) -> Iterator[str]:
     if name == "fencing-topology":
         if len(part):
-            yield _said(part, used)
+            yield _command_or_xml(part, referenced_ids)
         return
     for element in part.iterchildren(etree.Element):
-        yield from _resource(element, used) if name == "resources" else [_said(element, used)]
+        yield from (
+            _resource(element, referenced_ids) if name == "resources" else [_command_or_xml(element, referenced_ids)]
+        )
 
 
-def _resource(element: etree._Element, used: frozenset[str]) -> Iterator[str]:
-    """A resource after those that it holds, which are objects of their own to crmsh."""
-    text = _said(element, used)
+def _resource(element: etree._Element, referenced_ids: frozenset[str]) -> Iterator[str]:
+    """Yield the commands for a resource's children, which crmsh defines separately, and then its own."""
+    text = _command_or_xml(element, referenced_ids)
     if not text.startswith("xml "):
-        for child in element.iterchildren(*HELD):
-            yield from _resource(child, used)
+        for child in element.iterchildren(*RESOURCE_TAGS):
+            yield from _resource(child, referenced_ids)
     yield text
 
 
-def _said(element: etree._Element, used: frozenset[str]) -> str:
-    """The command for *element*; XML where crmsh has no words, or would rename what others refer to (*used*)."""
-    if any(each.get("id") in used for each in element.iter(*_NAMELESS)):
-        return _raw(element)
+def _command_or_xml(element: etree._Element, referenced_ids: frozenset[str]) -> str:
+    """Return the command for *element*, or raw XML if the command would lose content or a referenced id."""
+    if any(each.get("id") in referenced_ids for each in element.iter(*_AUTO_ID_TAGS)):
+        return _xml_command(element)
     text = command(element)
     if text is not None:
         try:
-            read = read_command(text)
+            parsed = read_command(text)
         except Problem:
-            return _raw(element)
-        if _content(read) == _content(element):
+            return _xml_command(element)
+        if _comparable(parsed) == _comparable(element):
             return text
-    return _raw(element)
+    return _xml_command(element)
 
 
-def _raw(element: etree._Element) -> str:
+def _xml_command(element: etree._Element) -> str:
     parent = element.getparent()
-    bare = copy.deepcopy(element)
-    etree.strip_tags(bare, etree.Comment)
-    for each in bare.iter():
+    stripped = copy.deepcopy(element)
+    etree.strip_tags(stripped, etree.Comment)
+    for each in stripped.iter():
         each.text = each.tail = None
-    # In ASCII: what reads the line takes other blanks than ours for the end of a word too.
-    text = etree.tostring(bare).decode("ascii")
+    # Escape non-ASCII characters, because crmsh also splits tokens at Unicode whitespace.
+    text = etree.tostring(stripped).decode("ascii")
     if parent is not None and parent.tag in _WRAPPED:
         text = f"<{parent.tag!s}>{text}</{parent.tag!s}>"
-    # crmsh joins the words of the line with single blanks: a run of them inside a value must not look like one.
+    # crmsh collapses repeated spaces, so escape them.
     return f"xml {text.replace('  ', ' &#32;')}\n"
 
 
-def _content(element: etree._Element) -> tuple[object, ...]:
-    """What *element* says: without comments, empty sets and ids that nobody uses; of what it holds, the ids."""
+def _comparable(element: etree._Element) -> tuple[object, ...]:
+    """Reduce *element* for comparison: drop comments, empty sets and generated ids; keep child resources as ids."""
     tag = str(element.tag)
     default = CONSTRAINT.get(tag, {}) if tag in ("rule", "resource_set") else {}
     attributes = {name: value for name, value in element.items() if default.get(str(name)) != value}
-    if tag in _NAMELESS:
+    if tag in _AUTO_ID_TAGS:
         attributes.pop("id", None)
-    held = [child.get("id") for child in element.iterchildren(*HELD, "crmsh-ref")]
-    others = [child for child in element.iterchildren(etree.Element) if child.tag not in (*HELD, "crmsh-ref")]
-    said = [child for child in others if len(child) or set(child.attrib) - {"id"} or child.tag not in _SETS]
-    # Between the tags there is no order, among those of one tag there is.
-    return tag, attributes, held, [_content(child) for child in sorted(said, key=lambda child: str(child.tag))]
+    member_ids = [child.get("id") for child in element.iterchildren(*RESOURCE_TAGS, "crmsh-ref")]
+    others = [child for child in element.iterchildren(etree.Element) if child.tag not in (*RESOURCE_TAGS, "crmsh-ref")]
+    significant = [child for child in others if len(child) or set(child.attrib) - {"id"} or child.tag not in _SETS]
+    # Order matters only among children with the same tag.
+    return (
+        tag,
+        attributes,
+        member_ids,
+        [_comparable(child) for child in sorted(significant, key=lambda child: str(child.tag))],
+    )

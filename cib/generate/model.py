@@ -1,6 +1,6 @@
-"""What a CIB's configuration holds, as values. No XML, no crmsh, no pcs: the renderers decide how it is written.
+"""Immutable model of a CIB configuration, independent of the output format.
 
-Ids follow the ones crmsh gives to its own text form, so that every form leads to the same cluster content.
+Generated ids follow crmsh's conventions, so that loading any of the formats results in the same CIB.
 """
 
 from __future__ import annotations
@@ -8,12 +8,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 Pairs = tuple[tuple[str, str], ...]
-"""Names with values, in the order in which they are written."""
+"""(name, value) pairs in output order."""
 
 
 @dataclass(frozen=True)
 class ClusterNode:
-    """A node: *id* is a member's corosync node id, or the name of a pacemaker_remote node (*remote*)."""
+    """A ``<node>``. *id* is the corosync node id or, for a *remote* node, its name."""
 
     id: str
     name: str
@@ -24,7 +24,7 @@ class ClusterNode:
 
 @dataclass(frozen=True)
 class Operation:
-    """One operation of a primitive. *interval* and *timeout* are canonical times (``10s``)."""
+    """An ``<op>``. *interval* and *timeout* are normalized durations such as ``10s``."""
 
     name: str
     interval: str
@@ -48,7 +48,7 @@ class Primitive:
 
     @property
     def agent(self) -> str:
-        """``ocf:heartbeat:IPaddr2``, ``stonith:fence_ipmilan``, ``systemd:haproxy``."""
+        """The full agent name, such as ``ocf:heartbeat:IPaddr2`` or ``systemd:haproxy``."""
         return ":".join(part for part in (self.standard, self.provider, self.type) if part)
 
 
@@ -84,7 +84,7 @@ class Expression:
 
 @dataclass(frozen=True)
 class ForResource:
-    """The condition that a resource has this *standard*, *provider* and *type* (each may be empty: any)."""
+    """An ``<rsc_expression>``. An empty field matches any resource."""
 
     standard: str
     provider: str = ""
@@ -93,7 +93,7 @@ class ForResource:
 
 @dataclass(frozen=True)
 class ForOperation:
-    """The condition that an operation has this *name* and, unless it is empty, *interval*."""
+    """An ``<op_expression>``. An empty *interval* matches any interval."""
 
     name: str
     interval: str = ""
@@ -101,14 +101,14 @@ class ForOperation:
 
 @dataclass(frozen=True)
 class Calendar:
-    """The condition that now matches *spec* (``hours`` = ``9-16``, ...: the attributes of a ``date_spec``)."""
+    """A ``<date_spec>`` condition. *spec* holds its attributes, such as ``("hours", "9-16")``."""
 
     spec: Pairs
 
 
 @dataclass(frozen=True)
 class Period:
-    """The condition that now lies between *start* and *end* (ISO 8601, either may be empty)."""
+    """A ``<date_expression>`` for the time from *start* to *end* (ISO 8601). Either may be empty."""
 
     start: str
     end: str
@@ -119,7 +119,7 @@ Condition = Expression | ForResource | ForOperation | Calendar | Period
 
 @dataclass(frozen=True)
 class Rule:
-    """All *conditions* hold, or one of them (*any*). *score* is empty where the rule only switches values on."""
+    """A ``<rule>``. *conditions* are joined by "or" if *any*, else by "and". Only location rules have a *score*."""
 
     conditions: tuple[Condition, ...]
     score: str = ""
@@ -128,7 +128,7 @@ class Rule:
 
 @dataclass(frozen=True)
 class Order:
-    """*first* starts before *then*; *kind* is ``Optional`` or ``Mandatory``."""
+    """An order constraint. *kind* is ``Optional`` or ``Mandatory``; an empty action means start."""
 
     id: str
     kind: str
@@ -140,7 +140,7 @@ class Order:
 
 @dataclass(frozen=True)
 class Colocation:
-    """*resource* runs where *with_resource* runs (in *with_role*, if given)."""
+    """A colocation constraint that places *resource* with *with_resource*, optionally in *with_role*."""
 
     id: str
     score: str
@@ -151,10 +151,7 @@ class Colocation:
 
 @dataclass(frozen=True)
 class Location:
-    """*resource* prefers *node* by *score*, or the nodes that *rule* matches.
-
-    *discovery* is ``exclusive`` where it may run, and is looked for, on no other node.
-    """
+    """A location constraint, with either *node* and *score* or a *rule*. *discovery* is ``resource-discovery``."""
 
     id: str
     resource: str
@@ -169,7 +166,7 @@ Constraint = Order | Colocation | Location
 
 @dataclass(frozen=True)
 class Defaults:
-    """Values for every resource or operation, or for those that *rule* matches; the highest *score* goes first."""
+    """A set in ``rsc_defaults`` or ``op_defaults``, optionally limited by *rule*. The highest *score* wins."""
 
     id: str
     pairs: Pairs
@@ -179,10 +176,10 @@ class Defaults:
 
 @dataclass(frozen=True)
 class Level:
-    """*devices* are used together, after those of a lower *index* have failed.
+    """A fencing level. All its *devices* are used if the levels with a lower *index* have failed.
 
-    The target is a node's name (``node``), a pattern of names (``pattern``), or an attribute's value (``attribute``,
-    then *attribute* is its name).
+    Depending on *kind*, *target* is a node name (``node``), a regular expression (``pattern``) or the value of the node
+    attribute named *attribute* (``attribute``).
     """
 
     kind: str
@@ -194,7 +191,7 @@ class Level:
 
 @dataclass(frozen=True)
 class Tag:
-    """A name for several resources."""
+    """A ``<tag>``: a named list of resource ids."""
 
     id: str
     resources: tuple[str, ...]
@@ -202,7 +199,7 @@ class Tag:
 
 @dataclass(frozen=True)
 class Recipient:
-    """Where an alert goes: a file, an address, whatever its program understands."""
+    """An alert recipient. The alert agent interprets *value*, for example as a file name or an email address."""
 
     value: str
     attributes: Pairs = ()
@@ -210,9 +207,10 @@ class Recipient:
 
 @dataclass(frozen=True)
 class Alert:
-    """A program that is told of events of the kinds in *select* (empty: all but attributes).
+    """An alert agent.
 
-    *select* holds ``nodes``, ``fencing``, ``resources`` and ``attributes``; *attributes* are then the only ones told.
+    *select* lists event types: ``nodes``, ``fencing``, ``resources`` or ``attributes``. If empty, all but the last are
+    reported. *attributes* limits attribute events to these names.
     """
 
     id: str
@@ -226,7 +224,7 @@ class Alert:
 
 @dataclass(frozen=True)
 class Cib:
-    """The whole configuration. *extra_* are XML elements that we do not model, one string each."""
+    """A complete configuration. The ``extra_*`` fields hold raw XML, one element per string."""
 
     nodes: tuple[ClusterNode, ...]
     properties: Pairs

@@ -1,9 +1,8 @@
-"""A CIB as ``pcs`` commands, one a line: a script that ``sh`` runs on a node of a cluster without resources.
+"""Render a CIB as a shell script of ``pcs`` commands, to run on a node of a cluster that has no resources yet.
 
-The commands change a copy of the cluster's configuration, which is pushed as a whole at the end: nothing starts before
-the constraints that hold it back are there, and a command that fails leaves the cluster as it is. Where pcs has no
-words (raw XML, the cluster's name), Pacemaker's own tools are called. ``--force`` only lets pass what pcs cannot check
-where the agents are not installed; ``quorate cib verify`` is the check.
+The script edits a copy of the CIB and pushes it at the end. So no resource starts before its constraints exist, and a
+failed command leaves the cluster unchanged. Pacemaker's own tools set what pcs cannot (raw XML, the cluster name).
+``--force`` is needed where agents are not installed; use ``quorate cib verify`` for validation.
 """
 
 from __future__ import annotations
@@ -51,7 +50,8 @@ unset CIB_file
 pcs cluster cib-push "$file" --config
 rm "$file"
 """
-# A node can be given attributes once the resource that connects it exists; a property may stop everything.
+# Properties come first because they may stop all resources. Nodes follow resources, because a remote node can only get
+# attributes once its connection resource exists.
 _ORDER = (
     walk.PROPERTIES,
     walk.RESOURCE_DEFAULTS,
@@ -64,20 +64,20 @@ _ORDER = (
     walk.ALERTS,
 )
 _DEFAULTS = {walk.RESOURCE_DEFAULTS: "resource defaults", walk.OPERATION_DEFAULTS: "resource op defaults"}
-_OWN = ("cluster-name",)
+_PCS_READ_ONLY = ("cluster-name",)
 """Properties that pcs refuses to set."""
 
 
 def render_pcs(cib: Cib) -> str:
-    """The configuration as a shell script of pcs commands. The same value gives the same bytes."""
+    """Return the script. The output is deterministic."""
     sections: dict[str, list[str]] = {name: [] for name in _ORDER}
-    for name, lines in walk.walk(cib, _PcsForm()):
+    for name, lines in walk.walk(cib, _PcsRenderer()):
         sections[name] += lines
     return _HEAD + "".join(f"{line}\n" for lines in sections.values() for line in lines) + _TAIL
 
 
-class _PcsForm:
-    """Each part of a CIB as commands."""
+class _PcsRenderer:
+    """Renders each CIB object as a list of shell commands."""
 
     def node(self, node: ClusterNode) -> list[str]:
         lines = []
@@ -90,15 +90,15 @@ class _PcsForm:
     def primitive(self, primitive: Primitive) -> list[str]:
         return self._primitive(primitive)
 
-    def _primitive(self, primitive: Primitive, around: Sequence[str] = ()) -> list[str]:
-        """*around* are the words for a clone around it."""
+    def _primitive(self, primitive: Primitive, clone_args: Sequence[str] = ()) -> list[str]:
+        """Return the commands that create *primitive*, as a clone if *clone_args* are given."""
         fencing = primitive.standard == "stonith"
-        words = [primitive.id, primitive.type if fencing else primitive.agent, *_pairs(primitive.parameters)]
+        args = [primitive.id, primitive.type if fencing else primitive.agent, *_pairs(primitive.parameters)]
         if primitive.operations:
-            words += ["op", *(word for operation in primitive.operations for word in _operation(primitive, operation))]
-        words += [*_meta(primitive.meta), *around]
+            args += ["op", *(arg for operation in primitive.operations for arg in _operation(primitive, operation))]
+        args += [*_meta(primitive.meta), *clone_args]
         create = "stonith create" if fencing else "resource create"
-        lines = [_pcs(create, *words, *([] if fencing else ["--no-default-ops"]), "--force")]
+        lines = [_pcs(create, *args, *([] if fencing else ["--no-default-ops"]), "--force")]
         if primitive.utilization:
             lines.append(_pcs("resource utilization", primitive.id, *_pairs(primitive.utilization)))
         return lines
@@ -113,7 +113,7 @@ class _PcsForm:
     def clone(self, clone: Clone) -> list[str]:
         child = clone.child
         if isinstance(child, Primitive):
-            # Apart from its clone, pcs would want to see the agent's metadata.
+            # Use a single command: a separate `pcs resource clone` requires the agent's metadata.
             return self._primitive(child, ["clone", clone.id, *_pairs(clone.meta)])
         return [*self.group(child), _pcs("resource clone", child.id, clone.id, *_pairs(clone.meta))]
 
@@ -124,19 +124,19 @@ class _PcsForm:
 
     def colocation(self, colocation: Colocation) -> list[str]:
         other = [*([colocation.with_role] if colocation.with_role else []), colocation.with_resource]
-        words = [colocation.resource, "with", *other, f"score={colocation.score}", f"id={colocation.id}"]
-        return [_pcs("constraint colocation add", *words)]
+        args = [colocation.resource, "with", *other, f"score={colocation.score}", f"id={colocation.id}"]
+        return [_pcs("constraint colocation add", *args)]
 
     def location(self, location: Location) -> list[str]:
         discovery = [f"resource-discovery={location.discovery}"] if location.discovery else []
         if location.rule is None:
-            words = [location.id, location.resource, location.node, location.score, *discovery]
-            return [_pcs("constraint location add", *words)]
+            args = [location.id, location.resource, location.node, location.score, *discovery]
+            return [_pcs("constraint location add", *args)]
         rule = location.rule
         identifiers = [f"id={location.id}-rule", f"constraint-id={location.id}", *discovery]
         score = f"score={rule.score or 'INFINITY'}"
-        words = [location.resource, "rule", *identifiers, score, *_conditions(rule.conditions, rule.any)]
-        return [_pcs("constraint location", *words)]
+        args = [location.resource, "rule", *identifiers, score, *_conditions(rule.conditions, rule.any)]
+        return [_pcs("constraint location", *args)]
 
     def tag(self, tag: Tag) -> list[str]:
         return [_pcs("tag create", tag.id, *tag.resources)]
@@ -146,12 +146,12 @@ class _PcsForm:
 
     def alert(self, alert: Alert) -> list[str]:
         if alert.select:
-            # pcs cannot say which events an alert is for.
-            return [_create(walk.ALERTS, etree.tostring(raw_alert(alert), encoding="unicode"))]
-        words = [f"path={alert.path}", f"id={alert.id}"]
+            # pcs has no syntax for alert filters.
+            return [_cibadmin_create(walk.ALERTS, etree.tostring(raw_alert(alert), encoding="unicode"))]
+        args = [f"path={alert.path}", f"id={alert.id}"]
         if alert.parameters:
-            words += ["options", *_pairs(alert.parameters)]
-        lines = [_pcs("alert create", *words, *_meta(alert.meta))]
+            args += ["options", *_pairs(alert.parameters)]
+        lines = [_pcs("alert create", *args, *_meta(alert.meta))]
         for number, recipient in enumerate(alert.recipients, start=1):
             options = ["options", *_pairs(recipient.attributes)] if recipient.attributes else []
             identifier = f"id={alert.id}-recipient-{number}"
@@ -159,27 +159,27 @@ class _PcsForm:
         return lines
 
     def properties(self, pairs: Pairs) -> list[str]:
-        lines = [_pcs("property set", *_pairs(pair for pair in pairs if pair[0] not in _OWN), "--force")]
+        lines = [_pcs("property set", *_pairs(pair for pair in pairs if pair[0] not in _PCS_READ_ONLY), "--force")]
         for name, value in pairs:
-            if name in _OWN:
+            if name in _PCS_READ_ONLY:
                 lines.append(f"crm_attribute --type crm_config --name {name} --update {shlex.quote(value)}")
         return lines
 
     def defaults(self, section: str, defaults: Defaults) -> list[str]:
-        words = [f"id={defaults.id}", *([f"score={defaults.score}"] if defaults.score else []), *_meta(defaults.pairs)]
+        args = [f"id={defaults.id}", *([f"score={defaults.score}"] if defaults.score else []), *_meta(defaults.pairs)]
         if defaults.rule is not None:
-            words += ["rule", *_conditions(defaults.rule.conditions, defaults.rule.any)]
-        return [_pcs(f"{_DEFAULTS[section]} set create", *words, "--force")]
+            args += ["rule", *_conditions(defaults.rule.conditions, defaults.rule.any)]
+        return [_pcs(f"{_DEFAULTS[section]} set create", *args, "--force")]
 
     def raw(self, section: str, element: etree._Element) -> list[str]:
-        return [_create(section, etree.tostring(element, encoding="unicode"))]
+        return [_cibadmin_create(section, etree.tostring(element, encoding="unicode"))]
 
 
-def _pcs(command: str, *words: str) -> str:
-    return f'pcs -f "$CIB_file" {command} {shlex.join(words)}'
+def _pcs(command: str, *args: str) -> str:
+    return f'pcs -f "$CIB_file" {command} {shlex.join(args)}'
 
 
-def _create(section: str, xml: str) -> str:
+def _cibadmin_create(section: str, xml: str) -> str:
     return f"cibadmin --create --scope {section} --xml-text {shlex.quote(xml)}"
 
 
@@ -208,10 +208,10 @@ def _target(level: Level) -> str:
 
 
 def _conditions(conditions: tuple[Condition, ...], any_: bool) -> list[str]:
-    words: list[str] = []
+    args: list[str] = []
     for condition in conditions:
-        words += [*(["or" if any_ else "and"] if words else []), *_condition(condition)]
-    return words
+        args += [*(["or" if any_ else "and"] if args else []), *_condition(condition)]
+    return args
 
 
 def _condition(condition: Condition) -> list[str]:

@@ -1,4 +1,4 @@
-"""The one way through a CIB: which parts it has, in which order. A form (XML, crmsh, pcs) says how each is written."""
+"""Traversal of the CIB model, shared by the XML and pcs renderers."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from quorate.cib.generate.model import (
     Order,
     Pairs,
     Primitive,
+    Resource,
     Tag,
 )
 from quorate.cib.safe_xml import parse_xml
@@ -39,8 +40,8 @@ RESOURCE_DEFAULTS = "rsc_defaults"
 OPERATION_DEFAULTS = "op_defaults"
 
 
-class Form(Protocol[T_co]):
-    """How each part of a CIB is written."""
+class Renderer(Protocol[T_co]):
+    """Converts each type of CIB object to one output format."""
 
     def node(self, node: ClusterNode) -> T_co: ...
     def primitive(self, primitive: Primitive) -> T_co: ...
@@ -57,42 +58,46 @@ class Form(Protocol[T_co]):
     def raw(self, section: str, element: etree._Element) -> T_co: ...
 
 
-def walk(cib: Cib, form: Form[T]) -> Iterator[tuple[str, T]]:
-    """Every part of *cib* in *form*, each with the section that it belongs to."""
+def walk(cib: Cib, renderer: Renderer[T]) -> Iterator[tuple[str, T]]:
+    """Yield (CIB section name, rendered object) for every object in *cib*."""
     for node in cib.nodes:
-        yield NODES, form.node(node)
+        yield NODES, renderer.node(node)
     for resource in cib.resources:
-        match resource:
-            case Primitive():
-                yield RESOURCES, form.primitive(resource)
-            case Group():
-                yield RESOURCES, form.group(resource)
-            case Clone():
-                yield RESOURCES, form.clone(resource)
+        yield RESOURCES, _resource(resource, renderer)
     for xml in cib.extra_resources:
-        yield RESOURCES, form.raw(RESOURCES, parse_xml(xml, remove_blank_text=True))
+        yield RESOURCES, renderer.raw(RESOURCES, parse_xml(xml, remove_blank_text=True))
     for constraint in cib.constraints:
-        yield CONSTRAINTS, _constraint(constraint, form)
+        yield CONSTRAINTS, _constraint(constraint, renderer)
     for xml in cib.extra_constraints:
-        yield CONSTRAINTS, form.raw(CONSTRAINTS, parse_xml(xml, remove_blank_text=True))
+        yield CONSTRAINTS, renderer.raw(CONSTRAINTS, parse_xml(xml, remove_blank_text=True))
     for tag in cib.tags:
-        yield TAGS, form.tag(tag)
+        yield TAGS, renderer.tag(tag)
     if cib.levels:
-        yield LEVELS, form.levels(cib.levels)
+        yield LEVELS, renderer.levels(cib.levels)
     for alert in cib.alerts:
-        yield ALERTS, form.alert(alert)
+        yield ALERTS, renderer.alert(alert)
     if cib.properties:
-        yield PROPERTIES, form.properties(cib.properties)
+        yield PROPERTIES, renderer.properties(cib.properties)
     for section, sets in ((RESOURCE_DEFAULTS, cib.resource_defaults), (OPERATION_DEFAULTS, cib.operation_defaults)):
         for defaults in sets:
-            yield section, form.defaults(section, defaults)
+            yield section, renderer.defaults(section, defaults)
 
 
-def _constraint(constraint: Constraint, form: Form[T]) -> T:
+def _resource(resource: Resource, renderer: Renderer[T]) -> T:
+    match resource:
+        case Primitive():
+            return renderer.primitive(resource)
+        case Group():
+            return renderer.group(resource)
+        case Clone():
+            return renderer.clone(resource)
+
+
+def _constraint(constraint: Constraint, renderer: Renderer[T]) -> T:
     match constraint:
         case Order():
-            return form.order(constraint)
+            return renderer.order(constraint)
         case Colocation():
-            return form.colocation(constraint)
+            return renderer.colocation(constraint)
         case Location():
-            return form.location(constraint)
+            return renderer.location(constraint)

@@ -1,4 +1,4 @@
-"""A CIB as XML: the form that ``crm configure load xml`` and ``cibadmin`` take."""
+"""Render a CIB as XML for ``crm configure load xml`` and ``cibadmin``. The output is deterministic."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ from quorate.cib.generate.model import (
 )
 
 SCHEMA = "pacemaker-3.7"
-"""The oldest schema with the roles Promoted and Unpromoted: pacemaker 2.1.5 and 3.0 both read it."""
+"""The oldest schema with the roles Promoted and Unpromoted. Pacemaker 2.1.5 and 3.0 both support it."""
 
 BOOTSTRAP_OPTIONS = "cib-bootstrap-options"
-"""The property set that Pacemaker writes its own properties into: ours must not be a second one beside it."""
+"""The property set that Pacemaker itself writes to. Generated properties use it too, to avoid competing sets."""
 
-_ALWAYS = (walk.PROPERTIES, walk.NODES, walk.RESOURCES, walk.CONSTRAINTS)
+_REQUIRED_SECTIONS = (walk.PROPERTIES, walk.NODES, walk.RESOURCES, walk.CONSTRAINTS)
 _SECTIONS = (
-    *_ALWAYS,
+    *_REQUIRED_SECTIONS,
     walk.TAGS,
     walk.LEVELS,
     walk.RESOURCE_DEFAULTS,
@@ -47,57 +47,62 @@ _SECTIONS = (
 
 
 def render_cib(cib: Cib) -> str:
-    """The whole ``<cib>``, ready for a file. The same value gives the same bytes."""
+    """Return the complete ``<cib>`` document."""
+    return _serialize(new_cib(configuration(cib)))
+
+
+def new_cib(configuration: etree._Element) -> etree._Element:
+    """Wrap a ``<configuration>`` element in a ``<cib>`` with an empty status section."""
     root = etree.Element("cib", {"validate-with": SCHEMA, "admin_epoch": "0", "epoch": "1", "num_updates": "0"})
-    root.append(configuration(cib))
+    root.append(configuration)
     etree.SubElement(root, "status")
-    return _text(root)
+    return root
 
 
 def render_configuration(cib: Cib) -> str:
-    """The ``<configuration>`` section alone."""
-    return _text(configuration(cib))
+    """Return only the ``<configuration>`` section."""
+    return _serialize(configuration(cib))
 
 
 def render_section(cib: Cib, section: str) -> str:
-    """One section of the configuration alone, such as ``resources``: what ``cibadmin --scope`` takes."""
-    found = configuration(cib).find(section)
-    return _text(etree.Element(section) if found is None else found)
+    """Return one section, such as ``resources``, for ``cibadmin --scope``."""
+    element = configuration(cib).find(section)
+    return _serialize(etree.Element(section) if element is None else element)
 
 
 def raw_alert(alert: Alert) -> etree._Element:
-    """An alert alone, for forms that cannot say which events it is for."""
-    return _XmlForm().alert(alert)
+    """Return the ``<alert>`` element, for output formats that have no syntax for alert filters."""
+    return _XmlRenderer().alert(alert)
 
 
-def _text(element: etree._Element) -> str:
+def _serialize(element: etree._Element) -> str:
     etree.indent(element)
     return etree.tostring(element, encoding="unicode", with_tail=False) + "\n"
 
 
 def configuration(cib: Cib) -> etree._Element:
-    """The ``<configuration>`` section as an element."""
+    """Build the ``<configuration>`` element."""
     root = etree.Element("configuration")
     sections = {name: etree.Element(name) for name in _SECTIONS}
-    for name, element in walk.walk(cib, _XmlForm()):
+    for name, element in walk.walk(cib, _XmlRenderer()):
         if name == walk.LEVELS:
             sections[name] = element
         else:
             sections[name].append(element)
-    root.extend(element for name, element in sections.items() if name in _ALWAYS or len(element))
+    root.extend(element for name, element in sections.items() if name in _REQUIRED_SECTIONS or len(element))
     return root
 
 
-class _XmlForm:
-    """Each part of a CIB as an element."""
+class _XmlRenderer:
+    """Renders each CIB object as an XML element."""
 
     def node(self, node: ClusterNode) -> etree._Element:
         element = etree.Element("node", {"id": node.id, "uname": node.name})
         if node.remote:
             element.set("type", "remote")
-        # The names that crm_attribute gives them: what an operator sets later joins them.
-        _nvset(element, "instance_attributes", f"nodes-{node.id}", node.attributes)
-        _nvset(element, "utilization", f"nodes-{node.id}-utilization", node.utilization)
+        # Use the same set ids as crm_attribute, so that attributes set later are added to these sets.
+        _append_nvset(element, "instance_attributes", f"nodes-{node.id}", node.attributes)
+        _append_nvset(element, "utilization", f"nodes-{node.id}-utilization", node.utilization)
         return element
 
     def primitive(self, primitive: Primitive) -> etree._Element:
@@ -106,9 +111,9 @@ class _XmlForm:
             attributes["provider"] = primitive.provider
         attributes["type"] = primitive.type
         element = etree.Element("primitive", attributes)
-        _nvset(element, "instance_attributes", f"{primitive.id}-instance_attributes", primitive.parameters)
-        _nvset(element, "meta_attributes", f"{primitive.id}-meta_attributes", primitive.meta)
-        _nvset(element, "utilization", f"{primitive.id}-utilization", primitive.utilization)
+        _append_nvset(element, "instance_attributes", f"{primitive.id}-instance_attributes", primitive.parameters)
+        _append_nvset(element, "meta_attributes", f"{primitive.id}-meta_attributes", primitive.meta)
+        _append_nvset(element, "utilization", f"{primitive.id}-utilization", primitive.utilization)
         operations = etree.SubElement(element, "operations")
         for operation in primitive.operations:
             operations.append(_operation(primitive.id, operation))
@@ -116,13 +121,13 @@ class _XmlForm:
 
     def group(self, group: Group) -> etree._Element:
         element = etree.Element("group", {"id": group.id})
-        _nvset(element, "meta_attributes", f"{group.id}-meta_attributes", group.meta)
+        _append_nvset(element, "meta_attributes", f"{group.id}-meta_attributes", group.meta)
         element.extend(self.primitive(primitive) for primitive in group.primitives)
         return element
 
     def clone(self, clone: Clone) -> etree._Element:
         element = etree.Element("clone", {"id": clone.id})
-        _nvset(element, "meta_attributes", f"{clone.id}-meta_attributes", clone.meta)
+        _append_nvset(element, "meta_attributes", f"{clone.id}-meta_attributes", clone.meta)
         child = clone.child
         element.append(self.group(child) if isinstance(child, Group) else self.primitive(child))
         return element
@@ -167,7 +172,7 @@ class _XmlForm:
     def levels(self, levels: tuple[Level, ...]) -> etree._Element:
         element = etree.Element(walk.LEVELS)
         for number, level in enumerate(levels):
-            # crmsh's own ids.
+            # Use the ids that crmsh would generate.
             attributes = {"id": f"fencing-{number - 1}" if number else "fencing"}
             if level.kind == "attribute":
                 attributes |= {"target-attribute": level.attribute, "target-value": level.target}
@@ -179,25 +184,25 @@ class _XmlForm:
 
     def alert(self, alert: Alert) -> etree._Element:
         element = etree.Element("alert", {"id": alert.id, "path": alert.path})
-        _nvset(element, "instance_attributes", f"{alert.id}-instance_attributes", alert.parameters)
-        _nvset(element, "meta_attributes", f"{alert.id}-meta_attributes", alert.meta)
+        _append_nvset(element, "instance_attributes", f"{alert.id}-instance_attributes", alert.parameters)
+        _append_nvset(element, "meta_attributes", f"{alert.id}-meta_attributes", alert.meta)
         if alert.select:
             select = etree.SubElement(element, "select")
             for kind in alert.select:
-                chosen = etree.SubElement(select, f"select_{kind}")
+                selector = etree.SubElement(select, f"select_{kind}")
                 for number, name in enumerate(alert.attributes if kind == "attributes" else ()):
-                    etree.SubElement(chosen, "attribute", {"id": f"{alert.id}-{number}", "name": name})
+                    etree.SubElement(selector, "attribute", {"id": f"{alert.id}-{number}", "name": name})
         for number, recipient in enumerate(alert.recipients, start=1):
             identifier = f"{alert.id}-recipient-{number}"
-            each = etree.SubElement(element, "recipient", {"id": identifier, "value": recipient.value})
-            _nvset(each, "instance_attributes", f"{identifier}-instance_attributes", recipient.attributes)
+            child = etree.SubElement(element, "recipient", {"id": identifier, "value": recipient.value})
+            _append_nvset(child, "instance_attributes", f"{identifier}-instance_attributes", recipient.attributes)
         return element
 
     def properties(self, pairs: Pairs) -> etree._Element:
-        return _set("cluster_property_set", BOOTSTRAP_OPTIONS, pairs)
+        return _nvset("cluster_property_set", BOOTSTRAP_OPTIONS, pairs)
 
     def defaults(self, section: str, defaults: Defaults) -> etree._Element:
-        element = _set("meta_attributes", defaults.id, defaults.pairs)
+        element = _nvset("meta_attributes", defaults.id, defaults.pairs)
         if defaults.score:
             element.set("score", defaults.score)
         if defaults.rule is not None:
@@ -208,12 +213,12 @@ class _XmlForm:
         return element
 
 
-def _nvset(parent: etree._Element, tag: str, identifier: str, pairs: Pairs) -> None:
+def _append_nvset(parent: etree._Element, tag: str, identifier: str, pairs: Pairs) -> None:
     if pairs:
-        parent.append(_set(tag, identifier, pairs))
+        parent.append(_nvset(tag, identifier, pairs))
 
 
-def _set(tag: str, identifier: str, pairs: Pairs) -> etree._Element:
+def _nvset(tag: str, identifier: str, pairs: Pairs) -> etree._Element:
     element = etree.Element(tag, {"id": identifier})
     for name, value in pairs:
         etree.SubElement(element, "nvpair", {"id": f"{identifier}-{name}", "name": name, "value": value})
@@ -232,7 +237,7 @@ def _operation(owner: str, operation: Operation) -> etree._Element:
             **dict(operation.attributes),
         },
     )
-    _nvset(element, "instance_attributes", f"{identifier}-instance_attributes", operation.parameters)
+    _append_nvset(element, "instance_attributes", f"{identifier}-instance_attributes", operation.parameters)
     return element
 
 
@@ -253,16 +258,16 @@ def _condition(identifier: str, condition: Condition) -> etree._Element:
             pairs = {"id": identifier, "attribute": attribute, "operation": operation}
             return etree.Element("expression", pairs | ({"value": value} if value else {}))
         case ForResource(standard, provider, type_):
-            given = {"class": standard, "provider": provider, "type": type_}
-            return etree.Element("rsc_expression", {"id": identifier} | {k: v for k, v in given.items() if v})
+            attributes = {"class": standard, "provider": provider, "type": type_}
+            return etree.Element("rsc_expression", {"id": identifier} | {k: v for k, v in attributes.items() if v})
         case ForOperation(name, interval):
-            given = {"id": identifier, "name": name} | ({"interval": interval} if interval else {})
-            return etree.Element("op_expression", given)
+            attributes = {"id": identifier, "name": name} | ({"interval": interval} if interval else {})
+            return etree.Element("op_expression", attributes)
         case Calendar(spec):
             element = etree.Element("date_expression", {"id": identifier, "operation": "date_spec"})
             etree.SubElement(element, "date_spec", {"id": f"{identifier}-spec", **dict(spec)})
             return element
         case Period(start, end):
             operation = "in_range" if start and end else "gt" if start else "lt"
-            given = {"id": identifier, "operation": operation, "start": start, "end": end}
-            return etree.Element("date_expression", {k: v for k, v in given.items() if v})
+            attributes = {"id": identifier, "operation": operation, "start": start, "end": end}
+            return etree.Element("date_expression", {k: v for k, v in attributes.items() if v})

@@ -8,11 +8,11 @@ from dataclasses import replace
 from lxml import etree
 
 from quorate.agents.registry import BY_NAME
+from quorate.cib.agent_metadata import valid_agent_name
 from quorate.cib.canonical.normalize import Meaning
 from quorate.cib.plan.cluster import Cluster
 from quorate.cib.plan.diff import Change
 from quorate.cib.topology.build import PROVIDER
-from quorate.cib.topology.names import valid_agent_name
 from quorate.lib.errors import Problem
 
 CAN_RELOAD = "the agent can reload it"

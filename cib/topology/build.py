@@ -1,4 +1,4 @@
-"""From a topology to a CIB: the decisions about clones, orders and properties, and nothing about syntax."""
+"""Convert a topology to the CIB model: nodes, properties, resources and constraints."""
 
 from __future__ import annotations
 
@@ -20,31 +20,33 @@ from quorate.cib.generate.model import (
 )
 from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
-from quorate.cib.topology.model import FencingDevice, Part, Remote, Resource, Service, Topology
-from quorate.cib.topology.placement import Nodes, chosen, locations, node_attributes
+from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
+from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
 
 PROVIDER = "quorate"
 
 
 def build(topology: Topology) -> Cib:
-    """The CIB of *topology*. The same topology gives the same value."""
+    """Return the CIB model for *topology*. The result is deterministic."""
     nodes: Nodes = (*topology.nodes, *topology.remotes)
-    ruled = {section: tuple(each for where, each in topology.defaults if where == section) for section in _DEFAULTS}
+    rule_based = {
+        section: tuple(each for target, each in topology.defaults if target == section) for section in _DEFAULTS
+    }
     return Cib(
         nodes=tuple(_nodes(topology)),
         properties=_properties(topology),
         resource_defaults=(
             Defaults("rsc-options", _resource_defaults(topology)),
-            *ruled[RESOURCE_DEFAULTS],
+            *rule_based[RESOURCE_DEFAULTS],
         ),
         operation_defaults=(
             *([Defaults("op-options", topology.operation_defaults)] if topology.operation_defaults else ()),
-            *ruled[OPERATION_DEFAULTS],
+            *rule_based[OPERATION_DEFAULTS],
         ),
         resources=(
             *(_device(device) for device in topology.fencing),
             *(_remote(remote) for remote in topology.remotes),
-            *(_clone(service, topology.watched, nodes) for service in topology.services),
+            *(_clone(service, topology.has_sentinel, nodes) for service in topology.services),
             *(_resource(resource, nodes) for resource in topology.resources),
         ),
         constraints=tuple(_constraints(topology, nodes)),
@@ -64,14 +66,14 @@ def _nodes(topology: Topology) -> Iterator[ClusterNode]:
         yield ClusterNode(str(index), node.name, False, node_attributes(node), node.utilization)
     for remote in topology.remotes:
         attributes = node_attributes(remote)
-        # A remote node is known by its resource; its own entry only holds what is said of it.
+        # The connection resource defines a remote node. A <node> entry is only needed to hold attributes.
         if attributes or remote.utilization:
             yield ClusterNode(remote.name, remote.name, True, attributes, remote.utilization)
 
 
 def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
-    tops = {service.name: service.clone_id for service in topology.services}
-    tops |= {resource.name: resource.top_id for resource in topology.resources}
+    top_ids = {service.name: service.clone_id for service in topology.services}
+    top_ids |= {resource.name: resource.top_id for resource in topology.resources}
     by_name = {service.name: service for service in topology.services}
     for device in topology.fencing:
         if device.avoids:
@@ -79,29 +81,28 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     for service in topology.services:
         yield from locations(service.clone_id, service.placement, nodes)
         for name in service.after:
-            yield Order(f"{by_name[name].id}-then-{service.id}", service.ordering, tops[name], service.clone_id)
+            yield Order(f"{by_name[name].id}-then-{service.id}", service.ordering, top_ids[name], service.clone_id)
     for resource in topology.resources:
         top = resource.top_id
         yield from locations(top, resource.placement, nodes)
         for name, role in resource.after:
             actions = ("promote", "start") if role else ("", "")
-            yield Order(f"{name}-then-{resource.name}", resource.ordering, tops[name], top, *actions)
-        for name, role in resource.beside:
-            yield Colocation(f"{resource.name}-with-{name}", "INFINITY", top, tops[name], role)
+            yield Order(f"{name}-then-{resource.name}", resource.ordering, top_ids[name], top, *actions)
+        for name, role in resource.colocated_with:
+            yield Colocation(f"{resource.name}-with-{name}", "INFINITY", top, top_ids[name], role)
 
 
 def _resource_defaults(topology: Topology) -> Pairs:
-    chosen = options.WATCHED_RESOURCE_DEFAULTS if topology.watched else options.RESOURCE_DEFAULTS
-    return options.merge(chosen, topology.resource_defaults)
+    defaults = options.SENTINEL_RESOURCE_DEFAULTS if topology.has_sentinel else options.RESOURCE_DEFAULTS
+    return options.merge(defaults, topology.resource_defaults)
 
 
 def _properties(topology: Topology) -> Pairs:
     properties = {
         **dict(topology.options),
-        # Pacemaker writes this one itself, but only when a DC takes over: a load that replaces everything would
-        # lose it until then.
+        # Pacemaker sets this only when a DC is elected, so replacing the CIB would remove it until the next election.
         "cluster-name": topology.name,
-        "stonith-enabled": "true" if topology.fenced else "false",
+        "stonith-enabled": "true" if topology.fencing_enabled else "false",
     }
     return tuple(sorted(properties.items()))
 
@@ -119,7 +120,7 @@ def _device(device: FencingDevice) -> Primitive:
 
 
 def _remote(remote: Remote) -> Primitive:
-    # Without an address pacemaker takes the resource's name for one.
+    # Without the server parameter, Pacemaker uses the resource id as the host name.
     server = (("server", remote.address),) if remote.address else ()
     return Primitive(
         id=remote.name,
@@ -132,39 +133,33 @@ def _remote(remote: Remote) -> Primitive:
     )
 
 
-def _clone(service: Service, watched: bool, nodes: Nodes) -> Clone:
+def _clone(service: Service, has_sentinel: bool, nodes: Nodes) -> Clone:
     primitive = Primitive(
         id=service.id,
         standard="ocf",
         provider=PROVIDER,
         type=service.name,
         parameters=service.parameters,
-        operations=service.watched_operations if watched else service.operations,
+        operations=service.sentinel_operations if has_sentinel else service.operations,
         utilization=service.utilization,
     )
-    # Interleaved: an instance waits for, and follows, only the other service's instance on its own node. Without
-    # it the restart of one galera could restart every keystone of the cluster.
+    # With interleave, an instance depends only on the other clone's instance on the same node. Otherwise restarting one
+    # Galera instance could restart Keystone on every node.
     meta = {"interleave": "true"}
-    if service.notify and watched:
-        # By polling, a failure is found when the other instances have long noticed it themselves.
+    if service.notify and has_sentinel:
+        # Notifications help only with the sentinel: peers notice a failure long before a recurring monitor does.
         meta["notify"] = "true"
-    meta |= _count(chosen(service.placement, nodes))
+    meta |= _clone_max(restricted_node_count(service.placement, nodes))
     return Clone(service.clone_id, primitive, options.merge(meta, service.meta))
 
 
-def _count(nodes: int | None) -> dict[str, str]:
+def _clone_max(nodes: int | None) -> dict[str, str]:
     return {} if nodes is None else {"clone-max": str(nodes)}
 
 
 def _resource(resource: Resource, nodes: Nodes) -> CibResource:
-    parts = tuple(_part(part) for part in resource.parts)
-    child = Group(resource.name, parts, resource.meta) if resource.grouped else parts[0]
+    child = Group(resource.name, resource.primitives, resource.meta) if resource.grouped else resource.primitives[0]
     if resource.clone is None:
         return child
-    meta = _count(chosen(resource.placement, nodes))
+    meta = _clone_max(restricted_node_count(resource.placement, nodes))
     return Clone(resource.top_id, child, options.merge(meta, resource.clone))
-
-
-def _part(part: Part) -> Primitive:
-    standard, provider, type_ = part.agent
-    return Primitive(part.id, standard, provider, type_, part.parameters, part.meta, part.operations, part.utilization)

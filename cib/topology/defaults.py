@@ -1,4 +1,4 @@
-"""The ``defaults`` of a topology: meta attributes that hold at some times, or for some resources and operations."""
+"""Read the ``defaults`` section of a topology: rule-based resource and operation defaults."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ _LIMITS = {
 
 
 def read_defaults(entry: Entry) -> tuple[tuple[str, Defaults], ...]:
-    """The sets under *entry*, each with its section of the CIB; an earlier one goes before a later."""
+    """Return (CIB section, set of defaults) pairs. Earlier sets get higher scores, so they take precedence."""
     elements = entry.sequence("a list of sets of defaults")
-    found: list[tuple[str, Defaults]] = []
+    sets: list[tuple[str, Defaults]] = []
     names: set[str] = set()
     for number, element in enumerate(elements):
         items = keys.DEFAULTS.read(element)
@@ -36,74 +36,74 @@ def read_defaults(entry: Entry) -> tuple[tuple[str, Defaults], ...]:
         if name in names:
             raise items["name"].place.problem(f"duplicate set {name!r}")
         names.add(name)
-        word = items["for"].scalar("resources or operations")
-        if word not in ("resources", "operations"):
-            raise items["for"].wrong("resources or operations")
-        rule = Rule(_conditions(items["when"], operations=word == "operations"))
-        kinds = options.RESOURCE_META if word == "resources" else options.OPERATION
-        # A set with a rule goes before the plain one, which has no score.
-        defaults = Defaults(name, _values(items["values"], kinds), str(len(elements) - number), rule)
-        found.append((RESOURCE_DEFAULTS if word == "resources" else OPERATION_DEFAULTS, defaults))
-    return tuple(found)
+        target = items["for"].scalar("resources or operations")
+        if target not in ("resources", "operations"):
+            raise items["for"].type_error("resources or operations")
+        rule = Rule(_read_conditions(items["when"], operations=target == "operations"))
+        kinds = options.RESOURCE_META if target == "resources" else options.OPERATION
+        # Any positive score takes precedence over the unconditional set, which has none.
+        defaults = Defaults(name, _read_values(items["values"], kinds), str(len(elements) - number), rule)
+        sets.append((RESOURCE_DEFAULTS if target == "resources" else OPERATION_DEFAULTS, defaults))
+    return tuple(sets)
 
 
-def _values(entry: Entry, kinds: options.Kinds) -> Pairs:
-    given = keys.values(kinds, "attribute").read(entry)
-    if not given:
-        raise entry.place.problem("sets nothing")
-    return tuple((key, kinds[key].check(item)) for key, item in sorted(given.items()))
+def _read_values(entry: Entry, kinds: options.Kinds) -> Pairs:
+    values = options.read_options(entry, kinds, "attribute")
+    if not values:
+        raise entry.place.problem("must set at least one attribute")
+    return values
 
 
-def _conditions(entry: Entry, *, operations: bool) -> tuple[Condition, ...]:
+def _read_conditions(entry: Entry, *, operations: bool) -> tuple[Condition, ...]:
     items = keys.WHEN.read(entry)
-    found: list[Condition] = []
+    conditions: list[Condition] = []
     if "agent" in items:
         text = items["agent"].string("an agent such as ocf:heartbeat:IPaddr2")
         match = _AGENT.fullmatch(text)
         if match is None:
             raise items["agent"].place.problem(
-                f"{text!r} is not an agent: ocf:PROVIDER:TYPE, systemd:UNIT, stonith:TYPE"
+                f"invalid agent {text!r}; use ocf:PROVIDER:TYPE, systemd:UNIT or stonith:TYPE"
             )
-        found.append(ForResource(match[1] or match[4], match[2] or "", match[3] or match[5]))
+        conditions.append(ForResource(match[1] or match[4], match[2] or "", match[3] or match[5]))
     if "interval" in items and "operation" not in items:
-        raise items["interval"].place.problem("goes with the key 'operation'")
+        raise items["interval"].place.problem("requires the key 'operation'")
     if "operation" in items:
         if not operations:
-            raise items["operation"].place.problem("is nothing that resources have: write 'for: operations'")
+            raise items["operation"].place.problem("is only allowed with 'for: operations'")
         name = identifier(items["operation"])
-        found.append(ForOperation(name, options.TIME.check(items["interval"]) if "interval" in items else ""))
+        conditions.append(ForOperation(name, options.TIME.check(items["interval"]) if "interval" in items else ""))
     if "calendar" in items:
-        found.append(_calendar(items["calendar"]))
+        conditions.append(_read_calendar(items["calendar"]))
     if "from" in items or "until" in items:
-        start, end = (_moment(items[key]) if key in items else "" for key in ("from", "until"))
+        start, end = (_read_timestamp(items[key]) if key in items else "" for key in ("from", "until"))
         if start and end and datetime.datetime.fromisoformat(end) <= datetime.datetime.fromisoformat(start):
-            raise items["until"].place.problem("is not after 'from'")
-        found.append(Period(start, end))
-    if not found:
-        raise entry.place.problem("has no condition")
-    return tuple(found)
+            raise items["until"].place.problem("must be later than 'from'")
+        conditions.append(Period(start, end))
+    if not conditions:
+        raise entry.place.problem("must have at least one condition")
+    return tuple(conditions)
 
 
-def _calendar(entry: Entry) -> Calendar:
+def _read_calendar(entry: Entry) -> Calendar:
     spec = []
     for key, item in sorted(keys.CALENDAR.read(entry).items()):
         text = options.RANGE.check(item)
-        least, most = _LIMITS[key]
+        minimum, maximum = _LIMITS[key]
         numbers = [int(part) for part in text.split("-")]
-        if not all(least <= number <= most for number in numbers) or numbers != sorted(numbers):
-            raise item.place.problem(f"{text} is not a number or a range from {least} to {most}")
+        if not all(minimum <= number <= maximum for number in numbers) or numbers != sorted(numbers):
+            raise item.place.problem(f"{text} is not a number or a range from {minimum} to {maximum}")
         spec.append((key, text))
     if not spec:
-        raise entry.place.problem("has no condition")
+        raise entry.place.problem("must have at least one condition")
     return Calendar(tuple(spec))
 
 
-def _moment(entry: Entry) -> str:
+def _read_timestamp(entry: Entry) -> str:
     text = entry.scalar("a date and time")
     try:
-        moment = datetime.datetime.fromisoformat(text)
+        timestamp = datetime.datetime.fromisoformat(text)
     except ValueError:
         raise entry.place.problem(f"{text!r} is not a date and time such as 2027-01-31T22:00:00") from None
-    if moment.tzinfo is not None:
+    if timestamp.tzinfo is not None:
         raise entry.place.problem(f"{text!r} has a time zone: write the nodes' local time")
-    return moment.isoformat(timespec="seconds")
+    return timestamp.isoformat(timespec="seconds")

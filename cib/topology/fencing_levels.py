@@ -1,4 +1,4 @@
-"""The ``levels`` of a topology: which fencing devices are tried in turn, for a node, a pattern or an attribute."""
+"""Read the ``levels`` section of a topology, which becomes Pacemaker's fencing topology."""
 
 from __future__ import annotations
 
@@ -13,47 +13,39 @@ from quorate.cib.topology.nodes import expand
 from quorate.cib.yaml_source import Entry, suggest
 
 _PLAIN = re.compile(r"[A-Za-z0-9_-]+")
-"""What crmsh's text can carry as an attribute's name and value in a level."""
+"""The attribute names and values that crmsh's ``fencing_topology`` syntax accepts."""
 
 _PATTERN = re.compile(r"[!#-&(-\[\]-~]+")
 
 
 def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple[Level, ...]:
-    """The levels under *entry*. Every device must exist and, for a target that is a node, be able to fence it."""
+    """Return the fencing levels. Each device must exist and, if the target is a named node, be able to fence it."""
     levels: list[Level] = []
     seen: set[tuple[str, str, str]] = set()
     for element in entry.sequence("a list of targets with their devices"):
         items = keys.LEVEL.read(element)
-        for kind, attribute, target, place in _targets(element, items, nodes):
+        for kind, attribute, target, source in _read_targets(element, items, nodes):
             if (kind, attribute, target) in seen:
-                raise place.place.problem(f"a second list of levels for {target!r}")
+                raise source.place.problem(f"fencing levels for {target!r} are defined twice")
             seen.add((kind, attribute, target))
-            for index, devices in enumerate(_devices(items["devices"], kind, target, fencing), start=1):
+            for index, devices in enumerate(_read_device_lists(items["devices"], kind, target, fencing), start=1):
                 levels.append(Level(kind, target, index, devices, attribute))
     return tuple(levels)
 
 
-def _targets(element: Entry, items: dict[str, Entry], nodes: tuple[str, ...]) -> Iterator[tuple[str, str, str, Entry]]:
+def _read_targets(
+    element: Entry, items: dict[str, Entry], nodes: tuple[str, ...]
+) -> Iterator[tuple[str, str, str, Entry]]:
+    """Yield (kind, attribute name, target, source entry) for each target. The default is every node."""
     given = [key for key in ("nodes", "pattern", "attribute") if key in items]
     if len(given) > 1:
-        raise items[given[1]].place.problem(f"a second target beside {given[0]}: write a list element for each")
+        raise items[given[1]].place.problem(f"cannot be combined with {given[0]!r}; use a separate list item")
     if ("attribute" in items) != ("value" in items):
-        raise element.place.problem("the keys 'attribute' and 'value' go together")
+        raise element.place.problem("the keys 'attribute' and 'value' must be used together")
     if "pattern" in items:
-        pattern = items["pattern"].string("a regular expression")
-        try:
-            re.compile(pattern)
-        except re.error as error:
-            raise items["pattern"].place.problem(f"{pattern!r} is not a regular expression: {error.msg}") from None
-        if _PATTERN.fullmatch(pattern) is None:
-            raise items["pattern"].place.problem("must be one word without blanks and quotes")
-        yield "pattern", "", pattern, items["pattern"]
+        yield "pattern", "", _read_pattern(items["pattern"]), items["pattern"]
     elif "attribute" in items:
-        words = [items[key].string("a word") for key in ("attribute", "value")]
-        for key, word in zip(("attribute", "value"), words, strict=True):
-            if _PLAIN.fullmatch(word) is None:
-                raise items[key].place.problem(f"{word!r} is not made of letters, digits, '_' and '-' alone")
-        yield "attribute", words[0], words[1], items["attribute"]
+        yield "attribute", _read_plain(items["attribute"]), _read_plain(items["value"]), items["attribute"]
     elif "nodes" in items:
         for item in items["nodes"].sequence("a list of node names"):
             for name in expand(item):
@@ -65,25 +57,43 @@ def _targets(element: Entry, items: dict[str, Entry], nodes: tuple[str, ...]) ->
             yield "node", "", name, element
 
 
-def _devices(entry: Entry, kind: str, target: str, fencing: Fencing) -> Iterator[tuple[str, ...]]:
-    known = {device.name: frozenset(device.nodes) for device in fencing.devices}
-    lists = entry.sequence("a list of levels, each a list of devices")
-    if not lists:
-        raise entry.place.problem("lists no level")
-    for element in lists:
+def _read_pattern(entry: Entry) -> str:
+    pattern = entry.string("a regular expression")
+    try:
+        re.compile(pattern)
+    except re.error as error:
+        raise entry.place.problem(f"{pattern!r} is not a regular expression: {error.msg}") from None
+    if _PATTERN.fullmatch(pattern) is None:
+        raise entry.place.problem("must be ASCII without spaces, quotes or backslashes")
+    return pattern
+
+
+def _read_plain(entry: Entry) -> str:
+    text = entry.string()
+    if _PLAIN.fullmatch(text) is None:
+        raise entry.place.problem(f"{text!r} may contain only letters, digits, '_' and '-'")
+    return text
+
+
+def _read_device_lists(entry: Entry, kind: str, target: str, fencing: Fencing) -> Iterator[tuple[str, ...]]:
+    targets_by_device = {device.name: frozenset(device.nodes) for device in fencing.devices}
+    levels = entry.sequence("a list of levels, each a list of devices")
+    if not levels:
+        raise entry.place.problem("must list at least one level")
+    for element in levels:
         names = []
         for item in element.sequence("a list of devices"):
             name = item.string("the name of a device").replace("{node}", target if kind == "node" else "{node}")
             if name == WATCHDOG and fencing.watchdog:
                 names.append(name)
                 continue
-            if name not in known:
-                raise item.place.problem(f"unknown fencing device {name!r}{suggest(name, known)}")
-            if kind == "node" and target not in known[name]:
+            if name not in targets_by_device:
+                raise item.place.problem(f"unknown fencing device {name!r}{suggest(name, targets_by_device)}")
+            if kind == "node" and target not in targets_by_device[name]:
                 raise item.place.problem(f"{name} cannot fence {target}")
             if name in names:
                 raise item.place.problem(f"{name!r} is listed twice")
             names.append(name)
         if not names:
-            raise element.place.problem("lists no device")
+            raise element.place.problem("must list at least one device")
         yield tuple(names)

@@ -1,7 +1,7 @@
-"""Kinds of fencing devices that are known by name: which agent each is, and what ties it to the nodes.
+"""Presets for common fencing devices.
 
-A board (ipmi, redfish) belongs to one node: each is a device of its own, kept away from the node that it kills. A
-switch (libvirt, external) has a domain or plug for each node and is one device. A watchdog is none at all: the node
+A BMC template (ipmi, redfish) creates one device per node, banned from the node that it fences. A host map template
+(libvirt, external) creates one device with a domain or plug per node. The watchdog template creates no device: the node
 resets itself, and the cluster waits ``stonith-watchdog-timeout`` for that.
 """
 
@@ -14,28 +14,29 @@ from quorate.cib.generate.model import Pairs
 
 @dataclass(frozen=True)
 class Template:
-    """*agent* is empty where the topology must name it. *board*: one device a node, with *hosts* as its *parameter*.
+    """A fence agent and its default parameters. If *agent* is empty, the topology must name one.
 
-    *switch*: one device, with *hosts* as ``pcmk_host_map``. *hosts* must be there for both.
+    The device's ``hosts`` key supplies either the parameter named *bmc_parameter* of one device per node, or, with
+    *uses_host_map*, the ``pcmk_host_map`` of a single device.
     """
 
     agent: str
     parameters: Pairs = ()
-    board: str = ""
-    switch: bool = False
+    bmc_parameter: str = ""
+    uses_host_map: bool = False
 
 
 TEMPLATES = {
-    "ipmi": Template("fence_ipmilan", (("lanplus", "1"),), board="ip"),
-    "redfish": Template("fence_redfish", board="ip"),
+    "ipmi": Template("fence_ipmilan", (("lanplus", "1"),), bmc_parameter="ip"),
+    "redfish": Template("fence_redfish", bmc_parameter="ip"),
     "sbd": Template("fence_sbd"),
-    "libvirt": Template("fence_xvm", switch=True),
-    "external": Template("", switch=True),
+    "libvirt": Template("fence_xvm", uses_host_map=True),
+    "external": Template("", uses_host_map=True),
 }
 
 WATCHDOG = "watchdog"
-"""The template without a device, and the name by which Pacemaker itself knows it in a fencing level."""
+"""The template name, which is also Pacemaker's device name for watchdog fencing in a fencing level."""
 
 WATCHDOG_TIMEOUT = "stonith-watchdog-timeout"
 WATCHDOG_DEFAULT = "10s"
-"""Twice the 5 s that sbd gives a watchdog by default."""
+"""Twice the default SBD_WATCHDOG_TIMEOUT of 5 s."""

@@ -1,7 +1,7 @@
-"""The ``frontend`` of a topology: one address that moves (virtual-ip), or one for each node (round-robin).
+"""Read the ``frontend`` section of a topology: floating addresses (virtual-ip) or one per node (round-robin).
 
-Both are other providers' resources (``ocf:heartbeat:IPaddr2`` and, beside every address, a proxy), so they become
-:class:`quorate.cib.topology.model.Resource` like those that the operator writes.
+It is shorthand for ``ocf:heartbeat:IPaddr2`` resources colocated with an HAProxy clone, and produces the same
+:class:`quorate.cib.topology.model.Resource` values as the ``resources`` section.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from __future__ import annotations
 import ipaddress
 
 from quorate.cib import options
-from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.generate.model import Operation, Pairs, Primitive
 from quorate.cib.topology import keys
-from quorate.cib.topology.model import SENTINEL, Node, Part, Placement, Resource
+from quorate.cib.topology.model import SENTINEL, Node, Placement, Resource
 from quorate.cib.topology.names import plain_value, valid_id
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.resources import read_primitive
@@ -20,8 +20,8 @@ from quorate.cib.yaml_source import Entry, suggest
 HAPROXY = "haproxy"
 _AGENT = "systemd:haproxy"
 _KINDS = ("virtual-ip", "round-robin")
-_HOME = "200"
-"""The score of an alias for its own node: above the default stickiness, so that it goes home when the node is back."""
+_HOME_NODE_SCORE = "200"
+"""Location score of a round-robin address for its own node. It exceeds the default stickiness, to allow failback."""
 
 _ADDRESS_OPERATIONS = (
     Operation("monitor", "10s", "20s"),
@@ -33,61 +33,61 @@ _ADDRESS_OPERATIONS = (
 def read_frontend(
     entry: Entry, nodes: Nodes, services: tuple[str, ...]
 ) -> tuple[tuple[Resource, ...], tuple[str, ...]]:
-    """The front end under *entry* as resources, and warnings. *services* are those of the topology."""
+    """Return the front end's resources and any warnings. *services* are the names of the topology's services."""
     items = keys.FRONTEND.read(entry)
     kind = items["kind"].string("virtual-ip or round-robin")
     if kind not in _KINDS:
         raise items["kind"].place.problem(f"unknown front end {kind!r}{suggest(kind, _KINDS)}")
     placement = read_placement(items, nodes)
     warnings: list[str] = []
-    proxy = _proxy(items.get("haproxy"), entry, warnings)
-    serves = _serves(items.get("serves"), services, proxied=proxy is not None)
-    beside = ((HAPROXY, ""),) if proxy is not None else tuple((name, "") for name in serves)
-    addresses = _addresses(items, kind, nodes, placement, beside)
+    proxy = _read_proxy(items.get("haproxy"), entry, warnings)
+    serves = _read_served_services(items.get("serves"), services, proxied=proxy is not None)
+    colocated_with = ((HAPROXY, ""),) if proxy is not None else tuple((name, "") for name in serves)
+    addresses = _address_resources(items, kind, nodes, placement, colocated_with)
     if proxy is None:
         return addresses, tuple(warnings)
-    # An address that is there already when its proxy starts can be bound by it; one that moves restarts no proxy.
+    # Start addresses first so that HAProxy can bind them. The order is optional, so moving one restarts nothing.
     after = tuple((address.name, "") for address in addresses)
     cloned = Resource(HAPROXY, (proxy,), False, (), (("interleave", "true"),), placement, after, "Optional", ())
     return (*addresses, cloned), tuple(warnings)
 
 
-def _addresses(
-    items: dict[str, Entry], kind: str, nodes: Nodes, placement: Placement, beside: tuple[tuple[str, str], ...]
+def _address_resources(
+    items: dict[str, Entry], kind: str, nodes: Nodes, placement: Placement, colocated_with: tuple[tuple[str, str], ...]
 ) -> tuple[Resource, ...]:
     given = items["addresses"].mapping()
     if not given:
-        raise items["addresses"].place.problem("lists no address")
+        raise items["addresses"].place.problem("must list at least one address")
     members = [node.name for node in nodes if isinstance(node, Node)]
-    known = {node.address for node in nodes if node.address}
-    found: list[Resource] = []
+    used_addresses = {node.address for node in nodes if node.address}
+    resources: list[Resource] = []
     for name, item in sorted(given.items()):
-        address = _address(item)
-        if address in known:
-            raise item.place.problem(f"{address} is taken: a node's, or listed twice")
-        known.add(address)
+        address = _read_address(item)
+        if address in used_addresses:
+            raise item.place.problem(f"{address} is already used by a node or another front end address")
+        used_addresses.add(address)
         home: Pairs = ()
         if kind == "round-robin":
             if name not in members:
                 raise item.place.problem(f"unknown node {name!r}{suggest(name, members)}")
-            home = ((name, _HOME),)
+            home = ((name, _HOME_NODE_SCORE),)
         identifier = f"{'alias' if home else 'vip'}-{name}"
         if not valid_id(identifier):
-            raise item.place.problem(f"{name!r} cannot be part of an id")
-        part = Part(
+            raise item.place.problem(f"{name!r} may contain only letters, digits, '_', '-' and '.'")
+        primitive = Primitive(
             id=identifier,
-            agent=("ocf", "heartbeat", "IPaddr2"),
-            parameters=tuple(sorted([("ip", address), *_network(items, item, address)])),
-            meta=(),
+            standard="ocf",
+            provider="heartbeat",
+            type="IPaddr2",
+            parameters=tuple(sorted([("ip", address), *_network_parameters(items, item, address)])),
             operations=_ADDRESS_OPERATIONS,
-            utilization=(),
         )
-        placed = Placement(placement.on, home)
-        found.append(Resource(identifier, (part,), False, (), None, placed, (), "Optional", beside))
-    return tuple(found)
+        preferred = Placement(placement.on, home)
+        resources.append(Resource(identifier, (primitive,), False, (), None, preferred, (), "Optional", colocated_with))
+    return tuple(resources)
 
 
-def _address(entry: Entry) -> str:
+def _read_address(entry: Entry) -> str:
     text = entry.scalar("an IP address")
     try:
         return str(ipaddress.ip_address(text))
@@ -95,7 +95,7 @@ def _address(entry: Entry) -> str:
         raise entry.place.problem(f"{text!r} is not an IP address") from None
 
 
-def _network(items: dict[str, Entry], item: Entry, address: str) -> Pairs:
+def _network_parameters(items: dict[str, Entry], item: Entry, address: str) -> Pairs:
     pairs = []
     if "prefix" in items:
         prefix = int(options.COUNT.check(items["prefix"]))
@@ -107,7 +107,7 @@ def _network(items: dict[str, Entry], item: Entry, address: str) -> Pairs:
     return tuple(pairs)
 
 
-def _proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Part | None:
+def _read_proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Primitive | None:
     given: dict[str, Entry] = {}
     place = frontend
     if entry is not None:
@@ -120,15 +120,15 @@ def _proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Part | 
     return read_primitive(HAPROXY, {"agent": agent, **given}, place, warnings if "agent" in given else [])
 
 
-def _serves(entry: Entry | None, services: tuple[str, ...], *, proxied: bool) -> tuple[str, ...]:
-    found: list[str] = []
+def _read_served_services(entry: Entry | None, services: tuple[str, ...], *, proxied: bool) -> tuple[str, ...]:
+    served: list[str] = []
     for item in entry.sequence("a list of services") if entry else ():
         if proxied and entry is not None:
-            raise entry.place.problem("goes with 'haproxy: false': a proxy reaches the services of every node")
+            raise entry.place.problem("requires 'haproxy: false', because HAProxy reaches services on any node")
         name = item.string("the name of a service")
         if name not in services or name == SENTINEL:
             raise item.place.problem(f"the topology has no service {name!r} to serve{suggest(name, services)}")
-        if name in found:
+        if name in served:
             raise item.place.problem(f"{name!r} is listed twice")
-        found.append(name)
-    return tuple(sorted(found))
+        served.append(name)
+    return tuple(sorted(served))

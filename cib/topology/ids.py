@@ -1,4 +1,4 @@
-"""An id stands for one thing: checked over the whole configuration, because crmsh lets an early duplicate pass."""
+"""Check that ids are unique across the generated configuration, because crmsh does not detect every duplicate."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Problem
 
 
-def refuse_duplicate_ids(topology: Topology, file: str) -> None:
-    """Raise Problem when two elements that we generate, or an extra and one of ours, share an id."""
+def check_unique_ids(topology: Topology, file: str) -> None:
+    """Raise Problem if a generated id equals another generated id or an id in ``extra``."""
     generated = configuration(build(replace(topology, extra=())))
     seen: set[str] = set()
     for element in generated.iter():
         identifier = element.get("id")
-        # A node's id is its number or the name of its connection, and a reference is not an id of its own.
+        # Node ids have their own namespace, and the id of an obj_ref is a reference.
         if identifier is None or element.tag in ("node", "obj_ref"):
             continue
         if identifier in seen:
-            raise Problem(f"{file}: the ids chosen for services and fencing devices lead to {identifier!r} twice")
+            raise Problem(f"{file}: the id {identifier!r} would be generated twice; rename the resource it is based on")
         seen.add(identifier)
     for fragment in topology.extra:
         for identifier in fragment.ids:
             if identifier in seen:
-                raise fragment.place.problem(f"the id {identifier!r} is taken by what is generated")
+                raise fragment.place.problem(f"the id {identifier!r} is already used by a generated element")

@@ -1,38 +1,38 @@
-"""Mandatory orders between clones: with ``interleave`` an instance waits for the other clone's on its own node."""
+"""Validate mandatory orders between interleaved clones, where an instance waits for one on the same node."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
 from quorate.cib.topology.model import Resource, Service
-from quorate.cib.topology.placement import Nodes, matching
+from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.yaml_source import Entry
 
 
-def refuse_unpaired(
+def check_interleaved_orders(
     items: Mapping[str, Entry], nodes: Nodes, services: tuple[Service, ...], resources: tuple[Resource, ...]
 ) -> None:
-    """Raise Problem for a clone that would wait for ever, for an instance on a node where there is none."""
+    """Raise Problem if a clone is placed on a node where a clone that it must start after cannot run."""
     clones = {each.name: each.placement for each in services}
     clones |= {each.name: each.placement for each in resources if each.clone is not None}
-    for section, name, leader in _paired(services, resources):
+    for section, name, first in _mandatory_orders(services, resources):
         entry = items[section].items.get(name) if section in items else None
-        if entry is None or leader not in clones:
+        if entry is None or first not in clones:
             continue
-        there = {node.name for node in matching(clones[leader], nodes)}
-        alone = [node.name for node in matching(clones[name], nodes) if node.name not in there]
-        if alone:
+        first_nodes = {node.name for node in allowed_nodes(clones[first], nodes)}
+        blocked = [node.name for node in allowed_nodes(clones[name], nodes) if node.name not in first_nodes]
+        if blocked:
             raise entry.place.problem(
-                f"{name} would never start on {', '.join(alone)}: it must start after {leader}, "
-                "which does not run there (say 'ordering: optional')"
+                f"{name} would never start on {', '.join(blocked)}: it must start after {first}, "
+                "which does not run there (change 'on', or set 'ordering: optional')"
             )
 
 
-def _paired(services: tuple[Service, ...], resources: tuple[Resource, ...]) -> Iterator[tuple[str, str, str]]:
-    """Section, name and leader of each mandatory order of an interleaved clone."""
+def _mandatory_orders(services: tuple[Service, ...], resources: tuple[Resource, ...]) -> Iterator[tuple[str, str, str]]:
+    """Yield (topology section, dependent, prerequisite) for each mandatory order of an interleaved clone."""
     for service in services:
         if service.ordering == "Mandatory":
-            yield from (("services", service.name, leader) for leader in service.after)
+            yield from (("services", service.name, first) for first in service.after)
     for resource in resources:
         if resource.ordering == "Mandatory" and ("interleave", "true") in (resource.clone or ()):
-            yield from (("resources", resource.name, leader) for leader, _ in resource.after)
+            yield from (("resources", resource.name, first) for first, _ in resource.after)

@@ -1,4 +1,4 @@
-"""The ``invariants`` of a topology: what ``quorate cib prove`` holds it to."""
+"""Read the ``invariants`` section of a topology: the properties that ``quorate cib prove`` checks."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from quorate.cib.yaml_source import Entry, suggest
 DEFAULT = "default"
 
 
-def read_invariants(entry: Entry, most: Mapping[str, int]) -> Invariants:
-    """The invariants under *entry*. *most* has every service and resource, with the number of its instances."""
+def read_invariants(entry: Entry, instance_counts: Mapping[str, int]) -> Invariants:
+    """Return the invariants. *instance_counts* maps each service and resource to its number of instances."""
     items = keys.INVARIANTS.read(entry)
     active: dict[str, int] = {}
     for name, item in items["active"].mapping().items() if "active" in items else ():
-        if name != DEFAULT and name not in most:
+        if name != DEFAULT and name not in instance_counts:
             raise item.place.problem(
-                f"the topology has no service or resource {name!r}{suggest(name, [*most, DEFAULT])}"
+                f"the topology has no service or resource {name!r}{suggest(name, [*instance_counts, DEFAULT])}"
             )
         count = int(options.COUNT.check(item))
-        limit = max(most.values(), default=0) if name == DEFAULT else most[name]
+        limit = max(instance_counts.values(), default=0) if name == DEFAULT else instance_counts[name]
         if count > limit:
-            raise item.place.problem(f"{count} can never be active: there are {limit}")
+            raise item.place.problem(f"requires {count} active instances, but only {limit} can run")
         active[name] = count
     flags = {
         name: options.FLAG.check(items[name]) == "true"

@@ -1,7 +1,4 @@
-"""The topology: what an operator writes down about a cluster, read and checked, as frozen values.
-
-:func:`quorate.cib.topology.reader.read_topology` makes one from a file.
-"""
+"""Immutable model of a validated topology, as returned by :func:`quorate.cib.topology.reader.read_topology`."""
 
 from __future__ import annotations
 
@@ -10,9 +7,9 @@ from dataclasses import dataclass, field, replace
 
 from quorate.agents.registry import AGENTS
 from quorate.agents.sentinel import Sentinel
-from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Tag
+from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
 from quorate.cib.topology.extra import Fragment
-from quorate.cib.topology.order import reach
+from quorate.cib.topology.order import nearest_predecessors
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
@@ -20,14 +17,14 @@ SERVICE_NAMES = tuple(agent.name for agent in AGENTS)
 SENTINEL = Sentinel.name
 
 
-def ordered(names: Iterable[str]) -> tuple[str, ...]:
-    """Names of services in the order of the agents' list."""
+def in_registry_order(names: Iterable[str]) -> tuple[str, ...]:
+    """Sort service names in the order of the agent registry."""
     return tuple(sorted(names, key=SERVICE_NAMES.index))
 
 
 @dataclass(frozen=True)
 class Node:
-    """A member of the cluster; its corosync id is its position in the list, from 1."""
+    """A full cluster node. Its corosync node id is its 1-based position in :attr:`Topology.nodes`."""
 
     name: str
     address: str
@@ -38,7 +35,7 @@ class Node:
 
 @dataclass(frozen=True)
 class Remote:
-    """A pacemaker_remote node; *address* is empty where the members resolve its name."""
+    """A Pacemaker Remote node. If *address* is empty, Pacemaker resolves *name*."""
 
     name: str
     address: str
@@ -52,7 +49,7 @@ class Remote:
 
 @dataclass(frozen=True)
 class FencingDevice:
-    """A device that can cut the power of *nodes*. *avoids* is the node that it must not run on, or empty."""
+    """A device that can fence *nodes*. *avoids* is the node that it must not run on, or empty."""
 
     name: str
     agent: str
@@ -65,9 +62,10 @@ class FencingDevice:
 
 @dataclass(frozen=True)
 class Placement:
-    """Where something may run: on nodes with one of the roles in *on* (all members, if empty), by the scores *prefers*.
+    """The nodes that a service or resource may run on.
 
-    *on* may also hold ``members`` and ``remotes``.
+    *on* lists roles, including the built-in ``members`` (the default) and ``remotes``. *prefers* holds (node, location
+    score) pairs.
     """
 
     on: tuple[str, ...] = ()
@@ -75,34 +73,22 @@ class Placement:
 
 
 @dataclass(frozen=True)
-class Part:
-    """One primitive of another provider: *agent* is standard, provider (empty but for ocf) and type."""
-
-    id: str
-    agent: tuple[str, str, str]
-    parameters: Pairs
-    meta: Pairs
-    operations: tuple[Operation, ...]
-    utilization: Pairs
-
-
-@dataclass(frozen=True)
 class Resource:
-    """Resources of another provider: one part, or several as a group named *name*.
+    """An entry of ``resources`` or ``frontend``: one primitive or, if *grouped*, a group named *name*.
 
-    *clone* are the meta attributes of the clone around them, None where they run once. *after* and *beside* are
-    names of services and resources; those in *beside* come with a role (``Promoted``, or empty).
+    *clone* holds the clone's meta attributes, or None if the resource is not cloned. *after* and *colocated_with* hold
+    (service or resource name, role) pairs, where the role is ``Promoted`` or empty.
     """
 
     name: str
-    parts: tuple[Part, ...]
+    primitives: tuple[Primitive, ...]
     grouped: bool
     meta: Pairs
     clone: Pairs | None
     placement: Placement
     after: tuple[tuple[str, str], ...]
     ordering: str
-    beside: tuple[tuple[str, str], ...]
+    colocated_with: tuple[tuple[str, str], ...]
 
     @property
     def top_id(self) -> str:
@@ -112,12 +98,9 @@ class Resource:
 
 @dataclass(frozen=True)
 class Invariants:
-    """What the cluster shall keep after a fault; ``quorate cib prove`` holds it to them.
+    """The properties that ``quorate cib prove`` checks after each fault. :data:`.keys.INVARIANTS` describes the flags.
 
-    *active* are the least numbers of active instances of single services and resources, *default* that of the
-    others. *undisturbed*: no healthy instance restarts or moves. *fencing*: no more nodes are fenced than failed.
-    *unique*: nothing is active twice. *back*: everything is back when the fault is gone. *even_split*: all this also
-    after a split into two equal halves.
+    *active* holds (service or resource, minimum active instances) pairs. *default* is the minimum for all others.
     """
 
     default: int = 1
@@ -131,16 +114,16 @@ class Invariants:
 
 @dataclass(frozen=True)
 class Service:
-    """One of our agents, running on every node once the services named in *after* have started there.
+    """A clone of an ``ocf:quorate`` agent, ordered after the services named in *after*.
 
-    *watched_operations* are its operations on nodes with a sentinel.
+    *sentinel_operations* replace *operations* if the topology includes the sentinel.
     """
 
     name: str
     id: str
     parameters: Pairs
     operations: tuple[Operation, ...]
-    watched_operations: tuple[Operation, ...]
+    sentinel_operations: tuple[Operation, ...]
     meta: Pairs
     after: tuple[str, ...]
     ordering: str
@@ -150,19 +133,19 @@ class Service:
 
     @property
     def clone_id(self) -> str:
-        """The id of the clone around the primitive."""
+        """The id of the service's clone."""
         return f"{self.id}-clone"
 
 
 @dataclass(frozen=True)
 class Topology:
-    """A checked topology. *fenced* is false exactly when the file says ``fencing: none``.
+    """A validated topology.
 
-    With a watchdog for fencing there may be no device: then *options* has its timeout.
+    *fencing_enabled* is false only for ``fencing: none``. With watchdog fencing it is true although *fencing* may be
+    empty; the watchdog timeout is then in *options*.
 
-    *resource_defaults* are those that the file gives; what is chosen for the others depends on the services.
-    *options* and *defaults* (those with a rule) are as they are written into the CIB.
-    *warnings* are sentences for the operator; they play no part in comparisons.
+    *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's depend on
+    whether the sentinel is included. *defaults* holds the rule-based sets, each with its CIB section.
     """
 
     name: str
@@ -180,57 +163,59 @@ class Topology:
     tags: tuple[Tag, ...] = ()
     alerts: tuple[Alert, ...] = ()
     invariants: Invariants = Invariants()
-    fenced: bool = True
+    fencing_enabled: bool = True
     warnings: tuple[str, ...] = field(default=(), compare=False)
 
     @property
-    def watched(self) -> bool:
-        """Whether a sentinel runs on every node, so that the monitors are only the net below it."""
+    def has_sentinel(self) -> bool:
+        """Whether the sentinel is one of the services. Recurring monitors are then only a fallback."""
         return any(service.name == SENTINEL for service in self.services)
 
     def only(self, names: Iterable[str]) -> Topology:
-        """The same topology with the services in *names* alone.
+        """Return a copy that contains only the services in *names*.
 
-        What started after a service that is left out starts after what that one started after. Extra resources
-        stay; an extra constraint stays unless it speaks of a service that is left out.
-        Raises :class:`Problem` for a name that the topology does not have.
+        Indirect start order is preserved: removing B from "A, then B, then C" leaves "A, then C". Constraints, tag
+        members and invariants that refer to a removed service are dropped. Raises :class:`Problem` for an unknown name.
         """
-        wanted = tuple(names)
+        selected = tuple(names)
         present = [service.name for service in self.services]
-        for name in wanted:
+        for name in selected:
             if name not in present:
                 raise Problem(f"services: the topology has no service {name!r}{suggest(name, present)}")
         edges = {service.name: service.after for service in self.services}
         kept = tuple(
-            replace(service, after=ordered(reach(edges, service.name, wanted)))
+            replace(service, after=in_registry_order(nearest_predecessors(edges, service.name, selected)))
             for service in self.services
-            if service.name in wanted
+            if service.name in selected
         )
-        gone = {
+        removed_ids = {
             identifier
             for service in self.services
-            if service.name not in wanted
+            if service.name not in selected
             for identifier in (service.id, service.clone_id)
         }
         resources = tuple(
             replace(
                 each,
-                after=tuple(pair for pair in each.after if pair[0] in wanted or pair[0] not in present),
-                beside=tuple(pair for pair in each.beside if pair[0] in wanted or pair[0] not in present),
+                after=tuple(pair for pair in each.after if pair[0] in selected or pair[0] not in present),
+                colocated_with=tuple(
+                    pair for pair in each.colocated_with if pair[0] in selected or pair[0] not in present
+                ),
             )
             for each in self.resources
         )
         tags = tuple(
-            replace(tag, resources=tuple(each for each in tag.resources if each not in gone)) for tag in self.tags
+            replace(tag, resources=tuple(each for each in tag.resources if each not in removed_ids))
+            for tag in self.tags
         )
         return replace(
             self,
             services=kept,
             resources=resources,
             tags=tuple(tag for tag in tags if tag.resources),
-            extra=tuple(fragment for fragment in self.extra if not gone.intersection(fragment.refers_to)),
+            extra=tuple(fragment for fragment in self.extra if not removed_ids.intersection(fragment.refers_to)),
             invariants=replace(
                 self.invariants,
-                active=tuple(pair for pair in self.invariants.active if pair[0] in wanted or pair[0] not in present),
+                active=tuple(pair for pair in self.invariants.active if pair[0] in selected or pair[0] not in present),
             ),
         )

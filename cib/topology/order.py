@@ -1,50 +1,39 @@
-"""Start orders as a graph: for each name, the names it starts after."""
+"""The start order as a graph that maps each name to the names it starts after."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from graphlib import CycleError, TopologicalSorter
 
 from quorate.agents.registry import AGENTS
 
 Edges = Mapping[str, tuple[str, ...]]
 
 DEFAULT: Edges = {agent.name: agent.starts_after for agent in AGENTS if agent.starts_after}
-"""What starts after what when the topology does not say."""
+"""The start order declared by the agents, used for services without an ``after`` key."""
 
 
-def reach(edges: Edges, name: str, present: Collection[str]) -> set[str]:
-    """The nearest names in *present* that *name* starts after, looking through those that are not present.
+def nearest_predecessors(edges: Edges, name: str, present: Collection[str]) -> set[str]:
+    """Return the nearest predecessors of *name* that are in *present*. *edges* must be acyclic.
 
-    Without nova-api, the dashboard follows keystone. *edges* must have no cycle.
+    Absent names are skipped: without nova-api, the dashboard starts after keystone.
     """
-    found: set[str] = set()
+    predecessors: set[str] = set()
     pending = list(edges.get(name, ()))
     while pending:
         other = pending.pop()
         if other in present:
-            found.add(other)
+            predecessors.add(other)
         else:
             pending.extend(edges.get(other, ()))
-    return found
+    return predecessors
 
 
-def cycle(edges: Edges) -> tuple[str, ...]:
-    """The names of one cycle, each followed by what it starts after; empty when there is none."""
-    done: set[str] = set()
-
-    def walk(name: str, trail: tuple[str, ...]) -> tuple[str, ...]:
-        if name in trail:
-            return trail[trail.index(name) :]
-        if name not in done:
-            for other in edges.get(name, ()):
-                found = walk(other, (*trail, name))
-                if found:
-                    return found
-            done.add(name)
-        return ()
-
-    for name in edges:
-        found = walk(name, ())
-        if found:
-            return found
+def find_cycle(edges: Edges) -> tuple[str, ...]:
+    """Return the names in one cycle, each followed by the name it starts after, or () if there is no cycle."""
+    try:
+        TopologicalSorter(edges).prepare()
+    except CycleError as error:
+        # graphlib lists predecessors first, and repeats the first name at the end.
+        return tuple(reversed(error.args[1][1:]))
     return ()

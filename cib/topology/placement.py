@@ -1,8 +1,8 @@
-"""Where things may run: the keys ``on`` and ``prefers``, and the location constraints that they become.
+"""Read the keys ``on`` and ``prefers``, and convert them to location constraints.
 
-A service's instances are confined to its nodes by one rule with resource discovery ``exclusive``, and are no more than
-there are such nodes (``clone-max``). Without both, Pacemaker makes an instance for each of the thousand remote nodes
-and weighs every one against every node.
+A clone is restricted to its nodes by one rule with ``resource-discovery=exclusive`` and by ``clone-max``. Without both,
+Pacemaker creates an instance for every remote node and scores each instance on every node, which is too slow with a
+thousand nodes.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ Nodes = tuple[Node | Remote, ...]
 
 
 def role_attribute(role: str) -> str:
-    """The node attribute that is ``true`` on the nodes of *role*."""
+    """Return the name of the node attribute that is ``true`` on nodes with *role*."""
     return f"{role}-role"
 
 
 def read_placement(items: dict[str, Entry], nodes: Nodes) -> Placement:
-    """The keys ``on`` and ``prefers`` among *items*; every role and node must exist."""
+    """Read the keys ``on`` and ``prefers`` from *items*. Every role and node must exist."""
     known = sorted({role for node in nodes for role in node.roles} | {MEMBERS, REMOTES})
     names = {node.name for node in nodes}
     on: list[str] = []
@@ -38,7 +38,7 @@ def read_placement(items: dict[str, Entry], nodes: Nodes) -> Placement:
             raise item.place.problem(f"{role!r} is listed twice")
         on.append(role)
     if "on" in items and not on:
-        raise items["on"].place.problem("lists no role")
+        raise items["on"].place.problem("must list at least one role")
     prefers = []
     for name, item in sorted(items["prefers"].mapping().items()) if "prefers" in items else ():
         if name not in names:
@@ -47,33 +47,33 @@ def read_placement(items: dict[str, Entry], nodes: Nodes) -> Placement:
     return Placement(tuple(sorted(on)), tuple(prefers))
 
 
-def matching(placement: Placement, nodes: Nodes) -> Nodes:
-    """Those of *nodes* on which *placement* lets something run: without a word about it, the members."""
-    wanted = placement.on or (MEMBERS,)
-    return tuple(node for node in nodes if _matches(node, wanted))
+def allowed_nodes(placement: Placement, nodes: Nodes) -> Nodes:
+    """Return the nodes that *placement* allows. The default is all full cluster nodes."""
+    roles = placement.on or (MEMBERS,)
+    return tuple(node for node in nodes if _matches(node, roles))
 
 
-def chosen(placement: Placement, nodes: Nodes) -> int | None:
-    """On how many of *nodes* (all there are) something may run, or None where that is every one."""
-    count = len(matching(placement, nodes))
+def restricted_node_count(placement: Placement, nodes: Nodes) -> int | None:
+    """Return the number of nodes that *placement* allows, or None if it allows all of them."""
+    count = len(allowed_nodes(placement, nodes))
     return None if count == len(nodes) else count
 
 
-def _matches(node: Node | Remote, wanted: Collection[str]) -> bool:
+def _matches(node: Node | Remote, roles: Collection[str]) -> bool:
     kind = REMOTES if isinstance(node, Remote) else MEMBERS
-    return kind in wanted or any(role in wanted for role in node.roles)
+    return kind in roles or any(role in roles for role in node.roles)
 
 
 def locations(resource: str, placement: Placement, nodes: Nodes) -> list[Location]:
-    """The constraints that keep *resource* (an id) where *placement* wants it."""
-    found = []
-    if chosen(placement, nodes) is not None:
+    """Return the location constraints that implement *placement* for the resource id *resource*."""
+    constraints = []
+    if restricted_node_count(placement, nodes) is not None:
         conditions = tuple(_expression(role) for role in placement.on or (MEMBERS,))
         rule = Rule(conditions, score="0", any=len(conditions) > 1)
-        found.append(Location(f"{resource}-on", resource, rule=rule, discovery="exclusive"))
+        constraints.append(Location(f"{resource}-on", resource, rule=rule, discovery="exclusive"))
     for node, score in placement.prefers:
-        found.append(Location(f"{resource}-prefers-{node}", resource, node=node, score=score))
-    return found
+        constraints.append(Location(f"{resource}-prefers-{node}", resource, node=node, score=score))
+    return constraints
 
 
 def _expression(role: str) -> Expression:
@@ -83,5 +83,5 @@ def _expression(role: str) -> Expression:
 
 
 def node_attributes(node: Node | Remote) -> Pairs:
-    """The attributes of *node*, its roles among them."""
+    """Return the attributes of *node*, including one for each role."""
     return tuple(sorted([*node.attributes, *((role_attribute(role), "true") for role in node.roles)]))

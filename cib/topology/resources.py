@@ -1,50 +1,55 @@
-"""The ``resources`` of a topology: agents of any other provider, judged by their metadata where they are installed."""
+"""Read the ``resources`` section of a topology. Agents that are installed locally are checked against metadata."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection
 
-from quorate.cib import duration, options, secret
-from quorate.cib.generate.model import Operation, Pairs
-from quorate.cib.metadata import Metadata, metadata
+from quorate.cib import duration, options
+from quorate.cib.agent_metadata import Metadata, query_metadata
+from quorate.cib.generate.model import Operation, Pairs, Primitive
 from quorate.cib.topology import keys, order
-from quorate.cib.topology.model import SENTINEL, Part, Resource
-from quorate.cib.topology.names import identifier, parameter_name, plain_value
-from quorate.cib.topology.nodes import utilization_pairs
+from quorate.cib.topology.model import SENTINEL, Resource
+from quorate.cib.topology.names import identifier
+from quorate.cib.topology.nodes import attribute_pairs, utilization_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.services import read_ordering
 from quorate.cib.yaml_source import Entry, suggest
 
 _AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb):([A-Za-z0-9_.@\\-]+)")
 _OPERATION = re.compile(r"(monitor)(?:-[A-Za-z0-9_]+)?|[a-z][a-z_-]*")
-_MONITOR = "10s"
-_TIMEOUTS = {"start": 60_000, "stop": 60_000}
-_TIMEOUT = 20_000
-"""Timeouts (ms) where the topology does not say. The same on every machine, whatever is installed on it: where an agent
-advises longer ones, a warning says so."""
+_DEFAULT_MONITOR_INTERVAL = "10s"
+_DEFAULT_TIMEOUTS = {"start": 60_000, "stop": 60_000}
+_FALLBACK_TIMEOUT = 20_000
+"""Default timeouts in milliseconds.
+
+They are not taken from metadata, so that the CIB does not depend on the agents installed where it is generated. A
+longer advised timeout causes a warning.
+"""
 
 
 def read_resources(
     entry: Entry, nodes: Nodes, services: Collection[str], ordering: str
 ) -> tuple[tuple[Resource, ...], tuple[str, ...]]:
-    """The resources under *entry* in the order of their names, and warnings about agents that are not installed."""
+    """Return the resources sorted by name, and warnings about missing agents and short timeouts."""
     items = entry.mapping()
     names = sorted(items)
     for name in names:
         if name in services:
-            raise items[name].place.problem(f"{name!r} is a service of this topology, too")
+            raise items[name].place.problem(f"the name {name!r} is already used by a service")
     warnings: list[str] = []
-    resources = tuple(_resource(name, items[name], nodes, (*services, *names), ordering, warnings) for name in names)
-    _refuse_unpromotable(items, resources)
-    loop = order.cycle({each.name: tuple(other for other, _ in each.after) for each in resources})
-    if loop:
-        place = items[loop[0]].items["after"].place
-        raise place.problem(f"the start order is circular: {' after '.join((*loop, loop[0]))}")
+    resources = tuple(
+        _read_resource(name, items[name], nodes, (*services, *names), ordering, warnings) for name in names
+    )
+    _check_promoted_references(items, resources)
+    cycle = order.find_cycle({each.name: tuple(other for other, _ in each.after) for each in resources})
+    if cycle:
+        place = items[cycle[0]].items["after"].place
+        raise place.problem(f"the start order is circular: {' after '.join((*cycle, cycle[0]))}")
     return resources, tuple(warnings)
 
 
-def _resource(
+def _read_resource(
     name: str, entry: Entry, nodes: Nodes, present: Collection[str], ordering: str, warnings: list[str]
 ) -> Resource:
     items = keys.RESOURCE.read(entry)
@@ -54,107 +59,102 @@ def _resource(
     if "group" in items:
         for key in ("parameters", "operations", "utilization"):
             if key in items:
-                raise items[key].place.problem("belongs to the parts of the group")
-        parts = tuple(_part(element, warnings) for element in items["group"].sequence("a list of primitives"))
-        if not parts:
-            raise items["group"].place.problem("lists no primitive")
+                raise items[key].place.problem("must be set on the group's members, not on the group")
+        primitives = tuple(
+            _read_group_member(element, warnings) for element in items["group"].sequence("a list of primitives")
+        )
+        if not primitives:
+            raise items["group"].place.problem("must list at least one primitive")
     else:
-        parts = (read_primitive(name, items, entry, warnings),)
-    clone = _clone(items)
-    meta = _pairs(items.get("meta"), options.RESOURCE_META)
-    if "group" not in items:
-        parts = (_with_meta(parts[0], meta),)
-        meta = ()
+        primitives = (read_primitive(name, items, entry, warnings),)
+    clone = _read_clone_meta(items)
+    meta = options.read_options(items.get("meta"), options.RESOURCE_META) if "group" in items else ()
     return Resource(
         name=name,
-        parts=parts,
+        primitives=primitives,
         grouped="group" in items,
         meta=meta,
         clone=clone,
         placement=read_placement(items, nodes),
-        after=_others(items.get("after"), name, present),
+        after=_read_references(items.get("after"), name, present),
         ordering=read_ordering(items["ordering"]) if "ordering" in items else ordering,
-        beside=_others(items.get("with"), name, present),
+        colocated_with=_read_references(items.get("with"), name, present),
     )
 
 
-def _refuse_unpromotable(items: dict[str, Entry], resources: tuple[Resource, ...]) -> None:
+def _check_promoted_references(items: dict[str, Entry], resources: tuple[Resource, ...]) -> None:
     promotable = {each.name for each in resources if each.clone and ("promotable", "true") in each.clone}
     for resource in resources:
-        for key, others in (("after", resource.after), ("with", resource.beside)):
+        for key, others in (("after", resource.after), ("with", resource.colocated_with)):
             for other, role in others:
                 if role and other not in promotable:
                     raise items[resource.name].items[key].place.problem(f"{other!r} is not promotable")
 
 
-def _part(entry: Entry, warnings: list[str]) -> Part:
+def _read_group_member(entry: Entry, warnings: list[str]) -> Primitive:
     items = keys.GROUP_MEMBER.read(entry)
     if "agent" not in items:
         raise entry.place.problem("the key 'agent' is missing")
-    return read_primitive(identifier(items["name"]), items, entry, warnings, meta=True)
+    return read_primitive(identifier(items["name"]), items, entry, warnings)
 
 
-def _with_meta(part: Part, meta: Pairs) -> Part:
-    return Part(part.id, part.agent, part.parameters, meta, part.operations, part.utilization)
-
-
-def read_primitive(
-    name: str, items: dict[str, Entry], entry: Entry, warnings: list[str], *, meta: bool = False
-) -> Part:
-    """One primitive from the keys of *entry* in *items*; its ``meta`` too where *meta*."""
+def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: list[str]) -> Primitive:
+    """Read the primitive *name* from *items* and append to *warnings*. Missing keys are reported at *entry*."""
     text = items["agent"].string("an agent such as ocf:heartbeat:IPaddr2")
     match = _AGENT.fullmatch(text)
     if match is None:
         raise items["agent"].place.problem(
-            f"{text!r} is not an agent: write ocf:PROVIDER:TYPE, systemd:UNIT, service:NAME or lsb:NAME"
+            f"invalid agent {text!r}; use ocf:PROVIDER:TYPE, systemd:UNIT, service:NAME or lsb:NAME"
         )
-    known = metadata(text)
-    if known is None:
+    metadata = query_metadata(text)
+    if metadata is None:
         warnings.append(f"{items['agent'].place}: {text} is not installed here, so its parameters are not checked")
-    return Part(
+    return Primitive(
         id=name,
-        agent=(match[1] or match[4], match[2] or "", match[3] or match[5]),
-        parameters=_parameters(text, items, entry, known),
-        meta=_pairs(items.get("meta"), options.RESOURCE_META) if meta else (),
-        operations=_operations(items["agent"], items.get("operations"), known, warnings),
+        standard=match[1] or match[4],
+        provider=match[2] or "",
+        type=match[3] or match[5],
+        parameters=_read_parameters(text, items, entry, metadata),
+        meta=options.read_options(items.get("meta"), options.RESOURCE_META),
+        operations=_read_operations(items["agent"], items.get("operations"), metadata, warnings),
         utilization=utilization_pairs(items.get("utilization")),
     )
 
 
-def _parameters(agent: str, items: dict[str, Entry], entry: Entry, known: Metadata | None) -> Pairs:
-    given = items["parameters"].mapping() if "parameters" in items else {}
-    pairs = []
-    for key, item in sorted(given.items()):
-        value = plain_value(item)
-        objection = secret.objection(parameter_name(item, key), value)
-        if objection:
-            raise item.place.problem(objection)
-        if known is not None and key not in known.parameters:
-            raise item.place.problem(f"{agent} has no parameter {key!r}{suggest(key, sorted(known.parameters))}")
-        pairs.append((key, value))
-    for key in sorted(known.required if known is not None else ()):
-        if key not in given:
-            place = items["parameters"].place if "parameters" in items else entry.place
-            raise place.problem(f"the required parameter {key!r} of {agent} is missing")
-    return tuple(pairs)
+def _read_parameters(agent: str, items: dict[str, Entry], entry: Entry, metadata: Metadata | None) -> Pairs:
+    pairs = attribute_pairs(items.get("parameters"))
+    if metadata is None:
+        return pairs
+    for key, _ in pairs:
+        if key not in metadata.parameters:
+            place = items["parameters"].items[key].place
+            raise place.problem(f"{agent} has no parameter {key!r}{suggest(key, sorted(metadata.parameters))}")
+    for key, parameter in sorted(metadata.parameters.items()):
+        if parameter.required and parameter.default is None and key not in dict(pairs):
+            raise items.get("parameters", entry).place.problem(f"the required parameter {key!r} of {agent} is missing")
+    return pairs
 
 
-def _operations(
-    agent: Entry, entry: Entry | None, known: Metadata | None, warnings: list[str]
+def _read_operations(
+    agent: Entry, entry: Entry | None, metadata: Metadata | None, warnings: list[str]
 ) -> tuple[Operation, ...]:
     given = entry.mapping() if entry else {}
-    advised = dict(known.timeouts) if known else {}
-    operations = {key: _operation(agent.text, key, item, advised) for key, item in sorted(given.items())}
+    advised = (
+        {action.name: metadata.advised_timeout(action.name) or 0 for action in metadata.actions} if metadata else {}
+    )
+    operations = {key: _read_operation(agent.text, key, item, advised) for key, item in sorted(given.items())}
     for name in ("monitor", "start", "stop"):
         if name not in operations:
-            timeout = _TIMEOUTS.get(name, _TIMEOUT)
-            operations[name] = Operation(name, _MONITOR if name == "monitor" else "0s", duration.canonical(timeout))
+            timeout = _DEFAULT_TIMEOUTS.get(name, _FALLBACK_TIMEOUT)
+            operations[name] = Operation(
+                name, _DEFAULT_MONITOR_INTERVAL if name == "monitor" else "0s", duration.canonical(timeout)
+            )
     for key, operation in sorted(operations.items()):
-        least = advised.get(operation.name, 0)
-        if (duration.milliseconds(operation.timeout) or 0) < least:
+        minimum = advised.get(operation.name, 0)
+        if (duration.milliseconds(operation.timeout) or 0) < minimum:
             warnings.append(
-                f"{agent.place}: {agent.text} advises {duration.canonical(least)} for {key}, which has "
-                f"{operation.timeout} by default"
+                f"{agent.place}: {agent.text} advises {duration.canonical(minimum)} for {key}, but the default "
+                f"timeout is {operation.timeout}; set it under 'operations'"
             )
     seen: dict[tuple[str, str], str] = {}
     for key, operation in operations.items():
@@ -162,21 +162,21 @@ def _operations(
         if clash != key:
             item = given.get(key) or given[clash]
             raise item.place.problem(
-                f"{key} and {clash} have the same interval ({operation.interval}), "
-                "which is all that pacemaker tells them apart by"
+                f"{key} and {clash} have the same interval ({operation.interval}); Pacemaker requires different "
+                "intervals"
             )
     return tuple(operations[key] for key in sorted(operations))
 
 
-def _operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> Operation:
+def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> Operation:
     match = _OPERATION.fullmatch(key)
     if match is None:
-        raise entry.place.problem(f"{key!r} is not an operation: start, stop, monitor, monitor-WORD, promote, ...")
+        raise entry.place.problem(f"invalid operation {key!r}; use a name such as start, monitor or monitor-SUFFIX")
     name = match[1] or key
     items = keys.RESOURCE_OPERATION.read(entry)
     attributes = {}
     parameters: Pairs = ()
-    times = {"interval": 10_000 if name == "monitor" else 0, "timeout": _TIMEOUTS.get(name, _TIMEOUT)}
+    times = {"interval": 10_000 if name == "monitor" else 0, "timeout": _DEFAULT_TIMEOUTS.get(name, _FALLBACK_TIMEOUT)}
     for attribute, item in items.items():
         if attribute in times:
             times[attribute] = duration.milliseconds(options.TIME.check(item)) or 0
@@ -189,11 +189,11 @@ def _operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> O
     if name == "monitor" and times["interval"] < 1000:
         raise (items.get("interval") or entry).place.problem("the interval of a monitor must be at least 1s")
     if name != "monitor" and times["interval"]:
-        raise items["interval"].place.problem("only a monitor comes again and again")
-    least = advised.get(name, 0)
-    if "timeout" in items and times["timeout"] < least:
+        raise items["interval"].place.problem("only monitor operations can have an interval")
+    minimum = advised.get(name, 0)
+    if "timeout" in items and times["timeout"] < minimum:
         raise items["timeout"].place.problem(
-            f"{items['timeout'].text} is shorter than the {duration.canonical(least)} that {agent} advises for {name}"
+            f"{items['timeout'].text} is shorter than the {duration.canonical(minimum)} that {agent} advises for {name}"
         )
     return Operation(
         name,
@@ -204,48 +204,43 @@ def _operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> O
     )
 
 
-def _clone(items: dict[str, Entry]) -> Pairs | None:
-    """The meta attributes of the clone, or None for a resource that runs once."""
-    found: Pairs | None = None
+def _read_clone_meta(items: dict[str, Entry]) -> Pairs | None:
+    """Return the clone's meta attributes, or None if the resource is not cloned."""
+    meta: Pairs | None = None
     for key, kinds in (("clone", options.ANY_CLONE_META), ("promotable", options.PROMOTABLE_META)):
         if key not in items:
             continue
         entry = items[key]
         if entry.kind in ("map", "null"):
-            given = _pairs(entry, kinds)
+            given = options.read_options(entry, kinds)
         elif options.FLAG.check(entry) == "true":
             given = ()
         else:
             continue
-        if found is not None:
-            raise entry.place.problem("is a clone already: write 'clone' or 'promotable', not both")
-        found = options.merge({"interleave": "true", **({"promotable": "true"} if key == "promotable" else {})}, given)
-    return found
+        if meta is not None:
+            raise entry.place.problem("use either 'clone' or 'promotable', not both")
+        meta = options.merge({"interleave": "true", **({"promotable": "true"} if key == "promotable" else {})}, given)
+    return meta
 
 
-def _pairs(entry: Entry | None, kinds: options.Kinds) -> Pairs:
-    given = keys.values(kinds, "meta attribute").read(entry) if entry else {}
-    return tuple((key, kinds[key].check(item)) for key, item in sorted(given.items()))
-
-
-def _others(entry: Entry | None, name: str, present: Collection[str]) -> tuple[tuple[str, str], ...]:
-    """Names of services and resources, each with a role: ``Promoted`` for ``NAME:promoted``, else empty."""
-    found: dict[str, str] = {}
+def _read_references(entry: Entry | None, name: str, present: Collection[str]) -> tuple[tuple[str, str], ...]:
+    """Read ``after`` or ``with`` as (name, role) pairs. The role is ``Promoted`` for ``NAME:promoted``, else empty."""
+    roles: dict[str, str] = {}
     for item in entry.sequence("a list of services and resources") if entry else ():
         other, colon, role = item.string("the name of a service or resource").partition(":")
-        _check_other(item, other, name, present)
+        _check_reference(item, other, name, present)
         if colon and role != "promoted":
-            raise item.place.problem(f"{role!r} is no role of another resource: write {other}:promoted, or {other}")
-        if other in found:
+            raise item.place.problem(f"unsupported role {role!r}; use {other}:promoted or {other}")
+        if other in roles:
             raise item.place.problem(f"{other!r} is listed twice")
-        found[other] = "Promoted" if role else ""
-    return tuple(sorted(found.items()))
+        roles[other] = "Promoted" if role else ""
+    return tuple(sorted(roles.items()))
 
 
-def _check_other(item: Entry, other: str, name: str, present: Collection[str]) -> None:
+def _check_reference(item: Entry, other: str, name: str, present: Collection[str]) -> None:
     if other == name:
         raise item.place.problem(f"{name} cannot refer to itself")
     if other == SENTINEL:
-        raise item.place.problem(f"nothing waits for {SENTINEL}: it only makes failures known sooner")
+        raise item.place.problem(f"resources cannot depend on {SENTINEL}, which only reports failures")
     if other not in present:
         raise item.place.problem(f"the topology has no service or resource {other!r}{suggest(other, present)}")

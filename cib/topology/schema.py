@@ -1,4 +1,4 @@
-"""The JSON Schema of topology files, from the declarations that the reader reads by."""
+"""Generate the JSON Schema of topology files from the declarations in :mod:`.keys`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
 
 def topology_schema() -> Schema:
-    """The schema of a whole topology. A file with ``base``, and an overlay, may leave out what the base has."""
+    """Return the schema. A file that has a ``base`` key may omit the required top-level keys."""
     schema = TOPOLOGY.schema()
     required = schema.pop("required")
     return {

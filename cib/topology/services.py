@@ -1,4 +1,4 @@
-"""The ``services`` of a topology: each is one of our agents, and its declaration judges every value."""
+"""Read the ``services`` section of a topology and validate it against the agents' declarations."""
 
 from __future__ import annotations
 
@@ -8,12 +8,11 @@ from collections.abc import Collection
 from quorate.agents.registry import AGENTS
 from quorate.cib import duration, options, secret
 from quorate.cib.generate.model import Operation, Pairs
-from quorate.cib.topology import keys as declared
-from quorate.cib.topology import order
-from quorate.cib.topology.model import SENTINEL, Service, ordered
+from quorate.cib.topology import keys, order
+from quorate.cib.topology.model import SENTINEL, Service, in_registry_order
 from quorate.cib.topology.names import identifier, plain_value
 from quorate.cib.topology.nodes import utilization_pairs
-from quorate.cib.topology.placement import Nodes, matching, read_placement
+from quorate.cib.topology.placement import Nodes, allowed_nodes, read_placement
 from quorate.cib.yaml_source import Entry, suggest
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Action, Parameter
@@ -21,37 +20,37 @@ from quorate.lib.ocf.params import parse_time
 
 ORDERINGS = {"optional": "Optional", "mandatory": "Mandatory"}
 
-# What Pacemaker never runs as an operation of a resource.
+# Agent actions that are not configured as resource operations.
 _NOT_OPERATIONS = ("meta-data", "validate-all")
 
 
 def read_services(entry: Entry, nodes: Nodes, ordering: str, defaults: Collection[str]) -> tuple[Service, ...]:
-    """The services under *entry*, in the order of the agents' list.
+    """Return the services in the order of the agent registry.
 
-    *ordering* is the topology's kind, and *defaults* the meta attributes that it gives to every resource.
+    *ordering* is the default kind of order constraint. *defaults* are the names set in ``cluster.resource-defaults``.
     """
-    items = declared.SERVICES.read(entry)
+    items = keys.SERVICES.read(entry)
     for name, item in items.items():
-        for key in declared.SERVICE.read(item):
+        for key in keys.SERVICE.read(item):
             if name == SENTINEL and key in ("after", "ordering"):
-                raise item.items[key].place.problem(f"{SENTINEL} has no start order: it waits for nothing")
-    after = _orders(items)
+                raise item.items[key].place.problem(f"is not allowed for {SENTINEL}, which starts independently")
+    after = _start_order(items)
     return tuple(
-        _service(agent, items[agent.name], nodes, ordering, after[agent.name], defaults)
+        _read_service(agent, items[agent.name], nodes, ordering, after[agent.name], defaults)
         for agent in AGENTS
         if agent.name in items
     )
 
 
 def read_ordering(entry: Entry) -> str:
-    """``optional`` or ``mandatory``, as the kind of an order constraint."""
+    """Read ``optional`` or ``mandatory`` and return it as the ``kind`` of an order constraint."""
     text = entry.scalar("optional or mandatory")
     if text not in ORDERINGS:
-        raise entry.wrong("optional or mandatory")
+        raise entry.type_error("optional or mandatory")
     return ORDERINGS[text]
 
 
-def _service(
+def _read_service(
     agent: type[Agent],
     entry: Entry,
     nodes: Nodes,
@@ -65,10 +64,10 @@ def _service(
     return Service(
         name=agent.name,
         id=identifier(items["id"]) if "id" in items else agent.name,
-        parameters=_parameters(agent, entry, items.get("parameters"), matching(placement, nodes)),
-        operations=_operations(agent, items.get("operations"), watched=False),
-        watched_operations=_operations(agent, items.get("operations"), watched=True),
-        meta=_meta(agent, items.get("meta"), defaults),
+        parameters=_read_parameters(agent, entry, items.get("parameters"), allowed_nodes(placement, nodes)),
+        operations=_read_operations(agent, items.get("operations"), with_sentinel=False),
+        sentinel_operations=_read_operations(agent, items.get("operations"), with_sentinel=True),
+        meta=_read_meta(agent, items.get("meta"), defaults),
         after=after,
         ordering=read_ordering(items["ordering"]) if "ordering" in items else ordering,
         notify=notify,
@@ -77,7 +76,7 @@ def _service(
     )
 
 
-def _parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: Nodes) -> Pairs:
+def _read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: Nodes) -> Pairs:
     declared = {parameter.name: parameter for parameter in agent.parameters}
     given = entry.mapping() if entry else {}
     for key, item in given.items():
@@ -89,7 +88,7 @@ def _parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: 
     pairs = []
     for parameter in agent.parameters:
         if parameter.name in given:
-            pairs.append((parameter.name, _value(parameter, given[parameter.name])))
+            pairs.append((parameter.name, _read_value(parameter, given[parameter.name])))
         elif parameter.fill == "peers":
             pairs.append((parameter.name, " ".join(f"{node.name}={node.address}" for node in nodes)))
         elif parameter.required:
@@ -98,7 +97,7 @@ def _parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: 
     return tuple(pairs)
 
 
-def _value(parameter: Parameter, entry: Entry) -> str:
+def _read_value(parameter: Parameter, entry: Entry) -> str:
     text = plain_value(entry)
     if parameter.type == "boolean":
         return options.FLAG.check(entry)
@@ -107,18 +106,18 @@ def _value(parameter: Parameter, entry: Entry) -> str:
             raise entry.place.problem(f"{text!r} is not one of {', '.join(parameter.choices)}")
     elif parameter.type == "integer":
         if re.fullmatch(r"-?\d{1,12}", text) is None:
-            raise entry.wrong("a whole number")
-        _bounds(parameter, entry, int(text) * 1000, text)
+            raise entry.type_error("an integer")
+        _check_range(parameter, entry, int(text) * 1000, text)
     elif parameter.type == "time":
         value = duration.milliseconds(text)
-        # The agent itself reads it, and knows fewer ways to write a time than Pacemaker.
-        if value is None or not _agent_reads(text):
-            raise entry.wrong("a time such as 10s, 500ms or 2m")
-        _bounds(parameter, entry, value, text)
+        # The agent parses this value, and accepts fewer duration formats than Pacemaker.
+        if value is None or not _agent_accepts_duration(text):
+            raise entry.type_error("a duration such as 10s, 500ms or 2m")
+        _check_range(parameter, entry, value, text)
     return text
 
 
-def _agent_reads(text: str) -> bool:
+def _agent_accepts_duration(text: str) -> bool:
     try:
         parse_time(text)
     except ValueError:
@@ -126,49 +125,52 @@ def _agent_reads(text: str) -> bool:
     return True
 
 
-def _bounds(parameter: Parameter, entry: Entry, thousandths: int, text: str) -> None:
+def _check_range(parameter: Parameter, entry: Entry, thousandths: int, text: str) -> None:
     unit = " seconds" if parameter.type == "time" else ""
     if parameter.minimum is not None and thousandths < parameter.minimum * 1000:
-        raise entry.place.problem(f"{text} is too small: at least {parameter.minimum}{unit}")
+        raise entry.place.problem(f"{text} is too small: the minimum is {parameter.minimum}{unit}")
     if parameter.maximum is not None and thousandths > parameter.maximum * 1000:
-        raise entry.place.problem(f"{text} is too large: at most {parameter.maximum}{unit}")
+        raise entry.place.problem(f"{text} is too large: the maximum is {parameter.maximum}{unit}")
 
 
 def _operation_key(action: Action) -> str:
-    """How a topology names an action: ``monitor`` for the shallow one, ``monitor-10`` for depth 10."""
+    """Return the action's key under ``operations``: ``monitor`` for depth 0, ``monitor-10`` for depth 10."""
     return f"{action.name}-{action.depth}" if action.depth else action.name
 
 
-def _operations(agent: type[Agent], entry: Entry | None, *, watched: bool) -> tuple[Operation, ...]:
+def _read_operations(agent: type[Agent], entry: Entry | None, *, with_sentinel: bool) -> tuple[Operation, ...]:
     actions = {_operation_key(action): action for action in agent.actions if action.name not in _NOT_OPERATIONS}
-    given = entry.mapping(actions, f"operation of {agent.name}") if entry else {}
-    intervals = {key: _interval(action, given.get(key)) for key, action in actions.items()}
+    given = entry.mapping(actions, f"{agent.name} operation") if entry else {}
+    intervals = {key: _read_interval(action, given.get(key)) for key, action in actions.items()}
     operations = []
     seen: dict[tuple[str, str], str] = {}
     for key, action in actions.items():
         interval = intervals[key]
         if interval is None:
             interval = (action.interval or 0) * 1000
-            beside = (action.watched_interval or 0) * 1000
-            # A topology that is good without a sentinel is good with one: what the file says goes first.
-            if watched and beside not in (intervals[k] for k, other in actions.items() if other.name == action.name):
-                interval = beside
-        operation = _operation(agent, action, given.get(key), interval)
+            sentinel_interval = (action.watched_interval or 0) * 1000
+            # Keep the normal interval if the longer one collides with an interval set in the file, so that adding the
+            # sentinel never makes a topology invalid.
+            if with_sentinel and sentinel_interval not in (
+                intervals[k] for k, other in actions.items() if other.name == action.name
+            ):
+                interval = sentinel_interval
+        operation = _read_operation(agent, action, given.get(key), interval)
         clash = seen.setdefault((operation.name, operation.interval), key)
         if clash != key:
             place = (given.get(key) or given[clash]).place
             raise place.problem(
-                f"{key} and {clash} have the same interval ({operation.interval}), "
-                "which is all that pacemaker tells them apart by"
+                f"{key} and {clash} have the same interval ({operation.interval}); Pacemaker requires different "
+                "intervals"
             )
         operations.append(operation)
     return tuple(operations)
 
 
-def _interval(action: Action, entry: Entry | None) -> int | None:
-    """The interval that the topology gives an action, in milliseconds; None where it gives none."""
+def _read_interval(action: Action, entry: Entry | None) -> int | None:
+    """Return the configured interval in milliseconds, or None if it is not set."""
     allowed = (*options.OPERATION, "interval") if action.name == "monitor" else tuple(options.OPERATION)
-    given = entry.mapping(allowed, f"key of the operation {action.name}") if entry else {}
+    given = entry.mapping(allowed, f"{action.name} operation attribute") if entry else {}
     if "interval" not in given:
         return None
     interval = duration.milliseconds(options.TIME.check(given["interval"])) or 0
@@ -177,7 +179,7 @@ def _interval(action: Action, entry: Entry | None) -> int | None:
     return interval
 
 
-def _operation(agent: type[Agent], action: Action, entry: Entry | None, interval: int) -> Operation:
+def _read_operation(agent: type[Agent], action: Action, entry: Entry | None, interval: int) -> Operation:
     given = entry.mapping() if entry else {}
     timeout = action.timeout * 1000
     if "timeout" in given:
@@ -200,35 +202,36 @@ def _operation(agent: type[Agent], action: Action, entry: Entry | None, interval
     )
 
 
-def _meta(agent: type[Agent], entry: Entry | None, defaults: Collection[str]) -> Pairs:
-    given = entry.mapping(options.CLONE_META, "meta attribute") if entry else {}
-    # What an agent advises stands above what is chosen for all, not above what the operator chose for all.
+def _read_meta(agent: type[Agent], entry: Entry | None, defaults: Collection[str]) -> Pairs:
+    # Precedence: the service's meta, cluster.resource-defaults, the agent's declaration, Quorate's defaults.
     advised = {key: value for key, value in agent.meta if key not in defaults}
-    return options.merge(advised, tuple((key, options.CLONE_META[key].check(v)) for key, v in given.items()))
+    return options.merge(advised, options.read_options(entry, options.CLONE_META))
 
 
-def _orders(items: dict[str, Entry]) -> dict[str, tuple[str, ...]]:
-    """For each service the services it starts after: as the topology says, else by default."""
-    explicit = {name: _after(name, item.items["after"], items) for name, item in items.items() if "after" in item.items}
+def _start_order(items: dict[str, Entry]) -> dict[str, tuple[str, ...]]:
+    """Map each service to the services it starts after, from its ``after`` key or its agent's declaration."""
+    explicit = {
+        name: _read_after(name, item.items["after"], items) for name, item in items.items() if "after" in item.items
+    }
     edges = {**order.DEFAULT, **explicit}
-    loop = order.cycle(edges)
-    if loop:
-        place = items[next(name for name in loop if name in explicit)].items["after"].place
-        raise place.problem(f"the start order is circular: {' after '.join((*loop, loop[0]))}")
-    return {name: ordered(order.reach(edges, name, items)) for name in items}
+    cycle = order.find_cycle(edges)
+    if cycle:
+        place = items[next(name for name in cycle if name in explicit)].items["after"].place
+        raise place.problem(f"the start order is circular: {' after '.join((*cycle, cycle[0]))}")
+    return {name: in_registry_order(order.nearest_predecessors(edges, name, items)) for name in items}
 
 
-def _after(name: str, entry: Entry, present: Collection[str]) -> tuple[str, ...]:
-    found: list[str] = []
+def _read_after(name: str, entry: Entry, present: Collection[str]) -> tuple[str, ...]:
+    predecessors: list[str] = []
     for item in entry.sequence("a list of services"):
         other = item.string("the name of a service")
         if other == SENTINEL:
-            raise item.place.problem(f"nothing starts after {SENTINEL}: it only makes failures known sooner")
+            raise item.place.problem(f"services cannot depend on {SENTINEL}, which only reports failures")
         if other == name:
             raise item.place.problem(f"{name} cannot start after itself")
         if other not in present:
             raise item.place.problem(f"the topology has no service {other!r}{suggest(other, present)}")
-        if other in found:
+        if other in predecessors:
             raise item.place.problem(f"{other!r} is listed twice")
-        found.append(other)
-    return ordered(found)
+        predecessors.append(other)
+    return in_registry_order(predecessors)

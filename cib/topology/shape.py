@@ -1,5 +1,6 @@
-"""How a topology is written, declared once: the reader asks a declaration which keys it may have, and the published
-JSON Schema is made from the same one, so that neither can know a key that the other does not.
+"""Building blocks for declaring the structure of a topology file.
+
+The reader and the JSON Schema use the same declarations, so they always accept the same keys.
 """
 
 from __future__ import annotations
@@ -14,56 +15,55 @@ Schema = dict[str, Any]
 
 
 class Shape(Protocol):
-    """What a value looks like."""
+    """The structure of a YAML value."""
 
     def schema(self) -> Schema:
-        """As JSON Schema (2020-12)."""
+        """Return the equivalent JSON Schema (draft 2020-12)."""
 
 
 @dataclass(frozen=True)
 class Scalar:
-    """A single value. *types* are JSON's; *pattern* holds where the value is a string."""
+    """A single value of one of the JSON *types*. *pattern* applies to strings only."""
 
     types: tuple[str, ...] = ("string",)
     pattern: str = ""
     choices: tuple[str, ...] = ()
 
     def schema(self) -> Schema:
-        """As JSON Schema."""
+        """Return the JSON Schema."""
         if self.choices:
             return {"enum": list(self.choices)}
-        found: Schema = {"type": self.types[0] if len(self.types) == 1 else list(self.types)}
+        schema: Schema = {"type": self.types[0] if len(self.types) == 1 else list(self.types)}
         if self.pattern:
-            found["pattern"] = f"^({self.pattern})$"
-        return found
+            schema["pattern"] = f"^({self.pattern})$"
+        return schema
 
 
 TEXT = Scalar(pattern=".+")
 VALUE = Scalar(("string", "number", "boolean"), pattern="[ -~]+")
-NOTHING = Scalar(("null",))
 
 
 @dataclass(frozen=True)
 class Sequence:
-    """A list; *least* elements."""
+    """A list of values with the same shape."""
 
-    of: Shape
-    least: int = 0
+    item: Shape
+    min_items: int = 0
 
     def schema(self) -> Schema:
-        """As JSON Schema."""
-        return {"type": "array", "items": self.of.schema()} | ({"minItems": self.least} if self.least else {})
+        """Return the JSON Schema."""
+        return {"type": "array", "items": self.item.schema()} | ({"minItems": self.min_items} if self.min_items else {})
 
 
 @dataclass(frozen=True)
 class Table:
-    """A mapping whose keys are names of the operator's choice."""
+    """A mapping with user-defined keys."""
 
-    of: Shape
+    item: Shape
 
     def schema(self) -> Schema:
-        """As JSON Schema. An empty value is an empty mapping."""
-        return {"type": ["object", "null"], "additionalProperties": self.of.schema()}
+        """Return the JSON Schema. An empty value is an empty mapping."""
+        return {"type": ["object", "null"], "additionalProperties": self.item.schema()}
 
 
 @dataclass(frozen=True)
@@ -73,7 +73,7 @@ class Either:
     shapes: tuple[Shape, ...]
 
     def schema(self) -> Schema:
-        """As JSON Schema."""
+        """Return the JSON Schema."""
         return {"anyOf": [shape.schema() for shape in self.shapes]}
 
 
@@ -82,34 +82,34 @@ class Key:
     """One key of a record."""
 
     shape: Shape
-    doc: str = ""
-    must: bool = False
+    description: str = ""
+    required: bool = False
 
 
 @dataclass(frozen=True)
 class Record:
-    """A mapping with known keys. *what* is how a complaint calls one of them."""
+    """A mapping with a fixed set of keys. Error messages call a key *label*."""
 
     keys: Mapping[str, Key] = field(default_factory=dict)
-    what: str = "key"
+    label: str = "key"
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.keys)
 
     def read(self, entry: Entry) -> dict[str, Entry]:
-        """The items of *entry*. Raises Problem for a key that is unknown, and for one that is missing."""
-        items = entry.mapping(self, self.what)
+        """Return the items of *entry*. Raises Problem for an unknown key or a missing required one."""
+        items = entry.mapping(self, self.label)
         for name, key in self.keys.items():
-            if key.must and name not in items:
+            if key.required and name not in items:
                 raise entry.place.problem(f"the key {name!r} is missing")
         return items
 
     def schema(self) -> Schema:
-        """As JSON Schema."""
+        """Return the JSON Schema."""
         properties: Schema = {}
         for name, key in self.keys.items():
-            properties[name] = key.shape.schema() | ({"description": key.doc} if key.doc else {})
-        required = [name for name, key in self.keys.items() if key.must]
+            properties[name] = key.shape.schema() | ({"description": key.description} if key.description else {})
+        required = [name for name, key in self.keys.items() if key.required]
         return {
             "type": "object" if required else ["object", "null"],
             "properties": properties,

@@ -6,5 +6,5 @@ from importlib import resources
 
 
 def starter() -> str:
-    """A commented topology that generates as it is."""
+    """Return the YAML text of the example topology, which is valid without changes."""
     return resources.files(__package__).joinpath("starter.yaml").read_text(encoding="utf-8")

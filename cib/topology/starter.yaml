@@ -1,31 +1,32 @@
-# A Quorate topology: what runs where, and what cuts the power of a node that has gone wrong.
-#   quorate cib generate topology.yaml -o cib.xml      then      crm configure load xml replace cib.xml
-# docs/topology.md describes every key.
+# A Quorate topology: the nodes, fencing devices and services of a cluster. To generate and load its CIB:
+#   quorate cib generate topology.yaml -o cib.xml && crm configure load xml replace cib.xml
+# `quorate cib schema` describes every key.
 
 cluster:
   name: quorate
-  # Any property of Pacemaker. Left out, Quorate's defaults apply (no-quorum-policy=stop, a failed start is
-  # retried, ...). stonith-enabled follows from `fencing` below.
+  # Pacemaker cluster properties. They override Quorate's defaults (no-quorum-policy=stop, start-failure-is-fatal=false,
+  # ...). stonith-enabled is derived from `fencing` below.
   options: {}
   #   dc-deadtime: 5s
-  # Meta attributes for every resource. Default: after five failures an instance rests for two minutes.
+  # Default meta attributes. Unless overridden, an instance that fails five times is retried after 600s (120s without
+  # the sentinel).
   resource-defaults: {}
   #   migration-threshold: 5
   #   failure-timeout: 120s
 
-# The members, in the order of corosync's node ids (the first is 1). Three is the least that survives a loss.
+# Cluster nodes in corosync node id order, starting at 1. At least three are needed to survive a node failure.
 nodes:
   - {name: n1, address: 192.0.2.11}
   - {name: n2, address: 192.0.2.12}
   - {name: n3, address: 192.0.2.13}
 
-# Nodes that run pacemaker_remote instead of corosync; services stay on the members unless they say `on: [compute]`.
+# Pacemaker Remote nodes. A service runs on them only if it selects their role: `on: [compute]`.
 # remotes:
 #   - {name: "compute[001-100]", address: "192.0.2.[101-200]", roles: [compute]}
 
-# One device per power switch or management board. `nodes` is what it can switch off (left out: every node).
-# Secrets never enter the CIB: give a script or file on the nodes (passwd_script, password_file, ...).
-# `fencing: none` does without, at your own risk.
+# One device per BMC or power switch. `nodes` lists the nodes that it can fence (default: all).
+# Secrets are rejected. Keep them in a script or file on the nodes (passwd_script, password_file, ...).
+# `fencing: none` disables fencing, at your own risk.
 fencing:
   - name: power-n1
     agent: fence_ipmilan
@@ -41,38 +42,38 @@ fencing:
     parameters: {ip: 192.0.2.113, username: fence, passwd_script: /etc/quorate/ipmi-password, lanplus: 1}
 
 # Every service runs on every node. They start in the order galera, rabbitmq -> keystone -> nova-api ->
-# dashboard, unless `after` says otherwise. `quorate agent show NAME` lists the parameters.
+# dashboard, unless overridden with `after`. `quorate agent show NAME` lists the parameters.
 services:
   galera: {}                         # or MySQL Cluster: ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}
   rabbitmq:
     # parameters: {port: 5672}
     # operations:
-    #   start: {timeout: 300s}         # no shorter than the agent advises
-    #   monitor: {interval: 10s}       # the shallow one; monitor-10 is the deep one
+    #   start: {timeout: 300s}         # at least the timeout in the agent's metadata
+    #   monitor: {interval: 10s}       # depth 0; use monitor-10 for OCF_CHECK_LEVEL=10
   keystone: {}
   # keystone: {after: [galera]}
   nova-api: {}
   dashboard: {}
-  # Reports failures to Pacemaker when they happen; the monitors above then come every 30 s. docs/sentinel.md
+  # Reports failures to Pacemaker immediately, so most monitors only need to run every 30 s.
   sentinel: {}
 
-# optional: an order counts when two services start or stop together; a database that fails restarts nothing.
-# mandatory: what depends on a service is stopped with it, on the same node.
+# optional: the order applies only within one transition, so a database failure restarts no other service.
+# mandatory: stopping a service also stops its dependents on the same node.
 ordering: optional
 
-# What clients connect to: an address that moves with a proxy, or (round-robin) one for each node.
+# Client-facing addresses, colocated with HAProxy: floating (virtual-ip) or one per node (round-robin).
 # frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}, prefix: 24}
 
-# Resources of any other provider, checked against their agents' metadata where those are installed.
+# Resources managed by other agents. Their parameters are validated if the agent is installed locally.
 # resources:
 #   memcached: {agent: "systemd:memcached", clone: true}
 
-# What must still hold after a fault: `quorate cib prove` tries every one.
+# Properties that `quorate cib prove` checks after each simulated fault.
 # invariants: {active: {default: 1, galera: 2}}
 
-# docs/topology.md has more: levels, defaults with times, tags, alerts, roles, utilization, and overlays (`base: FILE`).
+# Further keys: levels (fencing topology), defaults (rule-based), tags, alerts, roles, utilization, base (overlays).
 
-# What is not modelled here goes in as XML, checked for well-formedness, ids and references.
+# Raw XML for anything else. It is checked for well-formedness, duplicate ids and unknown references.
 # extra:
 #   resources: |
 #     <primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2">

@@ -1,0 +1,1 @@
+"""The ``quorate cib`` commands."""

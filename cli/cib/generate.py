@@ -1,4 +1,7 @@
-"""``quorate cib``: from a topology file to a checked CIB."""
+"""The ``quorate cib`` group and its commands ``init``, ``generate``, ``schema`` and ``verify``.
+
+Each command imports what it needs, because lxml and the agents take longer to load than the rest of the CLI.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,6 @@ from quorate.lib.errors import Problem, Unavailable
 if TYPE_CHECKING:
     from quorate.cib.generate.model import Cib
 
-# The libraries come with the command that needs them: lxml and the agents' declarations cost more than the rest of
-# the command line.
 FORMATS = ("xml", "crm", "pcs")
 SCOPES = ("resources", "constraints")
 
@@ -33,12 +34,12 @@ COMMANDS = {
 
 @click.group(cls=LazyGroup, elsewhere=COMMANDS)
 def cib() -> None:
-    """Generate and verify the cluster's configuration (CIB) from a topology file."""
+    """Generate, check and apply the cluster configuration (CIB)."""
 
 
 @cib.command("init")
 def init_command() -> None:
-    """Print a commented starter topology that generates as it is.
+    """Print a commented example topology to start from.
 
     \b
     Example:
@@ -51,15 +52,29 @@ def init_command() -> None:
 
 @cib.command("generate")
 @click.argument("topology")
-@click.option("-o", "--output", metavar="FILE", help="Write here instead of standard output, whole or not at all.")
-@click.option("--format", "form", type=click.Choice(FORMATS), default="xml", show_default=True)
-@click.option("--scope", type=click.Choice(SCOPES), help="Only this section, as XML for cibadmin --scope.")
-@click.option("--services", metavar="A,B", help="Only these services of the topology.")
-@click.option("--overlay", "overlays", metavar="FILE", multiple=True, help="Changes on top of TOPOLOGY; repeatable.")
+@click.option("-o", "--output", metavar="FILE", help="Write to FILE, atomically, instead of standard output.")
+@click.option(
+    "--format",
+    "output_format",
+    type=click.Choice(FORMATS),
+    default="xml",
+    show_default=True,
+    help="Output XML, crmsh text or a pcs shell script.",
+)
+@click.option("--scope", type=click.Choice(SCOPES), help="Output only this XML section, for cibadmin --scope.")
+@click.option("--services", metavar="A,B", help="Include only these services (comma-separated).")
+@click.option(
+    "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
+)
 def generate_command(
-    topology: str, output: str | None, form: str, scope: str | None, services: str | None, overlays: tuple[str, ...]
+    topology: str,
+    output: str | None,
+    output_format: str,
+    scope: str | None,
+    services: str | None,
+    overlays: tuple[str, ...],
 ) -> None:
-    """Render TOPOLOGY as a CIB: XML, crmsh text, or pcs commands. The same file gives the same bytes.
+    """Generate a CIB from the file TOPOLOGY. The output is deterministic.
 
     \b
     Examples:
@@ -73,36 +88,36 @@ def generate_command(
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
-    if scope is not None and form != "xml":
-        raise click.UsageError("--scope goes with --format xml alone")
-    read = read_topology(topology, overlays)
-    _warn(read.warnings)
+    if scope is not None and output_format != "xml":
+        raise click.UsageError("--scope requires --format xml")
+    parsed = read_topology(topology, overlays)
+    _warn(parsed.warnings)
     if services is not None:
-        read = read.only(name.strip() for name in services.split(","))
-    text = _render(build(read), form, scope)
+        parsed = parsed.only(name.strip() for name in services.split(","))
+    text = _render(build(parsed), output_format, scope)
     if output is None or output == "-":
         click.echo(text, nl=False)
     else:
         write_atomically(output, text)
 
 
-def _render(made: Cib, form: str, scope: str | None) -> str:
-    if form == "crm":
+def _render(model: Cib, output_format: str, scope: str | None) -> str:
+    if output_format == "crm":
         from quorate.cib.crmsh.render import render_crm
 
-        return render_crm(made)
-    if form == "pcs":
+        return render_crm(model)
+    if output_format == "pcs":
         from quorate.cib.generate.pcs import render_pcs
 
-        return render_pcs(made)
+        return render_pcs(model)
     from quorate.cib.generate.xml import render_cib, render_section
 
-    return render_cib(made) if scope is None else render_section(made, scope)
+    return render_cib(model) if scope is None else render_section(model, scope)
 
 
 @cib.command("schema")
 def schema_command() -> None:
-    """Print the JSON Schema of topology files, for editors that complete and check them.
+    """Print the JSON Schema of topology files, for completion and validation in editors.
 
     \b
     Example:
@@ -117,9 +132,13 @@ def schema_command() -> None:
 @cib.command("verify")
 @click.argument("file", metavar="TOPOLOGY|CIB")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as JSON on standard output.")
-@click.option("--overlay", "overlays", metavar="FILE", multiple=True, help="Changes on top of a topology; repeatable.")
+@click.option(
+    "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
+)
 def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
-    """Check a topology, or a CIB in XML or crmsh text, with Pacemaker's schema and crm_verify, which must keep silent.
+    """Validate a topology or CIB with Pacemaker's schema and crm_verify.
+
+    A CIB may be XML or crmsh text. Warnings from crm_verify count as errors.
 
     \b
     Examples:
@@ -127,7 +146,7 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
       cibadmin --query > now.xml && quorate cib verify now.xml --json
 
     \b
-    Exit codes: 0 good; 1 crm_verify or the schema objects; 2 bad input; 3 crm_verify is not installed.
+    Exit codes: 0 valid; 1 rejected by the schema or crm_verify; 2 bad input; 3 crm_verify is not installed.
     """
     from quorate.cib.document import is_topology, parse_document
     from quorate.cib.generate.xml import render_cib
@@ -154,7 +173,7 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
         _print_verdict(file, None, warnings)
     else:
         _warn(warnings)
-        click.echo(f"{file}: good")
+        click.echo(f"{file}: valid")
 
 
 def _warn(warnings: tuple[str, ...]) -> None:
@@ -163,7 +182,7 @@ def _warn(warnings: tuple[str, ...]) -> None:
 
 
 def _print_verdict(file: str, problem: Problem | None, warnings: tuple[str, ...]) -> None:
-    # null: not known, because what would tell is not installed.
+    # null means unknown: Pacemaker's tools are not installed.
     valid = None if isinstance(problem, Unavailable) else problem is None
     verdict = {
         "file": file,

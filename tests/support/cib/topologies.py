@@ -1,4 +1,4 @@
-"""Topologies and simulations that the tests of cib/ share."""
+"""Example topologies and a crm_simulate wrapper, shared by the CIB tests."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ EVERY_AGENT = WATCHED + "  ndb-mgmd: {}\n  ndb-data: {}\n  ndb-sql: {}\n"
 
 
 def changed(**keys: object) -> str:
-    """LAB with top-level keys replaced; None removes one."""
+    """Return LAB with top-level keys replaced. A value of None removes the key."""
     document = yaml.safe_load(LAB)
     for key, value in keys.items():
         if value is None:
@@ -73,22 +73,22 @@ class Simulation:
         return path
 
     def run(self, *arguments: str) -> str:
-        """One run of crm_simulate; what it leads to is the input of the next. Returns what it printed."""
+        """Run crm_simulate and return its output. The resulting CIB is the input of the next run."""
         after = self._folder / f"cib-{self._count + 1}.xml"
         self._count += 1
-        done = subprocess.run(
+        result = subprocess.run(
             ["crm_simulate", "-S", "-x", str(self._cib), "-O", str(after), *arguments],
             capture_output=True,
             text=True,
             timeout=60,
             check=False,
         )
-        assert done.returncode == 0, done.stdout + done.stderr
+        assert result.returncode == 0, result.stdout + result.stderr
         self._cib = after
-        return done.stdout
+        return result.stdout
 
     def held(self) -> str:
-        """The CIB, state included, after the last run."""
+        """Return the CIB after the last run, including its status section."""
         return self._cib.read_text()
 
     def start_all(self) -> None:
@@ -101,7 +101,7 @@ class Simulation:
 
 
 def actions(output: str) -> set[tuple[str, str, str]]:
-    """What was done to resources: (resource, action, node), monitors left out."""
+    """Return the (resource, action, node) of each action in crm_simulate's output, except monitors."""
     found = re.findall(r"\* Resource action: (\S+)\s+(start|stop|promote|demote|notify)\S* on (\S+)", output)
     return {(resource.partition(":")[0], action, node) for resource, action, node in found}
 

@@ -1,4 +1,4 @@
-"""A topology with everything that one can say, for the tests of the generator."""
+"""Example topologies that together use every topology feature."""
 
 from __future__ import annotations
 
@@ -96,14 +96,14 @@ frontend:
 
 
 def document(text: str) -> Any:
-    """What a topology says, as plain values.
+    """Load a topology as plain Python values.
 
-    YAML 1.1 takes the key ``on`` for true; the reader, like YAML 1.2, does not.
+    PyYAML follows YAML 1.1 and parses the key ``on`` as true. This restores it, to match the topology reader.
     """
-    return _named(yaml.safe_load(text))
+    return _restore_on_keys(yaml.safe_load(text))
 
 
-def _named(value: Any) -> Any:
+def _restore_on_keys(value: Any) -> Any:
     if isinstance(value, dict):
-        return {"on" if key is True else key: _named(item) for key, item in value.items()}
-    return [_named(item) for item in value] if isinstance(value, list) else value
+        return {"on" if key is True else key: _restore_on_keys(item) for key, item in value.items()}
+    return [_restore_on_keys(item) for item in value] if isinstance(value, list) else value

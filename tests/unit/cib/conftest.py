@@ -1,4 +1,4 @@
-"""Fixtures of the CIB's tests."""
+"""Fixtures for the CIB tests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Write = Callable[..., Path]
 
 @pytest.fixture
 def write(tmp_path: Path) -> Write:
-    """Write text to a file of the test's own folder and return its path."""
+    """Return a function that writes a file in the test's temporary directory and returns its path."""
 
     def write_file(text: str | bytes, name: str = "topology.yaml") -> Path:
         path = tmp_path / name

@@ -1,4 +1,4 @@
-"""``quorate cib`` as a user runs it: a process with its outputs and exit code."""
+"""Output and exit codes of ``quorate cib``, run as a subprocess."""
 
 from __future__ import annotations
 
@@ -39,22 +39,22 @@ def test_init_generate_verify(write: Write, tmp_path: Path) -> None:
     assert (tmp_path / "cib.xml").read_text() == generated.stdout
     for file in (topology, tmp_path / "cib.xml"):
         verified = quorate("verify", file)
-        assert (verified.returncode, verified.stdout, verified.stderr) == (0, f"{file}: good\n", "")
+        assert (verified.returncode, verified.stdout, verified.stderr) == (0, f"{file}: valid\n", "")
 
 
 def test_crm_text_and_services(write: Write) -> None:
-    done = quorate("generate", write(LAB), "--format", "crm", "--services", "galera, rabbitmq")
-    assert done.returncode == 0
-    assert "clone galera-clone galera" in done.stdout
-    text = write(done.stdout, "cib.crm")
-    assert quorate("verify", text).stdout == f"{text}: good\n"
-    assert "keystone" not in done.stdout
+    result = quorate("generate", write(LAB), "--format", "crm", "--services", "galera, rabbitmq")
+    assert result.returncode == 0
+    assert "clone galera-clone galera" in result.stdout
+    text = write(result.stdout, "cib.crm")
+    assert quorate("verify", text).stdout == f"{text}: valid\n"
+    assert "keystone" not in result.stdout
     unknown = quorate("generate", write(LAB), "--services", "galera,keyston")
     assert (unknown.returncode, unknown.stdout) == (2, "")
     assert unknown.stderr == "quorate: services: the topology has no service 'keyston'; did you mean 'keystone'?\n"
 
 
-def test_pcs_commands_one_section_and_an_overlay(write: Write) -> None:
+def test_pcs_format_scope_and_overlay_options(write: Write) -> None:
     topology, overlay = write(LAB), write("services: {keystone: {id: identity}}\n", "prod.yaml")
     script = quorate("generate", topology, "--format", "pcs", "--overlay", overlay)
     assert script.returncode == 0
@@ -67,70 +67,70 @@ def test_pcs_commands_one_section_and_an_overlay(write: Write) -> None:
 
 
 def test_schema_is_printed() -> None:
-    done = quorate("schema")
-    assert done.returncode == 0
-    assert json.loads(done.stdout)["title"] == "Quorate topology"
+    result = quorate("schema")
+    assert result.returncode == 0
+    assert json.loads(result.stdout)["title"] == "Quorate topology"
 
 
 def test_warnings_go_to_standard_error(write: Write) -> None:
-    done = quorate("generate", write(changed(fencing="none")))
-    assert done.returncode == 0
-    assert done.stdout.startswith("<cib ")
-    assert done.stderr.startswith("warning: ")
-    assert "fencing is off" in done.stderr
+    result = quorate("generate", write(changed(fencing="none")))
+    assert result.returncode == 0
+    assert result.stdout.startswith("<cib ")
+    assert result.stderr.startswith("warning: ")
+    assert "fencing is disabled" in result.stderr
 
 
-def test_bad_input_is_one_sentence_and_nothing_is_written(write: Write, tmp_path: Path) -> None:
+def test_bad_input_prints_one_line_and_writes_nothing(write: Write, tmp_path: Path) -> None:
     kept = write("kept", "cib.xml")
-    done = quorate("generate", write(LAB.replace("cluster:", "clutser:")), "-o", kept)
-    assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr.count("\n") == 1
-    assert ":1: clutser: unknown key 'clutser'; did you mean 'cluster'?" in done.stderr
+    result = quorate("generate", write(LAB.replace("cluster:", "clutser:")), "-o", kept)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr.count("\n") == 1
+    assert ":1: clutser: unknown key 'clutser'; did you mean 'cluster'?" in result.stderr
     assert kept.read_text() == "kept"
     missing = quorate("generate", tmp_path / "none.yaml")
     assert (missing.returncode, missing.stderr.count("\n")) == (2, 1)
 
 
 def test_unwritable_output(write: Write, tmp_path: Path) -> None:
-    done = quorate("generate", write(LAB), "-o", tmp_path / "no" / "cib.xml")
-    assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr == f"quorate: {tmp_path}/no/cib.xml: cannot be written: No such file or directory\n"
+    result = quorate("generate", write(LAB), "-o", tmp_path / "no" / "cib.xml")
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr == f"quorate: {tmp_path}/no/cib.xml: cannot be written: No such file or directory\n"
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "code", "valid", "words"),
+    ("old", "new", "code", "valid", "expected"),
     [
         ("cluster:", "clutser:", 2, False, "did you mean"),
         ("  name: quorate", "  name: quorate", 0, True, ""),
     ],
 )
-def test_verify_as_json(write: Write, old: str, new: str, code: int, valid: bool, words: str) -> None:
+def test_verify_as_json(write: Write, old: str, new: str, code: int, valid: bool, expected: str) -> None:
     file = write(LAB.replace(old, new))
-    done = quorate("verify", file, "--json")
-    verdict = json.loads(done.stdout)
-    assert done.returncode == code
+    result = quorate("verify", file, "--json")
+    verdict = json.loads(result.stdout)
+    assert result.returncode == code
     assert (verdict["file"], verdict["valid"], verdict["warnings"]) == (str(file), valid, [])
-    assert words in (verdict["problem"] or "")
+    assert expected in (verdict["problem"] or "")
 
 
 def test_verify_a_bad_cib(write: Write) -> None:
     generated = quorate("generate", write(LAB)).stdout
-    done = quorate("verify", write(generated.replace('first="galera-clone"', 'first="no-clone"'), "bad.xml"))
-    assert (done.returncode, done.stdout) == (1, "")
-    assert "bad.xml: not valid under pacemaker-3.7: " in done.stderr
+    result = quorate("verify", write(generated.replace('first="galera-clone"', 'first="no-clone"'), "bad.xml"))
+    assert (result.returncode, result.stdout) == (1, "")
+    assert "bad.xml: not valid under pacemaker-3.7: " in result.stderr
 
 
 def test_without_crm_verify(write: Write, tmp_path: Path) -> None:
-    done = quorate("verify", write(LAB), "--json", PATH=str(tmp_path))
-    assert done.returncode == 3
-    assert json.loads(done.stdout)["valid"] is None
-    assert "apt-get install pacemaker-cli-utils" in done.stderr
+    result = quorate("verify", write(LAB), "--json", PATH=str(tmp_path))
+    assert result.returncode == 3
+    assert json.loads(result.stdout)["valid"] is None
+    assert "apt-get install pacemaker-cli-utils" in result.stderr
 
 
 @pytest.mark.parametrize("command", [(), ("init",), ("generate",), ("verify",), ("schema",)])
 def test_help_shows_examples(command: tuple[str, ...]) -> None:
-    done = quorate(*command, "--help")
-    assert done.returncode == 0
+    result = quorate(*command, "--help")
+    assert result.returncode == 0
     if command:
-        assert f"quorate cib {command[0]}" in done.stdout
-        assert "Example" in done.stdout
+        assert f"quorate cib {command[0]}" in result.stdout
+        assert "Example" in result.stdout

@@ -1,4 +1,4 @@
-"""Any CIB read: XML, the configuration alone, crmsh text, a topology, the running cluster."""
+"""Loading a CIB from XML, crmsh text, a topology or the running cluster."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ XML = """<?xml version="1.0"?>
 """
 
 
-def test_xml_keeps_the_lines() -> None:
+def test_xml_line_numbers() -> None:
     document = parse_document(XML, "cib.xml")
     node = document.root.find("configuration/nodes/node")
     assert node is not None
@@ -47,14 +47,14 @@ def test_lines_count_from_the_top_of_the_file() -> None:
     assert parse_document("\n\n" + XML, "cib.xml").lines["1"] == 8
 
 
-def test_a_configuration_alone_is_a_cib() -> None:
+def test_configuration_element_is_accepted_as_root() -> None:
     start, end = XML.index("<configuration>"), XML.index("</cib>")
     document = parse_document(XML[start:end], "part.xml")
     assert document.root.tag == "cib"
     assert document.lines["1"] == 4
 
 
-def test_crm_text_knows_its_lines() -> None:
+def test_crmsh_line_numbers() -> None:
     document = parse_document("node 1: n1\n\nprimitive p Dummy \\\n\top monitor interval=10s\n", "c.crm")
     operation = document.root.find(".//op")
     assert operation is not None
@@ -63,20 +63,20 @@ def test_crm_text_knows_its_lines() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "sentence"),
+    ("text", "message"),
     [
         ("<cib><configuration>", "f:1: not well-formed XML"),
         ("\n<a/>", "f: is not a CIB: the root element is <a>"),
         ("<cib/>", "f: is not a CIB: it has no <configuration>"),
-        ("", "f: has no configuration in it"),
-        ("# nothing\n", "f: has no configuration in it"),
+        ("", "f: contains no configuration"),
+        ("# nothing\n", "f: contains no configuration"),
         ("nodes:\n- n1\n", "f:1: unknown command 'nodes:'; did you mean 'node'?"),
     ],
 )
-def test_what_is_no_cib_is_said(text: str, sentence: str) -> None:
+def test_invalid_input_is_rejected(text: str, message: str) -> None:
     with pytest.raises(Problem) as caught:
         parse_document(text, "f")
-    assert sentence in str(caught.value)
+    assert message in str(caught.value)
 
 
 def test_a_topology_is_generated_first(write: Write) -> None:
@@ -101,13 +101,13 @@ def test_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
     assert (document.name, document.lines["1"]) == ("standard input", 6)
 
 
-def test_live_asks_the_cluster(monkeypatch: pytest.MonkeyPatch, write: Write) -> None:
+def test_live_source_runs_cibadmin(monkeypatch: pytest.MonkeyPatch, write: Write) -> None:
     program = write("#!/bin/sh\n[ \"$1\" = --query ] && cat <<'.'\n" + XML + ".\n", "cibadmin")
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:/bin")
     assert load_document("live").name == "live"
     program.write_text("#!/bin/sh\necho 'Could not connect' >&2; exit 102\n")
-    with pytest.raises(Unavailable, match="no running cluster gave its CIB: Could not connect"):
+    with pytest.raises(Unavailable, match="cannot read the live CIB: Could not connect"):
         document_of("live")
     monkeypatch.setenv("PATH", "/nonexistent")
     with pytest.raises(Unavailable, match="cibadmin is not installed"):

@@ -1,4 +1,4 @@
-"""Output files: whole or not at all."""
+"""Atomic writing of output files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.cib.files import write_atomically
 from quorate.lib.errors import Problem
 
 
-def test_new_file_has_the_mode_that_the_umask_leaves(tmp_path: Path) -> None:
+def test_new_file_respects_umask(tmp_path: Path) -> None:
     old = os.umask(0o027)
     try:
         write_atomically(tmp_path / "out", "text\n")
@@ -33,7 +33,7 @@ def test_existing_file_keeps_its_mode_and_a_link_stays_a_link(tmp_path: Path) ->
     assert stat.S_IMODE((tmp_path / "real").stat().st_mode) == 0o600
 
 
-def test_a_failure_leaves_the_old_content_and_nothing_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failure_keeps_old_content_and_removes_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "out").write_text("old")
 
     def full(_: int) -> None:
@@ -46,7 +46,7 @@ def test_a_failure_leaves_the_old_content_and_nothing_else(tmp_path: Path, monke
     assert os.listdir(tmp_path) == ["out"]
 
 
-def test_missing_folder_and_folder_as_file(tmp_path: Path) -> None:
+def test_missing_directory_and_directory_as_target(tmp_path: Path) -> None:
     with pytest.raises(Problem, match="cannot be written: No such file or directory"):
         write_atomically(tmp_path / "no" / "out", "x")
     with pytest.raises(Problem, match="cannot be written: Is a directory"):

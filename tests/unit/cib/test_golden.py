@@ -1,7 +1,8 @@
-"""The lab's topologies give the bytes that they always gave: a new feature changes no cluster that does not use it.
+"""The lab's topologies generate exactly the golden files, so new features cannot change existing clusters.
 
-An agent's declaration or a lab's topology that changes on purpose changes these files too:
-``quorate cib generate lab/topology.yaml -o tests/cib/golden/lab.xml`` (``--format crm`` for the text).
+After an intended change to an agent or topology, regenerate them (add ``--format crm`` for the .crm files):
+
+``quorate cib generate lab/topology.yaml -o tests/unit/cib/golden/lab.xml``
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import read_topology
 
-HERE = Path(__file__).parent / "golden"
+GOLDEN = Path(__file__).parent / "golden"
 LAB = Path(__file__).parents[3] / "lab"
 TOPOLOGIES = {
     "lab": LAB / "topology.yaml",
@@ -25,7 +26,7 @@ TOPOLOGIES = {
 
 
 @pytest.mark.parametrize("name", TOPOLOGIES)
-def test_the_labs_topologies_give_the_same_bytes(name: str) -> None:
+def test_lab_topologies_match_golden_files(name: str) -> None:
     cib = build(read_topology(TOPOLOGIES[name]))
-    assert render_cib(cib) == (HERE / f"{name}.xml").read_text()
-    assert render_crm(cib) == (HERE / f"{name}.crm").read_text()
+    assert render_cib(cib) == (GOLDEN / f"{name}.xml").read_text()
+    assert render_crm(cib) == (GOLDEN / f"{name}.crm").read_text()

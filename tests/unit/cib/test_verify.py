@@ -13,15 +13,15 @@ from quorate.cib.verify import verify
 from quorate.lib.errors import Failed, Unavailable
 from tests.support.cib.topologies import LAB, Simulation
 
-GOOD = render_cib(build(parse_topology(LAB)))
+VALID = render_cib(build(parse_topology(LAB)))
 
 
-def test_good() -> None:
-    verify(GOOD)
+def test_valid_cib_passes() -> None:
+    verify(VALID)
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "words"),
+    ("old", "new", "expected"),
     [
         ('class="ocf"', 'klass="ocf"', "not valid under pacemaker-3.7"),
         ('kind="Optional"', 'kind="Perhaps"', "not valid under pacemaker-3.7"),
@@ -31,26 +31,26 @@ def test_good() -> None:
         ('first="galera-clone"', 'first="nobody-clone"', 'references an unknown ID "nobody-clone"'),
     ],
 )
-def test_bad(old: str, new: str, words: str) -> None:
-    bad = GOOD.replace(old, new)
-    assert bad != GOOD
+def test_invalid_cib_is_rejected(old: str, new: str, expected: str) -> None:
+    bad = VALID.replace(old, new)
+    assert bad != VALID
     with pytest.raises(Failed) as caught:
         verify(bad, "some.xml")
     assert str(caught.value).startswith("some.xml:")
-    assert words in str(caught.value)
+    assert expected in str(caught.value)
     assert "\n" not in str(caught.value)
 
 
-def test_what_only_crm_verify_sees() -> None:
+def test_crm_verify_detects_duplicate_operation() -> None:
     op = '<op id="keystone-monitor-10s" name="monitor" interval="10s" timeout="20s"/>'
-    bad = GOOD.replace(op, op + op.replace("keystone-monitor-10s", "twin"))
-    assert bad != GOOD
-    with pytest.raises(Failed, match=r"^some.xml: crm_verify says: .*twin"):
+    bad = VALID.replace(op, op + op.replace("keystone-monitor-10s", "twin"))
+    assert bad != VALID
+    with pytest.raises(Failed, match=r"^some.xml: crm_verify reported: .*twin"):
         verify(bad, "some.xml")
 
 
-def test_the_state_of_the_cluster_is_not_judged(tmp_path: Path) -> None:
-    simulation = Simulation(tmp_path, GOOD)
+def test_status_section_is_ignored(tmp_path: Path) -> None:
+    simulation = Simulation(tmp_path, VALID)
     simulation.start_all()
     simulation.run("-i", "galera_monitor_10000@n1=1", "--node-fail=n2")
     dumped = simulation.held()
@@ -58,15 +58,15 @@ def test_the_state_of_the_cluster_is_not_judged(tmp_path: Path) -> None:
     verify(dumped)
 
 
-def test_fencing_without_a_device_is_noticed() -> None:
-    start = GOOD.index('<primitive id="power"')
-    end = GOOD.index("</primitive>", start) + len("</primitive>")
-    with pytest.raises(Failed, match=r"crm_verify says: .*STONITH"):
-        verify(GOOD[:start] + GOOD[end:])
+def test_fencing_without_a_device_is_rejected() -> None:
+    start = VALID.index('<primitive id="power"')
+    end = VALID.index("</primitive>", start) + len("</primitive>")
+    with pytest.raises(Failed, match=r"crm_verify reported: .*STONITH"):
+        verify(VALID[:start] + VALID[end:])
 
 
 def test_no_crm_verify(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(Unavailable, match="apt-get install pacemaker-cli-utils") as caught:
-        verify(GOOD)
+        verify(VALID)
     assert caught.value.exit_code == 3

@@ -1,4 +1,4 @@
-"""crmsh text becomes the CIB that crmsh 4.4 makes of it. What is expected here is what it wrote."""
+"""Parsing crmsh text. The expected XML was produced by crmsh 4.4."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.lib.errors import Problem
 
 
 def section(text: str, name: str) -> str:
-    """The section's canonical lines, without the section's own."""
+    """Parse *text* and return the canonical form of the section *name*."""
     root = read_crm(text, "c.crm")
     found = root.find(f"configuration/{name}")
     assert found is not None
@@ -249,7 +249,7 @@ acl_group ops r""",
 
 
 @pytest.mark.parametrize("name", [name for name, case in CASES.items() if case[2] is not None])
-def test_the_cib_is_what_crmsh_makes(name: str) -> None:
+def test_parsed_cib_matches_crmsh(name: str) -> None:
     text, where, xml = CASES[name]
     assert xml is not None
     assert section(text, where) == expected(xml, where)
@@ -266,34 +266,34 @@ def test_references_are_resolved_to_sets() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "sentence"),
+    ("text", "message"),
     [
         ("node n1\nprimitv a Dummy", "c.crm:2: unknown command 'primitv'; did you mean 'primitive'?"),
-        ("primitive a", "c.crm:1: primitive: the command ends where an agent"),
-        ("primitive a a:b:c:d", "c.crm:1: primitive: 'a:b:c:d' is no agent"),
-        ('primitive a Dummy \\\n params x="y', 'c.crm:2: a quote (") is not closed'),
-        ("group g a b", "c.crm:1: group g: there is no resource 'a'"),
+        ("primitive a", "c.crm:1: primitive: expected an agent"),
+        ("primitive a a:b:c:d", "c.crm:1: primitive: invalid agent 'a:b:c:d'"),
+        ('primitive a Dummy \\\n params x="y', 'c.crm:2: unclosed quote (")'),
+        ("group g a b", "c.crm:1: group g: unknown resource 'a'"),
         ("primitive a Dummy\ngroup g a\nclone c a", "c.crm:3: clone c: 'a' is already in g"),
         ("primitive a Dummy\ngroup g a a", "c.crm:2: group: 'a' is in the group twice"),
         ("clone c c", "c.crm:1: clone c: contains itself"),
-        ("primitive a Dummy\nprimitive a Dummy", "c.crm:2: 'a' is there already, on line 1"),
-        ("location l a", "c.crm:1: location: 'SCORE: NODE' or 'rule ...' is expected"),
-        ("location l a rule a eq 1 and b eq 2 or c eq 3", "a rule has either 'and' or 'or', not both"),
-        ("location l a rule a is 1", "c.crm:1: location: 'is' stands where lt, gt, lte"),
-        ("order o Sometimes: a b", "c.crm:1: order: 'Sometimes' is no kind"),
-        ("order o a:begin b", "c.crm:1: order: 'begin' is no action"),
-        ("colocation c inf: a ( b", "c.crm:1: colocation: a set of resources is not closed: ("),
-        ("colocation c inf: a ( b [ c ] )", "sets of resources cannot be nested"),
-        ("colocation c inf: a b ]", "']' closes a set that is not open"),
-        ("monitor a 10s", "c.crm:1: monitor: there is no primitive 'a'"),
+        ("primitive a Dummy\nprimitive a Dummy", "c.crm:2: duplicate id 'a', first given on line 1"),
+        ("location l a", "c.crm:1: location: expected 'SCORE: NODE' or 'rule ...'"),
+        ("location l a rule a eq 1 and b eq 2 or c eq 3", "a rule cannot mix 'and' and 'or'"),
+        ("location l a rule a is 1", "c.crm:1: location: expected lt, gt, lte, gte, eq or ne, found 'is'"),
+        ("order o Sometimes: a b", "c.crm:1: order: unknown kind 'Sometimes'"),
+        ("order o a:begin b", "c.crm:1: order: unknown action 'begin'"),
+        ("colocation c inf: a ( b", "c.crm:1: colocation: unclosed '(' in a resource set"),
+        ("colocation c inf: a ( b [ c ] )", "resource sets cannot be nested"),
+        ("colocation c inf: a b ]", "unmatched ']' in a resource set"),
+        ("monitor a 10s", "c.crm:1: monitor: unknown primitive 'a'"),
         ("xml <a", "c.crm:1: xml: not well-formed XML"),
-        ("xml <a/>", "c.crm:1: xml: <a> is no object of a configuration"),
-        ("tag t:", "c.crm:1: tag: at least one resource is expected"),
-        ("node n1 stray=1 :", "c.crm:1: node: ':' is not understood here"),
-        ("role r read attribute:x", "c.crm:1: role: an attribute needs the type"),
+        ("xml <a/>", "c.crm:1: xml: <a> is not a configuration element"),
+        ("tag t:", "c.crm:1: tag: expected at least one resource"),
+        ("node n1 stray=1 :", "c.crm:1: node: unexpected ':'"),
+        ("role r read attribute:x", "c.crm:1: role: attribute: must be combined with type:"),
     ],
 )
-def test_a_mistake_is_one_sentence_with_its_line(text: str, sentence: str) -> None:
+def test_syntax_error_names_line_and_cause(text: str, message: str) -> None:
     with pytest.raises(Problem) as caught:
         read_crm(text, "c.crm")
-    assert sentence in str(caught.value)
+    assert message in str(caught.value)

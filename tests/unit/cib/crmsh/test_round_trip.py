@@ -1,6 +1,6 @@
-"""Other people's CIBs read and written again: Pacemaker does with them what it did before.
+"""Converting third-party CIBs to crmsh text and back does not change what the scheduler does.
 
-QUORATE_CORPUS=all (``make corpus``) takes every CIB of Pacemaker's own scheduler tests.
+The CIBs are a sample of Pacemaker's scheduler regression tests. QUORATE_CORPUS=all (``make corpus``) uses them all.
 """
 
 from __future__ import annotations
@@ -35,51 +35,59 @@ def test_the_scheduler_sees_no_difference(portion: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
-def test_crmsh_text_says_the_same(portion: int) -> None:
+def test_round_trip_preserves_canonical_form(portion: int) -> None:
     for path in sample(10 * SAMPLE, portion):
         root = load_document(str(path)).root
         assert normalize(through_crmsh_text(root)) == normalize(root), path.name
 
 
 def through_crmsh_text(root: etree._Element) -> etree._Element:
-    """The CIB with its configuration written as crmsh text and read again; its state is no part of that text."""
+    """Return the CIB with its configuration converted to crmsh text and back. The status section is kept."""
     result = copy.deepcopy(root)
     section = result.find("configuration")
     assert section is not None
-    read = read_crm(crm_text(section), "text").find("configuration")
-    assert read is not None
-    result.replace(section, read)
+    parsed = read_crm(crm_text(section), "text").find("configuration")
+    assert parsed is not None
+    result.replace(section, parsed)
     return result
 
 
 def summary(cib: str | etree._Element) -> tuple[object, ...]:
-    """What crm_simulate says of the CIB: the plan, every step, every score, and what runs where in the end."""
+    """Return crm_simulate's actions, steps, scores and final state for the CIB."""
     run = simulate(cib, scores=True)
-    return named(run.actions), named(run.steps), run.scores, run.active, run.nodes, run.fenced, run.quorum
+    return (
+        without_set_ids(run.actions),
+        without_set_ids(run.steps),
+        run.scores,
+        run.active,
+        run.nodes,
+        run.fenced,
+        run.quorum,
+    )
 
 
-def named(lines: tuple[object, ...]) -> list[str]:
-    """The lines without the ids of sets of resources, which crmsh names itself and Pacemaker quotes."""
+def without_set_ids(lines: tuple[object, ...]) -> list[str]:
+    """Remove resource set ids, which crmsh regenerates and which appear in the names of pseudo-actions."""
     return [re.sub(r"one-or-more:[\w.-]+", "one-or-more", repr(line)) for line in lines]
 
 
 @pytest.mark.parametrize(
     "inside",
     [
-        # Another constraint uses the first one's set, by an id that crmsh would choose anew.
+        # The second constraint refers to a resource set by an id that crmsh would regenerate.
         '<constraints><rsc_order id="o"><resource_set id="s"><resource_ref id="a"/><resource_ref id="b"/>'
         '</resource_set></rsc_order><rsc_colocation id="c" score="INFINITY"><resource_set id-ref="s"/>'
         "</rsc_colocation></constraints>",
-        # The user of a role may be called like it.
+        # An ACL user may have the same id as a role.
         '<acls><acl_target id="admin"><role id="admin"/></acl_target>'
         '<acl_role id="admin"><acl_permission id="p" kind="write" xpath="/cib"/></acl_role></acls>',
-        # A no-break space, in something that crmsh has no words for.
+        # A no-break space in an element that must be written as raw XML.
         '<constraints><rsc_order id="o" first="a" then="b" require-all="false" description="d\u00a0e"/></constraints>',
     ],
 )
-def test_what_each_command_alone_would_not_show(inside: str) -> None:
+def test_round_trip_edge_cases(inside: str) -> None:
     root = etree.fromstring(f"<cib><configuration><crm_config/><nodes/><resources/>{inside}</configuration></cib>")
-    again = through_crmsh_text(root)
-    assert normalize(again) == normalize(root)
-    ids = {each.get("id") for each in again.iter()}
-    assert {each.get("id-ref") for each in again.iter()} - {None} <= ids
+    converted = through_crmsh_text(root)
+    assert normalize(converted) == normalize(root)
+    ids = {each.get("id") for each in converted.iter()}
+    assert {each.get("id-ref") for each in converted.iter()} - {None} <= ids

@@ -1,4 +1,4 @@
-"""What relates to what by the constraints' sets of resources, against Pacemaker's scheduler."""
+"""The dependencies derived from resource sets agree with Pacemaker's scheduler."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ SETS = {
 }
 
 
-def _depending(edges: Iterable[tuple[str, str]], stopped: str) -> set[str]:
-    """*stopped* and what depends on it, by (dependent, on what)."""
+def _dependents(edges: Iterable[tuple[str, str]], stopped: str) -> set[str]:
+    """Return *stopped* and its transitive dependents. *edges* are (dependent, prerequisite) pairs."""
     pairs, found = set(edges), {stopped}
     while more := {dependent for dependent, on in pairs if on in found} - found:
         found |= more
     return found
 
 
-def _without(constraint: str, stopped: str) -> set[str]:
-    """What the scheduler leaves stopped when *stopped* is."""
+def _stopped_by_scheduler(constraint: str, stopped: str) -> set[str]:
+    """Return the resources that the scheduler leaves stopped when *stopped* has target-role=Stopped."""
     off = '<meta_attributes id="m"><nvpair id="m-t" name="target-role" value="Stopped"/></meta_attributes>'
     text = cib("".join(primitive(name, off if name == stopped else "") for name in NAMES), constraint)
     return set(NAMES) - {each.resource for each in settle(text)[-1].active}
@@ -50,19 +50,19 @@ def _without(constraint: str, stopped: str) -> set[str]:
 @pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
 @pytest.mark.parametrize("stopped", NAMES)
 @pytest.mark.parametrize("sets", SETS.values(), ids=SETS)
-def test_the_scheduler_stops_what_depends(sets: str, stopped: str) -> None:
+def test_scheduler_stops_exactly_the_dependents(sets: str, stopped: str) -> None:
     together = f'<rsc_colocation id="x" score="INFINITY">{sets}</rsc_colocation>'
     found = [
         (edge.first, edge.then) for edge in direct_edges(read_cib(etree.fromstring(cib("", together))).colocations)
     ]
-    assert _without(together, stopped) == _depending(found, stopped)
+    assert _stopped_by_scheduler(together, stopped) == _dependents(found, stopped)
     after = f'<rsc_order id="x" kind="Mandatory">{sets}</rsc_order>'
     found = [(edge.then, edge.first) for edge in direct_edges(read_cib(etree.fromstring(cib("", after))).orders)]
-    assert _without(after, stopped) == _depending(found, stopped)
+    assert _stopped_by_scheduler(after, stopped) == _dependents(found, stopped)
 
 
-def test_a_proofs_reasons_come_from_the_sets() -> None:
-    """Members of a parallel set are no reason for one another."""
+def test_prove_derives_dependencies_from_resource_sets() -> None:
+    """Members of a set with sequential=false do not depend on each other."""
     text = cib(
         "".join(primitive(name) for name in NAMES), f'<rsc_order id="x">{SETS["parallel, then a sequence"]}</rsc_order>'
     )

@@ -1,4 +1,4 @@
-"""Random topologies: a CIB that the schema and crm_verify take, or one sentence that says why not."""
+"""Random topologies produce either a one-line error or a CIB that passes the schema and crm_verify."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard", "sentinel
 NAMES = ("vip", "store", "web", "power", "n1", "galera", "c1")
 
 
-def some(keys: dict[str, st.SearchStrategy[Any]]) -> st.SearchStrategy[dict[str, Any]]:
+def optional_keys(keys: dict[str, st.SearchStrategy[Any]]) -> st.SearchStrategy[dict[str, Any]]:
     return st.fixed_dictionaries({}, optional=keys)
 
 
@@ -85,7 +85,7 @@ TOPOLOGIES = st.fixed_dictionaries(
     {
         "nodes": nodes,
         "fencing": fencing,
-        "services": st.dictionaries(st.sampled_from(SERVICES), some(placed), max_size=4),
+        "services": st.dictionaries(st.sampled_from(SERVICES), optional_keys(placed), max_size=4),
     },
     optional={
         "remotes": remotes,
@@ -98,25 +98,27 @@ TOPOLOGIES = st.fixed_dictionaries(
             ]
         ),
         "tags": st.just({"all": ["galera-clone"]}),
-        "invariants": some({"active": st.dictionaries(st.sampled_from(("default", "galera")), st.integers(0, 4))}),
+        "invariants": optional_keys(
+            {"active": st.dictionaries(st.sampled_from(("default", "galera")), st.integers(0, 4))}
+        ),
     },
 )
 
 
-def outcome(document: dict[str, Any]) -> str | None:
-    """The CIB, or None where the topology is refused in one sentence. Its crmsh text is read again on the way."""
+def generate_or_none(document: dict[str, Any]) -> str | None:
+    """Return the CIB XML, or None if the topology is rejected. Also check that the crmsh text is equivalent."""
     try:
         cib = build(parse_topology(yaml.safe_dump(document), "t.yaml"))
     except Problem as problem:
-        sentence = str(problem)
+        message = str(problem)
     else:
         render_pcs(cib)
         xml = render_cib(cib)
         assert difference(xml, etree.tostring(read_crm(render_crm(cib), "t.crm"))) == ""
         assert difference(xml, parse_document(xml, "t.xml").xml()) == ""
         return xml
-    assert sentence.startswith("t.yaml")
-    assert "\n" not in sentence
+    assert message.startswith("t.yaml")
+    assert "\n" not in message
     return None
 
 
@@ -125,15 +127,15 @@ quick = settings(max_examples=150, deadline=None, derandomize=True, suppress_hea
 
 @quick
 @given(TOPOLOGIES)
-def test_a_random_topology_is_valid_or_refused_in_one_sentence(document: dict[str, Any]) -> None:
-    xml = outcome(document)
+def test_random_topology_is_valid_or_rejected_in_one_line(document: dict[str, Any]) -> None:
+    xml = generate_or_none(document)
     if xml is not None:
         assert GRAMMAR.validate(etree.fromstring(xml)), GRAMMAR.error_log
 
 
 @settings(quick, max_examples=25)
 @given(TOPOLOGIES)
-def test_crm_verify_takes_it_in_silence(document: dict[str, Any]) -> None:
-    xml = outcome(document)
+def test_random_topology_passes_crm_verify(document: dict[str, Any]) -> None:
+    xml = generate_or_none(document)
     if xml is not None:
         verify(xml)

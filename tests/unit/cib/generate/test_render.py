@@ -1,4 +1,4 @@
-"""What a topology becomes: the XML, the crmsh text, and that nothing but the topology decides their bytes."""
+"""The XML and crmsh text generated from a topology, and that the output is deterministic."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
 from tests.support.cib.topologies import EVERY_AGENT, LAB, SERVICES, VIP, WATCHED, changed
 
-NASTY = r"""a "quoted" 'word' \ back # hash $dollar x=y; |&<>{}()[]  two  blanks \\end"""
+SPECIAL_CHARACTERS = r"""a "quoted" 'word' \ back # hash $dollar x=y; |&<>{}()[]  two  blanks \\end"""
 
 
 def xml_of(text: str) -> etree._Element:
@@ -53,7 +53,7 @@ def test_starter_generates_and_verifies_without_a_warning() -> None:
     verify(render_cib(build(topology)))
 
 
-def test_what_the_starter_shows_in_comments_is_good_too() -> None:
+def test_commented_extra_example_in_starter_is_valid() -> None:
     text = starter()
     extra = text[text.index("# extra:") :].replace("# ", "", 1).replace("\n# ", "\n").replace("\n#", "\n")
     topology = parse_topology(text + extra)
@@ -62,13 +62,13 @@ def test_what_the_starter_shows_in_comments_is_good_too() -> None:
 
 
 @pytest.mark.parametrize("text", [LAB, LAB + VIP, LAB + "ordering: mandatory\n", changed(fencing="none"), WATCHED])
-def test_valid_under_the_schema_and_silent_in_crm_verify(text: str) -> None:
+def test_output_passes_schema_and_crm_verify(text: str) -> None:
     topology = parse_topology(text)
-    for some in (topology, topology.only(["galera", "rabbitmq"]), topology.only([])):
-        verify(render_cib(build(some)))
+    for subset in (topology, topology.only(["galera", "rabbitmq"]), topology.only([])):
+        verify(render_cib(build(subset)))
 
 
-@pytest.mark.parametrize("text", [LAB, EVERY_AGENT], ids=["alone", "watched"])
+@pytest.mark.parametrize("text", [LAB, EVERY_AGENT], ids=["polling", "sentinel"])
 def test_every_service_is_an_interleaved_clone_with_all_its_operations(text: str) -> None:
     root = xml_of(text)
     for agent in (each for each in AGENTS if text == EVERY_AGENT or each.name in SERVICES):
@@ -86,15 +86,15 @@ def test_every_service_is_an_interleaved_clone_with_all_its_operations(text: str
             (op.get("name"), op.get("interval"), "".join(op.xpath(".//nvpair[@name='OCF_CHECK_LEVEL']/@value")) or "0")
             for op in primitive.iterfind("operations/op")
         }
-        wanted = {
+        expected = {
             (action.name, f"{interval(action, text)}s", str(action.depth or 0))
             for action in agent.actions
             if action.name not in ("meta-data", "validate-all")
         }
-        assert rendered == wanted
+        assert rendered == expected
 
 
-def test_the_database_that_is_there_comes_before_keystone() -> None:
+def test_ndb_starts_before_keystone() -> None:
     ndb = LAB.replace("  galera: {}\n", "  ndb-mgmd: {}\n  ndb-data: {}\n  ndb-sql: {}\n")
     orders = [(order.first, order.then) for order in build(parse_topology(ndb)).constraints if isinstance(order, Order)]
     assert orders[:3] == [
@@ -115,7 +115,7 @@ def test_no_timeout_is_shorter_than_the_agent_advises() -> None:
             assert (duration.milliseconds(op.get("timeout", "")) or 0) >= action.timeout * 1000
 
 
-def test_an_agent_that_wants_notifications_gets_them_beside_a_sentinel(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notify_is_enabled_only_with_the_sentinel(monkeypatch: pytest.MonkeyPatch) -> None:
     agent = BY_NAME["keystone"]
     plain = [action for action in agent.actions if action.name != "notify"]
     path = ".//clone[@id='keystone-clone']/meta_attributes/nvpair[@name='notify']/@value"
@@ -151,21 +151,21 @@ def test_cluster_properties() -> None:
     )
 
 
-@pytest.mark.parametrize("text", [LAB, WATCHED], ids=["alone", "watched"])
-def test_a_crash_never_bans_an_instance_for_good(text: str) -> None:
+@pytest.mark.parametrize("text", [LAB, WATCHED], ids=["polling", "sentinel"])
+def test_failures_never_ban_an_instance_permanently(text: str) -> None:
     path = ".//rsc_defaults//nvpair"
     found = {item.get("name"): item.get("value") for item in xml_of(text).iterfind(path)}
     assert int(found["migration-threshold"] or 0) > 1
     seconds = (duration.milliseconds(found["failure-timeout"] or "") or 0) // 1000
-    # Level 20 fails only what level 10 fails too: what it finds beyond that is degraded.
+    # Depth 20 fails only when depth 10 does. It reports any other problem as degraded.
     failing = [action for agent in AGENTS for action in agent.actions if (action.depth or 0) < 20]
     slowest = max(interval(action, text) for action in failing)
-    assert seconds > slowest, "a failure that only the slowest monitor sees would be forgiven before the next one"
+    assert seconds > slowest, "failures detected only by the slowest monitor would expire before they accumulate"
     recheck = duration.milliseconds(properties(xml_of(text))["cluster-recheck-interval"]) or 0
     assert recheck <= seconds * 1000
 
 
-def test_a_device_knows_its_nodes() -> None:
+def test_fencing_device_gets_pcmk_host_list() -> None:
     path = ".//primitive[@id='power']//nvpair[@name='pcmk_host_list']/@value"
     assert xml_of(LAB).xpath(path) == ["n1 n2 n3"]
     assert xml_of(LAB.replace("    nodes: [n1, n2, n3]\n", "")).xpath(path) == ["n1 n2 n3"]
@@ -187,12 +187,12 @@ def test_default_order() -> None:
     }
 
 
-def test_default_order_reaches_through_what_is_not_there() -> None:
+def test_default_order_skips_absent_services() -> None:
     topology = parse_topology(LAB).only(["galera", "dashboard"])
     assert [(order.first, order.then) for order in build(topology).constraints] == [("galera-clone", "dashboard-clone")]
 
 
-def test_left_out_services_pass_their_own_order_on() -> None:
+def test_service_subset_keeps_explicit_order() -> None:
     text = LAB.replace("nova-api: {}", "nova-api: {after: []}").replace(
         "keystone: {}", "keystone: {after: [dashboard]}"
     )
@@ -230,7 +230,7 @@ def test_only_keeps_extras_that_still_have_their_service() -> None:
 
 
 def shuffled(value: object, rng: random.Random) -> object:
-    """The same document with every mapping's keys in another order; lists keep theirs."""
+    """Return the document with the keys of every mapping shuffled. Lists keep their order."""
     if isinstance(value, dict):
         keys = list(value)
         rng.shuffle(keys)
@@ -261,7 +261,7 @@ def test_the_order_of_nodes_does_matter() -> None:
     assert render_cib(build(parse_topology(yaml.safe_dump(document)))) != render_cib(build(parse_topology(LAB)))
 
 
-def test_bytes_do_not_depend_on_the_process() -> None:
+def test_output_does_not_depend_on_hash_seed() -> None:
     program = (
         "import sys; from quorate.cib.topology.reader import parse_topology;"
         "from quorate.cib.topology.build import build;"
@@ -282,33 +282,35 @@ def test_bytes_do_not_depend_on_the_process() -> None:
     assert len(outputs) == 1
 
 
-def test_equal_values_in_other_words_give_the_same_bytes() -> None:
+def test_equivalent_spellings_give_identical_output() -> None:
     one = LAB.replace("galera: {}", "galera: {operations: {monitor: {timeout: 60}}, meta: {is-managed: yes}}")
     two = LAB.replace("galera: {}", "galera: {operations: {monitor: {timeout: 1min}}, meta: {is-managed: 'true'}}")
     assert render_cib(build(parse_topology(one))) == render_cib(build(parse_topology(two)))
 
 
-# The text form through the real crmsh, offline, on a CIB in a file.
+# Loading with the real crmsh, using CIB_file instead of a cluster.
 
 
 def crm(folder: Path, *arguments: str) -> str:
-    """Load into an empty three-node CIB with crmsh and return what it then holds."""
+    """Run ``crm configure load`` on an empty three-node CIB and return the resulting XML."""
     assert shutil.which("crm"), "crmsh is not installed: apt-get install crmsh"
-    held = folder / "held.xml"
+    cib_file = folder / "held.xml"
     empty = subprocess.run(["cibadmin", "--empty"], capture_output=True, text=True, check=True).stdout
     nodes = "".join(f'<node id="{number}" uname="n{number}"/>' for number in (1, 2, 3))
-    own = (
+    bootstrap_options = (
         '<cluster_property_set id="cib-bootstrap-options">'
         '<nvpair id="cib-bootstrap-options-dc-version" name="dc-version" value="2.1.5"/></cluster_property_set>'
     )
-    held.write_text(
-        empty.replace("<nodes/>", f"<nodes>{nodes}</nodes>").replace("<crm_config/>", f"<crm_config>{own}</crm_config>")
+    cib_file.write_text(
+        empty.replace("<nodes/>", f"<nodes>{nodes}</nodes>").replace(
+            "<crm_config/>", f"<crm_config>{bootstrap_options}</crm_config>"
+        )
     )
-    environment = {**os.environ, "CIB_file": str(held), "HOME": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
+    environment = {**os.environ, "CIB_file": str(cib_file), "HOME": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
     for name in ("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME"):
         environment.pop(name, None)
     # -F: the agents themselves are not installed on this machine, which crmsh counts as an error.
-    done = subprocess.run(
+    result = subprocess.run(
         ["crm", "-F", "configure", "load", *arguments],
         capture_output=True,
         text=True,
@@ -317,12 +319,12 @@ def crm(folder: Path, *arguments: str) -> str:
         env=environment,
         cwd=folder,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return held.read_text()
+    assert result.returncode == 0, result.stdout + result.stderr
+    return cib_file.read_text()
 
 
 RICH = LAB.replace(
-    "ip: 10.0.0.1", f"ip: 10.0.0.1, options: {yaml.safe_dump(NASTY, default_style=chr(34)).strip()}"
+    "ip: 10.0.0.1", f"ip: 10.0.0.1, options: {yaml.safe_dump(SPECIAL_CHARACTERS, default_style=chr(34)).strip()}"
 ).replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  operation-defaults: {timeout: 40s}").replace(
     "galera: {}",
     "galera: {meta: {priority: 5}, operations: {monitor: {on-fail: restart}}}",
@@ -330,7 +332,7 @@ RICH = LAB.replace(
 
 
 @pytest.mark.parametrize("text", [LAB, RICH], ids=["lab", "rich"])
-def test_both_forms_lead_to_the_same_cluster_content(tmp_path: Path, text: str) -> None:
+def test_xml_and_crmsh_text_load_as_the_same_cib(tmp_path: Path, text: str) -> None:
     cib = build(parse_topology(text))
     generated = render_cib(cib)
     (tmp_path / "cib.xml").write_text(generated)
@@ -339,6 +341,6 @@ def test_both_forms_lead_to_the_same_cluster_content(tmp_path: Path, text: str) 
     assert difference(generated, crm(tmp_path, "update", str(tmp_path / "cib.crm"))) == ""
 
 
-def test_configuration_alone_is_the_one_in_the_cib() -> None:
+def test_render_configuration_matches_render_cib() -> None:
     cib = build(parse_topology(LAB))
     assert difference(render_configuration(cib), render_cib(cib)) == ""

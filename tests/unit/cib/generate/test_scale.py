@@ -1,4 +1,4 @@
-"""Large clusters: work that grows with their size and no faster, and a CIB that spares Pacemaker's scheduler."""
+"""Large clusters: generation scales linearly, and the CIB avoids the scheduler's quadratic cases."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ resources: {compute: {agent: "ocf:other:compute", clone: true, on: [compute]}}
 """
 
 
-def large(count: int) -> str:
+def topology_with_remotes(count: int) -> str:
     addresses = f"10.1.[0-{count // 10 - 1}].[1-10]"
     return HEAD + (
         f"remotes: [{{name: 'compute[0001-{count:04}]', address: '{addresses}', roles: [compute]}}]\n"
@@ -30,8 +30,8 @@ def large(count: int) -> str:
     )
 
 
-def calls(work: Callable[[], object]) -> int:
-    """How many Python functions *work* calls: what it does, whatever the machine's speed."""
+def count_calls(work: Callable[[], object]) -> int:
+    """Count the Python function calls in *work*, as a cost measure that is independent of machine speed."""
     count = 0
 
     def counted(frame: object, event: str, argument: object) -> None:
@@ -47,30 +47,32 @@ def calls(work: Callable[[], object]) -> int:
     return count
 
 
-def everything(text: str) -> None:
+def render_all_formats(text: str) -> None:
     cib = build(parse_topology(text))
     render_cib(cib)
     render_crm(cib)
     render_pcs(cib)
 
 
-def test_generation_grows_no_faster_than_the_cluster() -> None:
-    everything(large(10))  # what is cached is cached
-    small, middle, big = (calls(lambda count=count: everything(large(count))) for count in (10, 100, 1000))
+def test_generation_cost_is_linear_in_node_count() -> None:
+    render_all_formats(topology_with_remotes(10))  # warm up the caches
+    small, middle, big = (
+        count_calls(lambda count=count: render_all_formats(topology_with_remotes(count))) for count in (10, 100, 1000)
+    )
     per_node = (middle - small) / 90
     assert (big - middle) / 900 == pytest.approx(per_node, rel=0.02)
 
 
-def test_the_size_of_the_result_grows_no_faster_either() -> None:
+def test_cib_size_is_linear_in_node_count() -> None:
     sizes = [
-        sum(1 for _ in etree.fromstring(render_cib(build(parse_topology(large(count))))).iter())
+        sum(1 for _ in etree.fromstring(render_cib(build(parse_topology(topology_with_remotes(count))))).iter())
         for count in (10, 100, 1000)
     ]
     assert (sizes[2] - sizes[1]) * 90 == (sizes[1] - sizes[0]) * 900
 
 
-def test_no_service_has_an_instance_for_each_remote_node_and_no_connection_is_weighed_against_each() -> None:
-    root = etree.fromstring(render_cib(build(parse_topology(large(1000)))))
+def test_large_cib_avoids_quadratic_scheduler_work() -> None:
+    root = etree.fromstring(render_cib(build(parse_topology(topology_with_remotes(1000)))))
     # One rule for each service, and not one constraint for each of a thousand nodes.
     locations = root.findall(".//rsc_location")
     assert {each.get("resource-discovery") for each in locations} == {"exclusive"}

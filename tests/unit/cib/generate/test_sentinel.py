@@ -1,4 +1,4 @@
-"""What a sentinel in the topology changes: how often is polled, how long failures count, and nothing else."""
+"""Effects of the sentinel on the generated CIB: monitor intervals and failure-timeout."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def xml_of(text: str, only: tuple[str, ...] = ()) -> etree._Element:
     return etree.fromstring(render_cib(build(topology.only(only) if only else topology)))
 
 
-def polled(root: etree._Element, service: str) -> dict[str, str]:
+def monitor_intervals(root: etree._Element, service: str) -> dict[str, str]:
     """The interval of each monitor of *service*, by its check level."""
     found = {}
     for op in root.iterfind(f".//primitive[@id='{service}']/operations/op[@name='monitor']"):
@@ -46,17 +46,17 @@ def defaults(root: etree._Element) -> dict[str, str]:
     return {str(pair.get("name")): str(pair.get("value")) for pair in root.iterfind(".//rsc_defaults//nvpair")}
 
 
-def complaint(text: str) -> str:
+def error_for(text: str) -> str:
     with pytest.raises(Problem) as caught:
         parse_topology(text, "t.yaml")
     assert "\n" not in str(caught.value)
     return str(caught.value)
 
 
-# --- what it is
+# --- the sentinel resource
 
 
-def test_it_is_a_clone_that_nothing_is_ordered_with() -> None:
+def test_sentinel_is_a_clone_without_constraints() -> None:
     root = xml_of(WATCHED)
     primitive = root.find(".//clone[@id='sentinel-clone']/primitive")
     assert primitive is not None
@@ -74,65 +74,65 @@ def test_it_is_a_clone_that_nothing_is_ordered_with() -> None:
 
 
 @pytest.mark.parametrize("key", ["after: [galera]", "after: []", "ordering: optional"])
-def test_an_order_for_it_is_refused(key: str) -> None:
-    sentence = complaint(WATCHED.replace("sentinel: {}", f"sentinel: {{{key}}}"))
-    assert sentence == f"{PLACE}.{key.partition(':')[0]}: sentinel has no start order: it waits for nothing"
+def test_order_keys_on_sentinel_are_rejected(key: str) -> None:
+    message = error_for(WATCHED.replace("sentinel: {}", f"sentinel: {{{key}}}"))
+    assert message == f"{PLACE}.{key.partition(':')[0]}: is not allowed for sentinel, which starts independently"
 
 
-def test_an_order_after_it_is_refused() -> None:
-    sentence = complaint(WATCHED.replace("keystone: {}", "keystone: {after: [galera, sentinel]}"))
-    assert sentence == (
-        "t.yaml:16: services.keystone.after[1]: nothing starts after sentinel: it only makes failures known sooner"
+def test_order_after_sentinel_is_rejected() -> None:
+    message = error_for(WATCHED.replace("keystone: {}", "keystone: {after: [galera, sentinel]}"))
+    assert message == (
+        "t.yaml:16: services.keystone.after[1]: services cannot depend on sentinel, which only reports failures"
     )
 
 
-def test_a_stop_of_it_that_fails_cuts_no_power() -> None:
+def test_sentinel_stop_defaults_to_on_fail_ignore() -> None:
     on_fail = ".//primitive[@id='sentinel']/operations/op[@name='stop']/@on-fail"
     assert xml_of(WATCHED).xpath(on_fail) == ["ignore"]
     given = WATCHED.replace("sentinel: {}", "sentinel: {operations: {stop: {on-fail: block}}}")
     assert xml_of(given).xpath(on_fail) == ["block"]
 
 
-def test_it_may_be_called_otherwise() -> None:
+def test_sentinel_id_can_be_changed() -> None:
     root = xml_of(WATCHED.replace("sentinel: {}", "sentinel: {id: watcher, parameters: {metrics_port: 9100}}"))
     assert root.find(".//clone[@id='watcher-clone']") is not None
-    assert polled(root, "keystone")["0"] == "30s"
+    assert monitor_intervals(root, "keystone")["0"] == "30s"
 
 
-@pytest.mark.parametrize(("value", "words"), [("x", "must be a whole number"), ("70000", "at most 65535")])
-def test_its_parameters_are_checked(value: str, words: str) -> None:
+@pytest.mark.parametrize(("value", "expected"), [("x", "must be an integer"), ("70000", "the maximum is 65535")])
+def test_sentinel_parameters_are_validated(value: str, expected: str) -> None:
     text = WATCHED.replace("sentinel: {}", f"sentinel: {{parameters: {{metrics_port: {value}}}}}")
-    assert words in complaint(text)
+    assert expected in error_for(text)
 
 
-# --- how often is polled
+# --- monitor intervals
 
 
-def test_without_it_polling_is_the_agents_own() -> None:
+def test_declared_intervals_apply_without_sentinel() -> None:
     root = xml_of(LAB)
     for name in SERVICES:
         for action in (a for a in BY_NAME[name].actions if a.name == "monitor"):
-            assert polled(root, name)[str(action.depth)] == f"{action.interval}s"
+            assert monitor_intervals(root, name)[str(action.depth)] == f"{action.interval}s"
 
 
-def test_with_it_monitors_come_more_seldom() -> None:
+def test_sentinel_lengthens_monitor_intervals() -> None:
     root = xml_of(WATCHED)
-    assert polled(root, "keystone") == polled(root, "nova-api") == {"0": "30s", "10": "120s"}
-    assert polled(root, "rabbitmq") == {"0": "10s", "10": "60s", "20": "300s"}
-    assert polled(root, "dashboard") == {"0": "30s"}
-    assert polled(root, "sentinel") == {"0": "10s"}
+    assert monitor_intervals(root, "keystone") == monitor_intervals(root, "nova-api") == {"0": "30s", "10": "120s"}
+    assert monitor_intervals(root, "rabbitmq") == {"0": "10s", "10": "60s", "20": "300s"}
+    assert monitor_intervals(root, "dashboard") == {"0": "30s"}
+    assert monitor_intervals(root, "sentinel") == {"0": "10s"}
 
 
-def test_an_agent_says_that_it_must_be_asked_more_often(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_agent_can_keep_a_short_interval_with_sentinel(monkeypatch: pytest.MonkeyPatch) -> None:
     agent = BY_NAME["galera"]
     others = tuple(action for action in agent.actions if action.name != "monitor")
     monkeypatch.setattr(agent, "actions", (*others, Action("monitor", 20, interval=10, depth=0, watched_interval=10)))
     root = xml_of(WATCHED)
-    assert polled(root, "galera") == {"0": "10s"}
-    assert polled(root, "keystone")["0"] == "30s"
+    assert monitor_intervals(root, "galera") == {"0": "10s"}
+    assert monitor_intervals(root, "keystone")["0"] == "30s"
 
 
-def test_no_monitor_comes_more_often_with_it_than_without() -> None:
+def test_sentinel_never_shortens_an_interval() -> None:
     assert Action("monitor", 20, interval=45, depth=0).watched_interval == 45
     assert Action("monitor", 20, interval=300, depth=10).watched_interval == 300
     assert Action("start", 20).watched_interval is None
@@ -148,7 +148,7 @@ def test_no_monitor_comes_more_often_with_it_than_without() -> None:
         ("keystone", "{monitor: {interval: 10s}}", {"0": "10s", "10": "120s"}),
         ("keystone", "{monitor-10: {interval: 5min}}", {"0": "30s", "10": "300s"}),
         ("keystone", "{monitor: {timeout: 90s}}", {"0": "30s", "10": "120s"}),
-        # What is good without a sentinel stays so: the default makes room.
+        # If the longer default would collide with a configured interval, the normal default is used.
         ("keystone", "{monitor: {interval: 120s}}", {"0": "120s", "10": "30s"}),
         ("keystone", "{monitor-10: {interval: 30s}}", {"0": "10s", "10": "30s"}),
         ("rabbitmq", "{monitor-10: {interval: 30s}}", {"0": "10s", "10": "30s", "20": "300s"}),
@@ -156,16 +156,16 @@ def test_no_monitor_comes_more_often_with_it_than_without() -> None:
         ("keystone", "{monitor: {interval: 31s}}", {"0": "31s", "10": "120s"}),
     ],
 )
-def test_an_interval_of_the_topology_goes_first(service: str, operations: str, expected: dict[str, str]) -> None:
+def test_configured_interval_takes_precedence(service: str, operations: str, expected: dict[str, str]) -> None:
     root = xml_of(WATCHED.replace(f"  {service}: {{}}", f"  {service}: {{operations: {operations}}}"))
-    assert polled(root, service) == expected
+    assert monitor_intervals(root, service) == expected
 
 
 @pytest.mark.parametrize("interval", [30, 60, 120])
 @pytest.mark.parametrize("service", ["keystone", "rabbitmq"])
 @pytest.mark.parametrize("key", ["monitor", "monitor-10"])
-def test_what_is_refused_is_so_with_and_without_it(service: str, interval: int, key: str) -> None:
-    """One answer to one file: `--services` may leave the sentinel out afterwards."""
+def test_validation_does_not_depend_on_sentinel(service: str, interval: int, key: str) -> None:
+    """This matters because `--services` can remove the sentinel after validation."""
 
     def outcome(text: str) -> str:
         changed = text.replace(
@@ -182,21 +182,21 @@ def test_what_is_refused_is_so_with_and_without_it(service: str, interval: int, 
 
 def test_two_given_intervals_that_are_equal_are_refused() -> None:
     both = "{monitor: {interval: 40s}, monitor-10: {interval: 40s}}"
-    sentence = complaint(WATCHED.replace("  keystone: {}", f"  keystone: {{operations: {both}}}"))
-    assert "same interval (40s)" in sentence
+    message = error_for(WATCHED.replace("  keystone: {}", f"  keystone: {{operations: {both}}}"))
+    assert "same interval (40s)" in message
 
 
-# --- how long failures count
+# --- failure-timeout and other meta attributes
 
 
-def test_failures_count_long_enough_for_five_of_them_to_be_seen_by_polling() -> None:
+def test_failure_timeout_covers_five_polled_failures() -> None:
     assert defaults(xml_of(LAB))["failure-timeout"] == "120s"
     found = defaults(xml_of(WATCHED))
     assert found == {**defaults(xml_of(LAB)), "failure-timeout": "600s"}
     assert int(found["migration-threshold"]) * (30 + 90) <= 600
 
 
-def test_a_failure_timeout_of_the_topology_goes_first() -> None:
+def test_configured_failure_timeout_takes_precedence() -> None:
     text = WATCHED.replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  resource-defaults: {failure-timeout: 120s}")
     assert defaults(xml_of(text))["failure-timeout"] == "120s"
 
@@ -214,13 +214,13 @@ def test_an_agent_advises_meta_attributes_for_its_clone(monkeypatch: pytest.Monk
         "migration-threshold": "3",
         "priority": "1",
     }
-    chosen = LAB.replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  resource-defaults: {migration-threshold: 4}")
-    assert chosen != LAB
-    assert "migration-threshold" not in meta(xml_of(chosen), "dashboard"), "the operator chose for all"
+    with_defaults = LAB.replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  resource-defaults: {migration-threshold: 4}")
+    assert with_defaults != LAB
+    assert "migration-threshold" not in meta(xml_of(with_defaults), "dashboard"), "resource-defaults take precedence"
 
 
 @pytest.mark.parametrize("agent", AGENTS, ids=lambda agent: agent.name)
-def test_what_agents_advise_could_stand_in_a_topology(agent: type) -> None:
+def test_declared_meta_attributes_are_valid_in_a_topology(agent: type) -> None:
     keys = ", ".join(f"{key}: {value}" for key, value in agent.meta)
     name = agent.name
     text = WATCHED.replace(f"  {name}: {{}}", f"  {name}: {{meta: {{{keys}}}}}")
@@ -229,33 +229,33 @@ def test_what_agents_advise_could_stand_in_a_topology(agent: type) -> None:
     assert {key for key, _ in agent.meta} <= set(options.CLONE_META)
 
 
-# --- parts of a topology
+# --- service subsets
 
 
-def test_a_part_without_it_is_as_if_it_had_never_been_there(tmp_path: Path) -> None:
+def test_subset_without_sentinel_equals_topology_without_sentinel(tmp_path: Path) -> None:
     for render in (render_cib, render_crm):
         assert render(build(parse_topology(WATCHED).only(SERVICES))) == render(build(parse_topology(LAB)))
-    assert polled(xml_of(WATCHED, ("keystone", "sentinel")), "keystone")["0"] == "30s"
+    assert monitor_intervals(xml_of(WATCHED, ("keystone", "sentinel")), "keystone")["0"] == "30s"
     (tmp_path / "t.yaml").write_text(WATCHED)
 
     def generate(names: str) -> etree._Element:
-        done = CliRunner().invoke(command, ["generate", str(tmp_path / "t.yaml"), "--services", names])
-        assert done.exit_code == 0, done.output
-        return etree.fromstring(done.output)
+        result = CliRunner().invoke(command, ["generate", str(tmp_path / "t.yaml"), "--services", names])
+        assert result.exit_code == 0, result.output
+        return etree.fromstring(result.output)
 
     alone = generate("sentinel")
     assert [clone.get("id") for clone in alone.iter("clone")] == ["sentinel-clone"]
-    assert polled(generate("galera,dashboard"), "dashboard") == {"0": "10s"}
-    assert polled(generate("dashboard, sentinel"), "dashboard") == {"0": "30s"}
+    assert monitor_intervals(generate("galera,dashboard"), "dashboard") == {"0": "10s"}
+    assert monitor_intervals(generate("dashboard, sentinel"), "dashboard") == {"0": "30s"}
 
 
-def test_where_it_stands_in_the_file_plays_no_part() -> None:
+def test_position_of_sentinel_in_file_does_not_matter() -> None:
     document = yaml.safe_load(WATCHED)
     document["services"] = dict(reversed(document["services"].items()))
     assert render_cib(build(parse_topology(yaml.safe_dump(document)))) == render_cib(build(parse_topology(WATCHED)))
 
 
-# --- what Pacemaker would do
+# --- scheduler behaviour
 
 
 @pytest.fixture
@@ -266,7 +266,7 @@ def running(tmp_path: Path) -> Simulation:
 
 
 @pytest.mark.parametrize("kind", ["optional", "mandatory"])
-def test_its_failure_restarts_nothing_else(tmp_path: Path, kind: str) -> None:
+def test_sentinel_failure_restarts_nothing_else(tmp_path: Path, kind: str) -> None:
     simulation = Simulation(tmp_path, render_cib(build(parse_topology(f"{WATCHED}ordering: {kind}\n"))))
     simulation.start_all()
     output = simulation.run("-i", "sentinel_monitor_10000@n1=7")
@@ -274,14 +274,14 @@ def test_its_failure_restarts_nothing_else(tmp_path: Path, kind: str) -> None:
     assert started(output, "sentinel") == {"n1", "n2", "n3"}
 
 
-def test_a_stop_of_it_that_fails_fences_nobody(running: Simulation) -> None:
+def test_failed_sentinel_stop_does_not_fence(running: Simulation) -> None:
     output = running.run("-i", "sentinel_monitor_10000@n1=7", "-F", "sentinel_stop_0@n1=1")
     output += running.run()
     assert "Fencing" not in output
     assert {resource for resource, _, _ in actions(output)} == {"sentinel"}
 
 
-def test_a_failure_that_it_reports_restarts_that_instance_alone(running: Simulation) -> None:
+def test_reported_failure_restarts_only_that_instance(running: Simulation) -> None:
     # crm_resource --fail records a failed asyncmon of interval 0.
     output = running.run("-i", "keystone_asyncmon_0@n1=1")
     assert actions(output) == {("keystone", "stop", "n1"), ("keystone", "start", "n1")}

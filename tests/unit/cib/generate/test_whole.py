@@ -1,4 +1,4 @@
-"""Everything that a topology can say: what it becomes in each form, and that Pacemaker takes it."""
+"""The CIB generated from a topology that uses every feature, in each output format."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import verify
+from tests.support.cib.expected import ROUND_ROBIN, RULED, WHOLE
 from tests.support.cib.topologies import LAB
-from tests.support.cib.whole import ROUND_ROBIN, RULED, WHOLE
 from tests.unit.cib.generate.test_render import crm
 
 
@@ -43,12 +43,12 @@ def pairs(root: etree._Element, path: str) -> dict[str, str]:
     return {each.get("name", ""): each.get("value", "") for each in root.iterfind(f"{path}/nvpair")}
 
 
-def test_pacemaker_takes_it_in_silence(cib: Cib) -> None:
+def test_output_passes_crm_verify(cib: Cib) -> None:
     verify(render_cib(cib))
 
 
 def test_crmsh_text_leads_to_the_same_content(tmp_path: Path) -> None:
-    # Not the defaults with rules: see test_defaults_with_rules.
+    # Rule-based defaults are covered by test_defaults_with_rules.
     cib = build(parse_topology(WHOLE))
     (tmp_path / "cib.crm").write_text(render_crm(cib))
     assert difference(render_cib(cib), crm(tmp_path, "update", str(tmp_path / "cib.crm"))) == ""
@@ -96,17 +96,17 @@ def test_services_stay_on_their_nodes(root: etree._Element) -> None:
     assert root.xpath("//rsc_location[@rsc='rabbitmq-clone'][@node='n3']/@score") == ["10"]
 
 
-def test_without_remotes_and_roles_nothing_is_confined() -> None:
+def test_no_location_constraints_without_remotes_or_roles() -> None:
     root = etree.fromstring(render_cib(build(parse_topology(LAB))))
     assert root.xpath("//rsc_location") == []
     assert root.xpath("//nvpair[@name='clone-max']") == []
 
 
 def test_fencing_devices_of_templates(root: etree._Element) -> None:
-    board = root.find(".//primitive[@id='ipmi-n2']")
-    assert board is not None
-    assert board.get("type") == "fence_ipmilan"
-    parameters = pairs(board, "instance_attributes")
+    bmc = root.find(".//primitive[@id='ipmi-n2']")
+    assert bmc is not None
+    assert bmc.get("type") == "fence_ipmilan"
+    parameters = pairs(bmc, "instance_attributes")
     assert (parameters["ip"], parameters["pcmk_host_list"], parameters["lanplus"]) == ("10.9.0.2", "n2", "1")
     assert root.xpath("//rsc_location[@rsc='ipmi-n2']/@node") == ["n2"]
     assert root.xpath("//rsc_location[@rsc='ipmi-n2']/@score") == ["-INFINITY"]
@@ -132,7 +132,7 @@ def test_levels(root: etree._Element) -> None:
     assert levels[9:] == [("compute.*", "1", "bmc"), ("rack=r1", "1", "pdu")]
 
 
-def test_a_watchdog_alone_is_fencing() -> None:
+def test_watchdog_without_devices_enables_fencing() -> None:
     text = yaml.safe_load(LAB)
     text["fencing"] = [{"name": "watchdog", "template": "watchdog"}]
     topology = parse_topology(yaml.safe_dump(text))
@@ -149,7 +149,7 @@ def test_front_end(root: etree._Element) -> None:
     assert set(root.xpath("//rsc_order[@then='haproxy-clone']/@first")) == {"vip-public", "vip-internal"}
 
 
-def test_round_robin_aliases_go_home() -> None:
+def test_round_robin_addresses_fail_back() -> None:
     root = etree.fromstring(render_cib(build(parse_topology(LAB + ROUND_ROBIN))))
     stickiness = int(pairs(root, "configuration/rsc_defaults/meta_attributes")["resource-stickiness"])
     for node in ("n1", "n2", "n3"):
@@ -181,33 +181,33 @@ def test_defaults_with_rules(cib: Cib, root: etree._Element) -> None:
     assert scores["office-hours"] > scores["freeze"] > scores["rsc-options"] == 0
     assert sets["office-hours"].xpath("rule/date_expression/date_spec/@hours") == ["9-16"]
     assert root.xpath("//op_defaults/meta_attributes[@id='addresses']/rule/op_expression/@name") == ["monitor"]
-    # crmsh has no words for the scores and the operations.
+    # crmsh has no syntax for the score of these sets or for op_expression.
     lines = [line for line in render_crm(cib).splitlines() if line.startswith("xml <rsc_defaults>")]
     assert len(lines) == 2
 
 
-def test_one_section_alone(cib: Cib, root: etree._Element) -> None:
+def test_render_section(cib: Cib, root: etree._Element) -> None:
     for section in ("resources", "constraints"):
-        alone = etree.fromstring(render_section(cib, section))
-        whole = root.find(f"configuration/{section}")
-        assert whole is not None
-        assert alone.tag == section
-        assert [each.get("id") for each in alone.iter()] == [each.get("id") for each in whole.iter()]
+        rendered = etree.fromstring(render_section(cib, section))
+        expected = root.find(f"configuration/{section}")
+        assert expected is not None
+        assert rendered.tag == section
+        assert [each.get("id") for each in rendered.iter()] == [each.get("id") for each in expected.iter()]
 
 
-def test_pcs_commands_are_a_script_that_names_everything(cib: Cib, root: etree._Element) -> None:
+def test_pcs_script_is_valid_shell_and_contains_all_ids(cib: Cib, root: etree._Element) -> None:
     script = render_pcs(cib)
     subprocess.run(["sh", "-n"], input=script, text=True, check=True, timeout=20)
     commands = [shlex.split(line) for line in script.splitlines()]
-    said = {word for command in commands for word in command}
+    arguments = {argument for command in commands for argument in command}
     for tag in ("primitive", "clone", "group", "alert"):
         for element in root.iter(tag):
-            assert element.get("id") in said or f"id={element.get('id')}" in said or tag == "alert"
-    ids = {word.partition("=")[2] for word in said if word.startswith(("id=", "constraint-id="))}
+            assert element.get("id") in arguments or f"id={element.get('id')}" in arguments or tag == "alert"
+    ids = {argument.partition("=")[2] for argument in arguments if argument.startswith(("id=", "constraint-id="))}
     constraints = {each.get("id") for each in root.iterfind(".//constraints/*") if each.get("node") is None}
     assert constraints <= ids
     assert {each.get("id") for each in root.iter("op")} <= ids
-    # Pushed as a whole, and only once every command has succeeded.
+    # The CIB is pushed once, after every command has succeeded.
     assert commands[1] == ["set", "-e"]
     assert commands[-2][:3] == ["pcs", "cluster", "cib-push"]
 
@@ -218,7 +218,7 @@ def test_invariants_are_carried(topology: Topology) -> None:
     assert (invariants.undisturbed, invariants.recovery, invariants.even_split) == (True, True, False)
 
 
-def test_only_some_services_leave_a_good_whole(topology: Topology) -> None:
-    some = topology.only(["galera"])
-    verify(render_cib(build(some)))
-    assert [tag.resources for tag in some.tags] == [("web",)]
+def test_service_subset_is_valid(topology: Topology) -> None:
+    subset = topology.only(["galera"])
+    verify(render_cib(build(subset)))
+    assert [tag.resources for tag in subset.tags] == [("web",)]

@@ -1,4 +1,4 @@
-"""Whatever is written in a topology: a sentence or a CIB that verifies, never a traceback."""
+"""Fuzz tests: any topology text results in a one-line error or a valid CIB, never in a traceback."""
 
 from __future__ import annotations
 
@@ -18,11 +18,30 @@ from quorate.lib.errors import Problem
 from tests.support.cib.topologies import LAB, SERVICES, VIP
 
 TEXT = LAB + VIP
-WORDS = ["", "~", "x", "[", "{}", "- 1", "none", "n1", "5", "0s", "&a", "*a", "!!map", "<a/>", "&#0;", "\n", ":", "\t"]
+FRAGMENTS = [
+    "",
+    "~",
+    "x",
+    "[",
+    "{}",
+    "- 1",
+    "none",
+    "n1",
+    "5",
+    "0s",
+    "&a",
+    "*a",
+    "!!map",
+    "<a/>",
+    "&#0;",
+    "\n",
+    ":",
+    "\t",
+]
 
 
-def outcome(text: str) -> Topology | str:
-    """The topology that *text* is, or the complaint about it."""
+def parse_or_error(text: str) -> Topology | str:
+    """Return the parsed topology, or the error message."""
     try:
         return parse_topology(text, "t.yaml")
     except Problem as problem:
@@ -30,12 +49,12 @@ def outcome(text: str) -> Topology | str:
 
 
 @settings(max_examples=300, deadline=None)
-@given(st.lists(st.tuples(st.integers(0, len(TEXT)), st.integers(0, 12), st.sampled_from(WORDS)), max_size=3))
-def test_damage_is_reported_in_one_sentence(damage: list[tuple[int, int, str]]) -> None:
+@given(st.lists(st.tuples(st.integers(0, len(TEXT)), st.integers(0, 12), st.sampled_from(FRAGMENTS)), max_size=3))
+def test_corrupted_text_parses_or_gives_one_line_error(edits: list[tuple[int, int, str]]) -> None:
     text = TEXT
-    for position, length, word in damage:
-        text = text[:position] + word + text[position + length :]
-    topology = outcome(text)
+    for position, length, fragment in edits:
+        text = text[:position] + fragment + text[position + length :]
+    topology = parse_or_error(text)
     if isinstance(topology, str):
         assert topology.startswith("t.yaml")
         assert "\n" not in topology
@@ -54,15 +73,15 @@ GRAMMAR = etree.RelaxNG(etree.parse(str(SCHEMAS / "pacemaker-3.7.rng")))
 def test_any_printable_value_survives_into_valid_xml(parameters: dict[str, str]) -> None:
     document = yaml.safe_load(LAB)
     document["fencing"][0]["parameters"] = parameters
-    topology = outcome(yaml.safe_dump(document, default_style='"'))
+    topology = parse_or_error(yaml.safe_dump(document, default_style='"'))
     if isinstance(topology, str):
-        assert "secrets never enter" in topology or "nodes of the device" in topology
+        assert "secrets must not be stored" in topology or "device's key 'nodes'" in topology
         return
     root = etree.fromstring(render_cib(build(topology)))
     assert GRAMMAR.validate(root)
     path = ".//primitive[@id='power']/instance_attributes/nvpair"
-    held = {item.get("name"): item.get("value") for item in root.iterfind(path)}
-    assert held == {**parameters, "pcmk_host_list": "n1 n2 n3"}
+    stored = {item.get("name"): item.get("value") for item in root.iterfind(path)}
+    assert stored == {**parameters, "pcmk_host_list": "n1 n2 n3"}
 
 
 GRAPHS = st.dictionaries(st.sampled_from(SERVICES), st.lists(st.sampled_from(SERVICES), max_size=3).map(tuple))
@@ -81,11 +100,13 @@ def reachable(edges: order.Edges, name: str) -> set[str]:
 
 @settings(max_examples=300, deadline=None)
 @given(GRAPHS, st.sets(st.sampled_from(SERVICES)))
-def test_a_graph_without_some_of_its_names_orders_the_rest_as_before(edges: order.Edges, present: set[str]) -> None:
+def test_removing_names_preserves_the_order_of_the_rest(edges: order.Edges, present: set[str]) -> None:
     circular = any(name in reachable(edges, name) for name in edges)
-    assert bool(order.cycle(edges)) == circular
+    assert bool(order.find_cycle(edges)) == circular
+    cycle = order.find_cycle(edges)
+    assert all(name in edges[cycle[index - 1]] for index, name in enumerate(cycle))
     if not circular:
-        rest = {name: tuple(order.reach(edges, name, present)) for name in present}
-        assert order.cycle(rest) == ()
+        rest = {name: tuple(order.nearest_predecessors(edges, name, present)) for name in present}
+        assert order.find_cycle(rest) == ()
         for name in present:
             assert reachable(rest, name) == reachable(edges, name) & present

@@ -1,4 +1,4 @@
-"""The published schema and the reader: what one takes the other takes, and both refuse what is unknown."""
+"""The JSON Schema and the topology reader accept and reject the same input."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ from quorate.cib.topology.schema import topology_schema
 from quorate.cib.topology.starter import starter
 from quorate.lib.errors import Problem
 from tests.support.cib.topologies import LAB, VIP
-from tests.support.cib.whole import ROUND_ROBIN, RULED, WHOLE, document
+from tests.support.cib.valid import ROUND_ROBIN, RULED, WHOLE, document
 
 LABS = Path(__file__).parents[4] / "lab"
 EXAMPLES = {
     "starter": starter(),
     "lab": LAB + VIP,
-    "whole": WHOLE + RULED,
+    "full": WHOLE + RULED,
     "round-robin": LAB + ROUND_ROBIN,
     **{file.stem: file.read_text() for file in (LABS / "topology.yaml", LABS / "topologies" / "heartbeat.yaml")},
 }
 VALIDATOR = jsonschema.Draft202012Validator(topology_schema())
 
 
-def test_the_schema_is_one() -> None:
+def test_schema_is_valid_json_schema() -> None:
     jsonschema.Draft202012Validator.check_schema(topology_schema())
 
 
@@ -38,8 +38,8 @@ def test_every_example_validates(name: str) -> None:
     VALIDATOR.validate(document(EXAMPLES[name]))
 
 
-# The operator's own names: no key is unknown there, and the reader judges them by what they name.
-FREE = (
+# Mappings with user-defined keys, which the schema cannot check.
+FREE_FORM = (
     "attributes",
     "utilization",
     "hosts",
@@ -56,7 +56,7 @@ FREE = (
 def records(value: Any, path: tuple[str | int, ...] = ()) -> Iterator[tuple[str | int, ...]]:
     """The path of every mapping in a document whose keys are declared."""
     if isinstance(value, dict):
-        if not path or path[-1] not in FREE:
+        if not path or path[-1] not in FREE_FORM:
             yield path
         for key, item in value.items():
             yield from records(item, (*path, key))
@@ -65,28 +65,28 @@ def records(value: Any, path: tuple[str | int, ...] = ()) -> Iterator[tuple[str 
             yield from records(item, (*path, index))
 
 
-def at(value: Any, path: tuple[str | int, ...]) -> Any:
+def lookup(value: Any, path: tuple[str | int, ...]) -> Any:
     for step in path:
         value = value[step]
     return value
 
 
-@pytest.mark.parametrize("name", ["whole", "round-robin"])
+@pytest.mark.parametrize("name", ["full", "round-robin"])
 def test_an_unknown_key_fails_in_both(name: str) -> None:
-    whole = document(EXAMPLES[name])
-    # One of each kind: the elements of a list are all read alike.
-    paths = {tuple(step for step in path if isinstance(step, str)): path for path in records(whole)}.values()
+    valid = document(EXAMPLES[name])
+    # One path per record type is enough, because all elements of a list share a reader.
+    paths = {tuple(step for step in path if isinstance(step, str)): path for path in records(valid)}.values()
     assert len(paths) > 10
     for path in paths:
-        bad = copy.deepcopy(whole)
-        at(bad, path)["no-such-key"] = 1
+        bad = copy.deepcopy(valid)
+        lookup(bad, path)["no-such-key"] = 1
         assert not VALIDATOR.is_valid(bad), path
         with pytest.raises(Problem, match="no-such-key"):
             parse_topology(yaml.safe_dump(bad))
 
 
 def test_a_missing_key_fails_in_both() -> None:
-    whole = document(WHOLE)
+    valid = document(WHOLE)
     for path in [
         ("nodes",),
         ("nodes", 0, "address"),
@@ -98,8 +98,8 @@ def test_a_missing_key_fails_in_both() -> None:
         ("alerts", 0, "path"),
         ("resources", "web", "group", 0, "name"),
     ]:
-        bad = copy.deepcopy(whole)
-        del at(bad, path[:-1])[path[-1]]
+        bad = copy.deepcopy(valid)
+        del lookup(bad, path[:-1])[path[-1]]
         assert not VALIDATOR.is_valid(bad), path
         with pytest.raises(Problem, match=f"the key '{path[-1]}' is missing"):
             parse_topology(yaml.safe_dump(bad))
@@ -121,7 +121,7 @@ def test_a_missing_key_fails_in_both() -> None:
 )
 def test_a_wrong_value_fails_in_both(path: tuple[str | int, ...], value: object) -> None:
     bad = document(WHOLE)
-    at(bad, path[:-1])[path[-1]] = value
+    lookup(bad, path[:-1])[path[-1]] = value
     assert not VALIDATOR.is_valid(bad)
     with pytest.raises(Problem):
         parse_topology(yaml.safe_dump(bad))

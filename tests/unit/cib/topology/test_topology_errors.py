@@ -1,4 +1,4 @@
-"""Bad topologies: one sentence each, with the file, the line and the key."""
+"""Invalid topologies produce a one-line error with the file, line and key."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from quorate.lib.ocf.declare import Action, Parameter
 from tests.support.cib.topologies import LAB, VIP
 
 
-def complaint(text: str) -> str:
+def error_for(text: str) -> str:
     with pytest.raises(Problem) as caught:
         parse_topology(text, "t.yaml")
     assert caught.value.exit_code == 2
-    sentence = str(caught.value)
-    assert "\n" not in sentence
-    return sentence
+    message = str(caught.value)
+    assert "\n" not in message
+    return message
 
 
 def lab_with(old: str, new: str) -> str:
@@ -27,12 +27,12 @@ def lab_with(old: str, new: str) -> str:
     return LAB.replace(old, new)
 
 
-def test_the_unchanged_topology_is_good() -> None:
+def test_unmodified_topology_has_no_warnings() -> None:
     assert parse_topology(LAB).warnings == ()
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "start", "words"),
+    ("old", "new", "start", "expected"),
     [
         # unknown keys, with the nearest known one
         ("cluster:", "clutser:", "t.yaml:1: clutser: ", "did you mean 'cluster'?"),
@@ -48,8 +48,8 @@ def test_the_unchanged_topology_is_good() -> None:
         ("  galera: {}", "  galera: {afer: []}", "t.yaml:14: services.galera.afer: ", "did you mean 'after'?"),
         # wrong types
         ("  name: quorate", "  name: [a]", "t.yaml:2: cluster.name: ", "must be an id, not a list"),
-        ("  name: quorate", "  name: 7", "t.yaml:2: cluster.name: ", "not '7' (a whole number)"),
-        ("{dc-deadtime: 2s}", "{dc-deadtime: soon}", "t.yaml:3: cluster.options.dc-deadtime: ", "must be a time"),
+        ("  name: quorate", "  name: 7", "t.yaml:2: cluster.name: ", "not '7' (an integer)"),
+        ("{dc-deadtime: 2s}", "{dc-deadtime: soon}", "t.yaml:3: cluster.options.dc-deadtime: ", "must be a duration"),
         ("{dc-deadtime: 2s}", "[2s]", "t.yaml:3: cluster.options: ", "must be a mapping, not a list"),
         ("name: n2", "name: no", "t.yaml:6: nodes[1].name: ", "(write it in quotes)"),
         ("address: 172.30.77.12", "address: 172.30.77", "t.yaml:6: nodes[1].address: ", "is not an IP address"),
@@ -81,16 +81,16 @@ def test_the_unchanged_topology_is_good() -> None:
             "t.yaml:3: cluster.options.stonith-enabled: ",
             "fencing: none",
         ),
-        ("{dc-deadtime: 2s}", "{dc-version: x}", "t.yaml:3: cluster.options.dc-version: ", "by pacemaker itself"),
+        ("{dc-deadtime: 2s}", "{dc-version: x}", "t.yaml:3: cluster.options.dc-version: ", "maintained by Pacemaker"),
         ("{dc-deadtime: 2s}", "{no-quorum-policy: no}", "t.yaml:3: cluster.options.no-quorum-policy: ", "one of stop"),
         # ids
-        ("name: power", "name: 1power", "t.yaml:9: fencing[0].name: ", "'1power' cannot be an id"),
-        ("name: power", "name: pow er", "t.yaml:9: fencing[0].name: ", "cannot be an id"),
-        ("  galera: {}", "  galera: {id: 'a:b'}", "t.yaml:14: services.galera.id: ", "'a:b' cannot be an id"),
-        ("name: power", "name: galera", "t.yaml:14: services.galera: ", "taken by the fencing device 'galera'"),
-        ("  galera: {}", "  galera: {id: keystone}", "t.yaml:16: services.keystone: ", "taken by the service 'galera'"),
-        ("name: n2", "name: n_2!", "t.yaml:6: nodes[1].name: ", "cannot be a node name"),
-        ("agent: fence_ipmilan", "agent: 'stonith:x'", "t.yaml:10: fencing[0].agent: ", "write its bare name"),
+        ("name: power", "name: 1power", "t.yaml:9: fencing[0].name: ", "'1power' is not a valid id"),
+        ("name: power", "name: pow er", "t.yaml:9: fencing[0].name: ", "is not a valid id"),
+        ("  galera: {}", "  galera: {id: 'a:b'}", "t.yaml:14: services.galera.id: ", "'a:b' is not a valid id"),
+        ("name: power", "name: galera", "t.yaml:14: services.galera: ", "used by fencing device 'galera'"),
+        ("  galera: {}", "  galera: {id: keystone}", "t.yaml:16: services.keystone: ", "used by service 'galera'"),
+        ("name: n2", "name: n_2!", "t.yaml:6: nodes[1].name: ", "is not a valid node name"),
+        ("agent: fence_ipmilan", "agent: 'stonith:x'", "t.yaml:10: fencing[0].agent: ", "without a prefix"),
         # operations
         (
             "  galera: {}",
@@ -102,7 +102,7 @@ def test_the_unchanged_topology_is_good() -> None:
             "  galera: {}",
             "  galera: {operations: {start: {interval: 1s}}}",
             "t.yaml:14: services.galera.operations.start.interval: ",
-            "unknown key of the operation start 'interval'",
+            "unknown start operation attribute 'interval'",
         ),
         (
             "  galera: {}",
@@ -157,55 +157,63 @@ def test_the_unchanged_topology_is_good() -> None:
             "t.yaml:14: services.galera.ordering: ",
             "optional or mandatory",
         ),
-        # values that one of the two forms could not carry
+        # values that XML or crmsh syntax cannot represent
         ("ip: 10.0.0.1", "ip: 'caf\u00e9'", "t.yaml:12: fencing[0].parameters.ip: ", "printable ASCII"),
         ("ip: 10.0.0.1", 'ip: "a\\nb"', "t.yaml:12: fencing[0].parameters.ip: ", "printable ASCII"),
         ("ip: 10.0.0.1", "ip: ''", "t.yaml:12: fencing[0].parameters.ip: ", "not empty"),
-        ("ip: 10.0.0.1", "pcmk_host_list: n1", "t.yaml:12: fencing[0].parameters.pcmk_host_list: ", "key nodes"),
-        ("ip: 10.0.0.1", "'i p': 1", "t.yaml:12: fencing[0].parameters.i p: ", "cannot be a parameter"),
+        ("ip: 10.0.0.1", "pcmk_host_list: n1", "t.yaml:12: fencing[0].parameters.pcmk_host_list: ", "key 'nodes'"),
+        ("ip: 10.0.0.1", "'i p': 1", "t.yaml:12: fencing[0].parameters.i p: ", "is not a valid name"),
     ],
 )
-def test_names_the_place_and_the_fault(old: str, new: str, start: str, words: str) -> None:
-    sentence = complaint(lab_with(old, new))
-    assert sentence.startswith(start)
-    assert words in sentence
+def test_error_names_position_and_cause(old: str, new: str, start: str, expected: str) -> None:
+    message = error_for(lab_with(old, new))
+    assert message.startswith(start)
+    assert expected in message
 
 
 @pytest.mark.parametrize(
-    ("parameter", "value", "words"),
+    ("parameter", "value", "expected"),
     [
         (
             Parameter("knob", "integer", "1", shortdesc="x", minimum=1, maximum=65535),
             "70000",
-            "70000 is too large: at most 65535",
+            "70000 is too large: the maximum is 65535",
         ),
-        (Parameter("knob", "integer", "1", shortdesc="x", minimum=1, maximum=65535), "0", "0 is too small: at least 1"),
-        (Parameter("knob", "integer", "1", shortdesc="x"), "many", "must be a whole number"),
-        (Parameter("knob", "integer", "1", shortdesc="x"), "1.5", "must be a whole number"),
+        (
+            Parameter("knob", "integer", "1", shortdesc="x", minimum=1, maximum=65535),
+            "0",
+            "0 is too small: the minimum is 1",
+        ),
+        (Parameter("knob", "integer", "1", shortdesc="x"), "many", "must be an integer"),
+        (Parameter("knob", "integer", "1", shortdesc="x"), "1.5", "must be an integer"),
         (Parameter("knob", "boolean", "no", shortdesc="x"), "maybe", "must be true or false"),
-        (Parameter("knob", "time", "5s", shortdesc="x"), "5 parsecs", "must be a time"),
-        # Pacemaker would read it, and the agent does not.
-        (Parameter("knob", "time", "5s", shortdesc="x"), "PT5S", "must be a time"),
-        (Parameter("knob", "time", "5s", shortdesc="x", maximum=60), "2m", "2m is too large: at most 60 seconds"),
+        (Parameter("knob", "time", "5s", shortdesc="x"), "5 parsecs", "must be a duration"),
+        # Pacemaker accepts this format, but the agent does not.
+        (Parameter("knob", "time", "5s", shortdesc="x"), "PT5S", "must be a duration"),
+        (
+            Parameter("knob", "time", "5s", shortdesc="x", maximum=60),
+            "2m",
+            "2m is too large: the maximum is 60 seconds",
+        ),
         (
             Parameter("knob", "time", "5s", shortdesc="x", minimum=2),
             "1500ms",
-            "1500ms is too small: at least 2 seconds",
+            "1500ms is too small: the minimum is 2 seconds",
         ),
         (Parameter("knob", "select", "a", shortdesc="x", choices=("a", "b")), "c", "'c' is not one of a, b"),
     ],
 )
-def test_parameter_values(monkeypatch: pytest.MonkeyPatch, parameter: Parameter, value: str, words: str) -> None:
+def test_parameter_values(monkeypatch: pytest.MonkeyPatch, parameter: Parameter, value: str, expected: str) -> None:
     monkeypatch.setattr(BY_NAME["keystone"], "parameters", (parameter,))
-    sentence = complaint(lab_with("  keystone: {}", f"  keystone:\n    parameters:\n      knob: {value}"))
-    assert sentence.startswith("t.yaml:18: services.keystone.parameters.knob: ")
-    assert words in sentence
+    message = error_for(lab_with("  keystone: {}", f"  keystone:\n    parameters:\n      knob: {value}"))
+    assert message.startswith("t.yaml:18: services.keystone.parameters.knob: ")
+    assert expected in message
 
 
-def test_ids_that_only_clash_once_generated() -> None:
-    sentence = complaint(lab_with("name: power", "name: galera-instance_attributes"))
-    assert sentence == (
-        "t.yaml: the ids chosen for services and fencing devices lead to 'galera-instance_attributes' twice"
+def test_duplicate_generated_ids_are_rejected() -> None:
+    message = error_for(lab_with("name: power", "name: galera-instance_attributes"))
+    assert message == (
+        "t.yaml: the id 'galera-instance_attributes' would be generated twice; rename the resource it is based on"
     )
 
 
@@ -221,43 +229,43 @@ services:
 """
 
 
-def test_an_instance_that_would_wait_for_ever() -> None:
-    sentence = complaint(SPLIT)
-    assert sentence.startswith("t.yaml:8: services.keystone: keystone would never start on n3: ")
-    assert "after galera, which does not run there" in sentence
+def test_mandatory_order_needs_prerequisite_on_the_same_nodes() -> None:
+    message = error_for(SPLIT)
+    assert message.startswith("t.yaml:8: services.keystone: keystone would never start on n3: ")
+    assert "after galera, which does not run there" in message
     parse_topology(SPLIT.replace("mandatory", "optional"))
     parse_topology(SPLIT.replace("[api], ord", "[db], ord"))
 
 
-def test_a_circle_through_a_service_that_is_not_there() -> None:
+def test_order_cycle_through_an_absent_service() -> None:
     text = LAB.replace("  nova-api: {}\n", "").replace("keystone: {}", "keystone: {after: [dashboard]}")
-    sentence = complaint(text)
-    assert sentence.startswith("t.yaml:16: services.keystone.after: the start order is circular: ")
+    message = error_for(text)
+    assert message.startswith("t.yaml:16: services.keystone.after: the start order is circular: ")
 
 
 def test_missing_required_parameter(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BY_NAME["keystone"], "parameters", (Parameter("knob", shortdesc="x", required=True),))
-    assert complaint(LAB) == ("t.yaml:16: services.keystone: the required parameter 'knob' of keystone is missing")
+    assert error_for(LAB) == ("t.yaml:16: services.keystone: the required parameter 'knob' of keystone is missing")
 
 
 def test_two_monitors_with_one_interval(monkeypatch: pytest.MonkeyPatch) -> None:
     actions = (Action("monitor", 20, interval=10, depth=0), Action("monitor", 20, interval=60, depth=10))
     monkeypatch.setattr(BY_NAME["keystone"], "actions", actions)
-    sentence = complaint(lab_with("  keystone: {}", "  keystone: {operations: {monitor: {interval: 1min}}}"))
-    assert sentence.startswith("t.yaml:16: services.keystone.operations.monitor: ")
-    assert "same interval (60s)" in sentence
+    message = error_for(lab_with("  keystone: {}", "  keystone: {operations: {monitor: {interval: 1min}}}"))
+    assert message.startswith("t.yaml:16: services.keystone.operations.monitor: ")
+    assert "same interval (60s)" in message
 
 
-def test_a_timeout_longer_than_advised_is_welcome_and_equal_too() -> None:
-    least = next(action for action in BY_NAME["galera"].actions if action.name == "start").timeout
-    for timeout in (least, least + 1):
+def test_timeout_must_be_at_least_the_advised_one() -> None:
+    advised = next(action for action in BY_NAME["galera"].actions if action.name == "start").timeout
+    for timeout in (advised, advised + 1):
         topology = parse_topology(
             lab_with("  galera: {}", f"  galera: {{operations: {{start: {{timeout: {timeout}}}}}}}")
         )
         start = next(item for item in topology.services[0].operations if item.name == "start")
         assert start.timeout == f"{timeout}s"
-    sentence = complaint(lab_with("  galera: {}", f"  galera: {{operations: {{start: {{timeout: {least - 1}s}}}}}}"))
-    assert f"{least - 1}s is shorter than the {least}s that galera advises for start" in sentence
+    message = error_for(lab_with("  galera: {}", f"  galera: {{operations: {{start: {{timeout: {advised - 1}s}}}}}}"))
+    assert f"{advised - 1}s is shorter than the {advised}s that galera advises for start" in message
 
 
 @pytest.mark.parametrize("key", ["nodes", "services", "fencing"])
@@ -265,20 +273,20 @@ def test_missing_sections(key: str) -> None:
     lines = LAB.splitlines(keepends=True)
     start = lines.index(f"{key}:\n")
     end = next((i for i in range(start + 1, len(lines)) if not lines[i].startswith(" ")), len(lines))
-    sentence = complaint("".join(lines[:start] + lines[end:]))
-    assert sentence.startswith(f"t.yaml:1: the key '{key}' is missing")
+    message = error_for("".join(lines[:start] + lines[end:]))
+    assert message.startswith(f"t.yaml:1: the key '{key}' is missing")
 
 
 def test_fencing_is_never_off_by_accident() -> None:
     start = LAB.index("fencing:\n")
     end = LAB.index("services:\n")
     for value in ("", " []", " ~", " no", " None", " {}"):
-        sentence = complaint(LAB[:start] + f"fencing:{value}\n" + LAB[end:])
-        assert sentence.startswith("t.yaml:8: fencing: "), sentence
+        message = error_for(LAB[:start] + f"fencing:{value}\n" + LAB[end:])
+        assert message.startswith("t.yaml:8: fencing: "), message
     topology = parse_topology(LAB[:start] + "fencing: none\n" + LAB[end:], "t.yaml")
     assert topology.fencing == ()
     assert len(topology.warnings) == 1
-    assert topology.warnings[0].startswith("t.yaml:8: fencing: fencing is off")
+    assert topology.warnings[0].startswith("t.yaml:8: fencing: fencing is disabled")
 
 
 @pytest.mark.parametrize(
@@ -296,30 +304,30 @@ def test_fencing_is_never_off_by_accident() -> None:
     ],
 )
 def test_secrets_are_refused(parameter: str) -> None:
-    sentence = complaint(lab_with("ip: 10.0.0.1", parameter))
+    message = error_for(lab_with("ip: 10.0.0.1", parameter))
     key = parameter.partition(":")[0]
-    assert sentence.startswith(f"t.yaml:12: fencing[0].parameters.{key}: ")
-    assert "secrets never enter the CIB" in sentence
-    assert "hunter2" not in sentence
+    assert message.startswith(f"t.yaml:12: fencing[0].parameters.{key}: ")
+    assert "secrets must not be stored in the CIB" in message
+    assert "hunter2" not in message
 
 
 def test_secrets_are_refused_for_services_and_extras() -> None:
-    sentence = complaint(lab_with("  galera: {}", "  galera: {parameters: {password: x}}"))
-    assert sentence.startswith("t.yaml:14: services.galera.parameters.password: ")
-    assert "secrets never enter the CIB" in sentence
+    message = error_for(lab_with("  galera: {}", "  galera: {parameters: {password: x}}"))
+    assert message.startswith("t.yaml:14: services.galera.parameters.password: ")
+    assert "secrets must not be stored in the CIB" in message
     extra = VIP.replace('name="ip" value="172.30.77.10"', 'name="password" value="hunter2"')
-    sentence = complaint(LAB + extra)
-    assert sentence.startswith("t.yaml:21: extra.resources: vip: 'password' is a secret")
-    assert "hunter2" not in sentence
+    message = error_for(LAB + extra)
+    assert message.startswith("t.yaml:21: extra.resources: vip: 'password' is a secret")
+    assert "hunter2" not in message
 
 
 @pytest.mark.parametrize("name", ["ssl_passwd_script", "password_file", "identity_file", "method", "bypass"])
-def test_where_a_secret_is_kept_is_no_secret(name: str) -> None:
+def test_parameters_that_are_not_secrets_are_accepted(name: str) -> None:
     parse_topology(lab_with("ip: 10.0.0.1", f"{name}: /etc/x"))
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "start", "words"),
+    ("old", "new", "start", "expected"),
     [
         ("</primitive>", "", "t.yaml:", "extra.resources: is not well-formed XML"),
         ('id="vip" class', "class", "t.yaml:21: extra.resources: ", "<primitive> has no id"),
@@ -329,9 +337,9 @@ def test_where_a_secret_is_kept_is_no_secret(name: str) -> None:
             "t.yaml:28: extra.constraints: ",
             "duplicate id 'vip', first given on line 21",
         ),
-        ('id="vip-prefers-n1"', 'id="galera"', "t.yaml:28: extra.constraints: ", "the id 'galera' is taken"),
-        ('id="vip-prefers-n1"', 'id="cib-bootstrap-options"', "t.yaml:28: extra.constraints: ", "is taken"),
-        ('id="vip-prefers-n1"', 'id="vip prefers"', "t.yaml:28: extra.constraints: ", "cannot be an id"),
+        ('id="vip-prefers-n1"', 'id="galera"', "t.yaml:28: extra.constraints: ", "the id 'galera' is already used"),
+        ('id="vip-prefers-n1"', 'id="cib-bootstrap-options"', "t.yaml:28: extra.constraints: ", "is already used"),
+        ('id="vip-prefers-n1"', 'id="vip prefers"', "t.yaml:28: extra.constraints: ", "is not a valid id"),
         (
             'with-rsc="keystone-clone"',
             'with-rsc="keyston-clone"',
@@ -339,16 +347,16 @@ def test_where_a_secret_is_kept_is_no_secret(name: str) -> None:
             "mean 'keystone-clone'?",
         ),
         ('node="n1"', 'node="n9"', "t.yaml:28: extra.constraints: ", "unknown node 'n9'"),
-        ("<rsc_location ", "<rsc_lokation ", "t.yaml:28: extra.constraints: ", "does not belong in constraints"),
+        ("<rsc_location ", "<rsc_lokation ", "t.yaml:28: extra.constraints: ", "is not allowed in constraints"),
         ("  constraints: |", "  constrains: |", "t.yaml:26: extra.constrains: ", "did you mean 'constraints'?"),
         ("<rsc_location ", "stray <rsc_location ", "t.yaml:26: extra.constraints: ", "text outside"),
     ],
 )
-def test_extras(old: str, new: str, start: str, words: str) -> None:
+def test_extras(old: str, new: str, start: str, expected: str) -> None:
     assert VIP.count(old) == 1
-    sentence = complaint(LAB + VIP.replace(old, new))
-    assert sentence.startswith(start), sentence
-    assert words in sentence
+    message = error_for(LAB + VIP.replace(old, new))
+    assert message.startswith(start), message
+    assert expected in message
 
 
 def test_missing_file(tmp_path: Path) -> None:
@@ -359,38 +367,40 @@ def test_missing_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("content", "words"),
+    ("content", "expected"),
     [
         (b"", "t.yaml: is empty"),
         (b"# only a comment\n", "t.yaml: is empty"),
         (b"a: b\nc: \xff\n", "t.yaml:2: is not UTF-8 text (byte 0xff)"),
-        (b"a: b\nc: [\n", "t.yaml:3: is not YAML: "),
-        (b"a: b\nc: \x07\n", "t.yaml:2: is not YAML: "),
+        (b"a: b\nc: [\n", "t.yaml:3: invalid YAML: "),
+        (b"a: b\nc: \x07\n", "t.yaml:2: invalid YAML: "),
         (b"a: &x [*x]\n", "t.yaml:1: "),
-        (b"nodes: 1\n---\nnodes: 2\n", "t.yaml:2: is not YAML: "),
+        (b"nodes: 1\n---\nnodes: 2\n", "t.yaml:2: invalid YAML: "),
         (b"- 1\n", "t.yaml:1: must be a mapping, not a list"),
-        (b"? [a]\n: b\n", "t.yaml:1: a key must be a single word"),
+        (b"? [a]\n: b\n", "t.yaml:1: a key must not be a list or mapping"),
         (b"[" * 20000, "t.yaml: is nested too deeply"),
-        (b"\x00\x01\x02", "t.yaml:1: is not YAML"),
-        (b"cluster: !!map x\n", "t.yaml:1: cluster: has the tag "),
-        (b"cluster: !!python/object:os.system x\n", "t.yaml:1: cluster: has the tag "),
+        (b"\x00\x01\x02", "t.yaml:1: invalid YAML"),
+        (b"cluster: !!map x\n", "t.yaml:1: cluster: unsupported YAML tag "),
+        (b"cluster: !!python/object:os.system x\n", "t.yaml:1: cluster: unsupported YAML tag "),
         (b'"clus\\nter": x\n', "t.yaml:1: 'clus\\nter': unknown key"),
     ],
 )
-def test_not_a_topology_at_all(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: bytes, words: str) -> None:
+def test_malformed_file_is_rejected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: bytes, expected: str
+) -> None:
     monkeypatch.chdir(tmp_path)
     Path("t.yaml").write_bytes(content)
     with pytest.raises(Problem) as caught:
         read_topology("t.yaml")
-    assert str(caught.value).startswith(words)
+    assert str(caught.value).startswith(expected)
 
 
-def test_aliases_cannot_explode() -> None:
+def test_alias_expansion_is_limited() -> None:
     levels = "\n".join(f"l{i}: &l{i} [{', '.join([f'*l{i - 1}'] * 10)}]" for i in range(1, 9))
-    assert "entries" in complaint(f"l0: &l0 [x]\n{levels}\n")
+    assert "entries" in error_for(f"l0: &l0 [x]\n{levels}\n")
 
 
-def test_a_byte_order_mark_and_crlf_are_no_fault(tmp_path: Path) -> None:
+def test_byte_order_mark_and_crlf_are_accepted(tmp_path: Path) -> None:
     path = tmp_path / "t.yaml"
     path.write_bytes(b"\xef\xbb\xbf" + LAB.replace("\n", "\r\n").encode())
     assert read_topology(path) == parse_topology(LAB)

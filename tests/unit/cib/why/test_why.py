@@ -635,7 +635,7 @@ def test_command_prints_text_and_json(write: Write) -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["q"], "there is no resource 'q'; known here: p"),
+        (["q"], "there is no resource 'q'; expected one of: p"),
         (["pp"], "there is no resource 'pp'; did you mean 'p'?"),
         (["p", "nn1"], "there is no node 'nn1'; did you mean 'n1'?"),
         (["p", "--at", "noon"], "'noon' is not a valid time"),
