@@ -43,8 +43,8 @@ extra:
 """
 
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
-WATCHED = LAB + "  sentinel: {}\n"
-EVERY_AGENT = WATCHED + "  ndb-mgmd: {}\n  ndb-data: {}\n  ndb-sql: {}\n"
+WITH_SENTINEL = LAB + "  sentinel: {}\n"
+EVERY_AGENT = WITH_SENTINEL + "  ndb-mgmd: {}\n  ndb-data: {}\n  ndb-sql: {}\n"
 
 
 def changed(**keys: object) -> str:
@@ -87,7 +87,7 @@ class Simulation:
         self._cib = after
         return result.stdout
 
-    def held(self) -> str:
+    def current_cib(self) -> str:
         """Return the CIB after the last run, including its status section."""
         return self._cib.read_text()
 

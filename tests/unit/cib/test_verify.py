@@ -53,7 +53,7 @@ def test_status_section_is_ignored(tmp_path: Path) -> None:
     simulation = Simulation(tmp_path, VALID)
     simulation.start_all()
     simulation.run("-i", "galera_monitor_10000@n1=1", "--node-fail=n2")
-    dumped = simulation.held()
+    dumped = simulation.current_cib()
     assert 'rc-code="1"' in dumped
     verify(dumped)
 

@@ -28,7 +28,7 @@ from quorate.cib.topology.starter import starter
 from quorate.cib.verify import verify
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
-from tests.support.cib.topologies import EVERY_AGENT, LAB, SERVICES, VIP, WATCHED, changed
+from tests.support.cib.topologies import EVERY_AGENT, LAB, SERVICES, VIP, WITH_SENTINEL, changed
 
 SPECIAL_CHARACTERS = r"""a "quoted" 'word' \ back # hash $dollar x=y; |&<>{}()[]  two  blanks \\end"""
 
@@ -61,7 +61,9 @@ def test_commented_extra_example_in_starter_is_valid() -> None:
     verify(render_cib(build(topology)))
 
 
-@pytest.mark.parametrize("text", [LAB, LAB + VIP, LAB + "ordering: mandatory\n", changed(fencing="none"), WATCHED])
+@pytest.mark.parametrize(
+    "text", [LAB, LAB + VIP, LAB + "ordering: mandatory\n", changed(fencing="none"), WITH_SENTINEL]
+)
 def test_output_passes_schema_and_crm_verify(text: str) -> None:
     topology = parse_topology(text)
     for subset in (topology, topology.only(["galera", "rabbitmq"]), topology.only([])):
@@ -120,9 +122,9 @@ def test_notify_is_enabled_only_with_the_sentinel(monkeypatch: pytest.MonkeyPatc
     plain = [action for action in agent.actions if action.name != "notify"]
     path = ".//clone[@id='keystone-clone']/meta_attributes/nvpair[@name='notify']/@value"
     monkeypatch.setattr(agent, "actions", tuple(plain))
-    assert xml_of(WATCHED).xpath(path) == []
+    assert xml_of(WITH_SENTINEL).xpath(path) == []
     monkeypatch.setattr(agent, "actions", (*plain, Action("notify", 10)))
-    assert xml_of(WATCHED).xpath(path) == ["true"]
+    assert xml_of(WITH_SENTINEL).xpath(path) == ["true"]
     assert xml_of(LAB).xpath(path) == []
 
 
@@ -151,7 +153,7 @@ def test_cluster_properties() -> None:
     )
 
 
-@pytest.mark.parametrize("text", [LAB, WATCHED], ids=["polling", "sentinel"])
+@pytest.mark.parametrize("text", [LAB, WITH_SENTINEL], ids=["polling", "sentinel"])
 def test_failures_never_ban_an_instance_permanently(text: str) -> None:
     path = ".//rsc_defaults//nvpair"
     found = {item.get("name"): item.get("value") for item in xml_of(text).iterfind(path)}

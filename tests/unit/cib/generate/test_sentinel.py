@@ -18,7 +18,7 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib.generate import cib as command
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
-from tests.support.cib.topologies import LAB, SERVICES, WATCHED, Simulation, actions, started
+from tests.support.cib.topologies import LAB, SERVICES, WITH_SENTINEL, Simulation, actions, started
 
 PLACE = "t.yaml:19: services.sentinel"
 
@@ -57,7 +57,7 @@ def error_for(text: str) -> str:
 
 
 def test_sentinel_is_a_clone_without_constraints() -> None:
-    root = xml_of(WATCHED)
+    root = xml_of(WITH_SENTINEL)
     primitive = root.find(".//clone[@id='sentinel-clone']/primitive")
     assert primitive is not None
     assert (primitive.get("id"), primitive.get("provider"), primitive.get("type")) == (
@@ -75,12 +75,12 @@ def test_sentinel_is_a_clone_without_constraints() -> None:
 
 @pytest.mark.parametrize("key", ["after: [galera]", "after: []", "ordering: optional"])
 def test_order_keys_on_sentinel_are_rejected(key: str) -> None:
-    message = error_for(WATCHED.replace("sentinel: {}", f"sentinel: {{{key}}}"))
+    message = error_for(WITH_SENTINEL.replace("sentinel: {}", f"sentinel: {{{key}}}"))
     assert message == f"{PLACE}.{key.partition(':')[0]}: is not allowed for sentinel, which starts independently"
 
 
 def test_order_after_sentinel_is_rejected() -> None:
-    message = error_for(WATCHED.replace("keystone: {}", "keystone: {after: [galera, sentinel]}"))
+    message = error_for(WITH_SENTINEL.replace("keystone: {}", "keystone: {after: [galera, sentinel]}"))
     assert message == (
         "t.yaml:16: services.keystone.after[1]: services cannot depend on sentinel, which only reports failures"
     )
@@ -88,20 +88,20 @@ def test_order_after_sentinel_is_rejected() -> None:
 
 def test_sentinel_stop_defaults_to_on_fail_ignore() -> None:
     on_fail = ".//primitive[@id='sentinel']/operations/op[@name='stop']/@on-fail"
-    assert xml_of(WATCHED).xpath(on_fail) == ["ignore"]
-    given = WATCHED.replace("sentinel: {}", "sentinel: {operations: {stop: {on-fail: block}}}")
+    assert xml_of(WITH_SENTINEL).xpath(on_fail) == ["ignore"]
+    given = WITH_SENTINEL.replace("sentinel: {}", "sentinel: {operations: {stop: {on-fail: block}}}")
     assert xml_of(given).xpath(on_fail) == ["block"]
 
 
 def test_sentinel_id_can_be_changed() -> None:
-    root = xml_of(WATCHED.replace("sentinel: {}", "sentinel: {id: watcher, parameters: {metrics_port: 9100}}"))
+    root = xml_of(WITH_SENTINEL.replace("sentinel: {}", "sentinel: {id: watcher, parameters: {metrics_port: 9100}}"))
     assert root.find(".//clone[@id='watcher-clone']") is not None
     assert monitor_intervals(root, "keystone")["0"] == "30s"
 
 
 @pytest.mark.parametrize(("value", "expected"), [("x", "must be an integer"), ("70000", "the maximum is 65535")])
 def test_sentinel_parameters_are_validated(value: str, expected: str) -> None:
-    text = WATCHED.replace("sentinel: {}", f"sentinel: {{parameters: {{metrics_port: {value}}}}}")
+    text = WITH_SENTINEL.replace("sentinel: {}", f"sentinel: {{parameters: {{metrics_port: {value}}}}}")
     assert expected in error_for(text)
 
 
@@ -116,7 +116,7 @@ def test_declared_intervals_apply_without_sentinel() -> None:
 
 
 def test_sentinel_lengthens_monitor_intervals() -> None:
-    root = xml_of(WATCHED)
+    root = xml_of(WITH_SENTINEL)
     assert monitor_intervals(root, "keystone") == monitor_intervals(root, "nova-api") == {"0": "30s", "10": "120s"}
     assert monitor_intervals(root, "rabbitmq") == {"0": "10s", "10": "60s", "20": "300s"}
     assert monitor_intervals(root, "dashboard") == {"0": "30s"}
@@ -127,7 +127,7 @@ def test_agent_can_keep_a_short_interval_with_sentinel(monkeypatch: pytest.Monke
     agent = BY_NAME["galera"]
     others = tuple(action for action in agent.actions if action.name != "monitor")
     monkeypatch.setattr(agent, "actions", (*others, Action("monitor", 20, interval=10, depth=0, watched_interval=10)))
-    root = xml_of(WATCHED)
+    root = xml_of(WITH_SENTINEL)
     assert monitor_intervals(root, "galera") == {"0": "10s"}
     assert monitor_intervals(root, "keystone")["0"] == "30s"
 
@@ -157,7 +157,7 @@ def test_sentinel_never_shortens_an_interval() -> None:
     ],
 )
 def test_configured_interval_takes_precedence(service: str, operations: str, expected: dict[str, str]) -> None:
-    root = xml_of(WATCHED.replace(f"  {service}: {{}}", f"  {service}: {{operations: {operations}}}"))
+    root = xml_of(WITH_SENTINEL.replace(f"  {service}: {{}}", f"  {service}: {{operations: {operations}}}"))
     assert monitor_intervals(root, service) == expected
 
 
@@ -177,12 +177,12 @@ def test_validation_does_not_depend_on_sentinel(service: str, interval: int, key
             return str(problem)
         return "good"
 
-    assert outcome(WATCHED) == outcome(LAB)
+    assert outcome(WITH_SENTINEL) == outcome(LAB)
 
 
 def test_two_given_intervals_that_are_equal_are_refused() -> None:
     both = "{monitor: {interval: 40s}, monitor-10: {interval: 40s}}"
-    message = error_for(WATCHED.replace("  keystone: {}", f"  keystone: {{operations: {both}}}"))
+    message = error_for(WITH_SENTINEL.replace("  keystone: {}", f"  keystone: {{operations: {both}}}"))
     assert "same interval (40s)" in message
 
 
@@ -191,13 +191,13 @@ def test_two_given_intervals_that_are_equal_are_refused() -> None:
 
 def test_failure_timeout_covers_five_polled_failures() -> None:
     assert defaults(xml_of(LAB))["failure-timeout"] == "120s"
-    found = defaults(xml_of(WATCHED))
+    found = defaults(xml_of(WITH_SENTINEL))
     assert found == {**defaults(xml_of(LAB)), "failure-timeout": "600s"}
     assert int(found["migration-threshold"]) * (30 + 90) <= 600
 
 
 def test_configured_failure_timeout_takes_precedence() -> None:
-    text = WATCHED.replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  resource-defaults: {failure-timeout: 120s}")
+    text = WITH_SENTINEL.replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  resource-defaults: {failure-timeout: 120s}")
     assert defaults(xml_of(text))["failure-timeout"] == "120s"
 
 
@@ -223,8 +223,8 @@ def test_an_agent_advises_meta_attributes_for_its_clone(monkeypatch: pytest.Monk
 def test_declared_meta_attributes_are_valid_in_a_topology(agent: type) -> None:
     keys = ", ".join(f"{key}: {value}" for key, value in agent.meta)
     name = agent.name
-    text = WATCHED.replace(f"  {name}: {{}}", f"  {name}: {{meta: {{{keys}}}}}")
-    assert render_cib(build(parse_topology(text))) == render_cib(build(parse_topology(WATCHED)))
+    text = WITH_SENTINEL.replace(f"  {name}: {{}}", f"  {name}: {{meta: {{{keys}}}}}")
+    assert render_cib(build(parse_topology(text))) == render_cib(build(parse_topology(WITH_SENTINEL)))
     assert all(action.on_fail in ("", "ignore") for action in agent.actions)
     assert {key for key, _ in agent.meta} <= set(options.CLONE_META)
 
@@ -234,9 +234,9 @@ def test_declared_meta_attributes_are_valid_in_a_topology(agent: type) -> None:
 
 def test_subset_without_sentinel_equals_topology_without_sentinel(tmp_path: Path) -> None:
     for render in (render_cib, render_crm):
-        assert render(build(parse_topology(WATCHED).only(SERVICES))) == render(build(parse_topology(LAB)))
-    assert monitor_intervals(xml_of(WATCHED, ("keystone", "sentinel")), "keystone")["0"] == "30s"
-    (tmp_path / "t.yaml").write_text(WATCHED)
+        assert render(build(parse_topology(WITH_SENTINEL).only(SERVICES))) == render(build(parse_topology(LAB)))
+    assert monitor_intervals(xml_of(WITH_SENTINEL, ("keystone", "sentinel")), "keystone")["0"] == "30s"
+    (tmp_path / "t.yaml").write_text(WITH_SENTINEL)
 
     def generate(names: str) -> etree._Element:
         result = CliRunner().invoke(command, ["generate", str(tmp_path / "t.yaml"), "--services", names])
@@ -250,9 +250,11 @@ def test_subset_without_sentinel_equals_topology_without_sentinel(tmp_path: Path
 
 
 def test_position_of_sentinel_in_file_does_not_matter() -> None:
-    document = yaml.safe_load(WATCHED)
+    document = yaml.safe_load(WITH_SENTINEL)
     document["services"] = dict(reversed(document["services"].items()))
-    assert render_cib(build(parse_topology(yaml.safe_dump(document)))) == render_cib(build(parse_topology(WATCHED)))
+    assert render_cib(build(parse_topology(yaml.safe_dump(document)))) == render_cib(
+        build(parse_topology(WITH_SENTINEL))
+    )
 
 
 # --- scheduler behaviour
@@ -260,14 +262,14 @@ def test_position_of_sentinel_in_file_does_not_matter() -> None:
 
 @pytest.fixture
 def running(tmp_path: Path) -> Simulation:
-    simulation = Simulation(tmp_path, render_cib(build(parse_topology(WATCHED))))
+    simulation = Simulation(tmp_path, render_cib(build(parse_topology(WITH_SENTINEL))))
     simulation.start_all()
     return simulation
 
 
 @pytest.mark.parametrize("kind", ["optional", "mandatory"])
 def test_sentinel_failure_restarts_nothing_else(tmp_path: Path, kind: str) -> None:
-    simulation = Simulation(tmp_path, render_cib(build(parse_topology(f"{WATCHED}ordering: {kind}\n"))))
+    simulation = Simulation(tmp_path, render_cib(build(parse_topology(f"{WITH_SENTINEL}ordering: {kind}\n"))))
     simulation.start_all()
     output = simulation.run("-i", "sentinel_monitor_10000@n1=7")
     assert actions(output) == {("sentinel", "stop", "n1"), ("sentinel", "start", "n1")}

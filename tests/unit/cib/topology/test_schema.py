@@ -15,14 +15,14 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.schema import topology_schema
 from quorate.cib.topology.starter import starter
 from quorate.lib.errors import Problem
+from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN, RULE_BASED_DEFAULTS, document
 from tests.support.cib.topologies import LAB, VIP
-from tests.support.cib.valid import ROUND_ROBIN, RULED, WHOLE, document
 
 LABS = Path(__file__).parents[4] / "lab"
 EXAMPLES = {
     "starter": starter(),
     "lab": LAB + VIP,
-    "full": WHOLE + RULED,
+    "full": FULL_TOPOLOGY + RULE_BASED_DEFAULTS,
     "round-robin": LAB + ROUND_ROBIN,
     **{file.stem: file.read_text() for file in (LABS / "topology.yaml", LABS / "topologies" / "heartbeat.yaml")},
 }
@@ -86,7 +86,7 @@ def test_an_unknown_key_fails_in_both(name: str) -> None:
 
 
 def test_a_missing_key_fails_in_both() -> None:
-    valid = document(WHOLE)
+    valid = document(FULL_TOPOLOGY)
     for path in [
         ("nodes",),
         ("nodes", 0, "address"),
@@ -120,7 +120,7 @@ def test_a_missing_key_fails_in_both() -> None:
     ],
 )
 def test_a_wrong_value_fails_in_both(path: tuple[str | int, ...], value: object) -> None:
-    bad = document(WHOLE)
+    bad = document(FULL_TOPOLOGY)
     lookup(bad, path[:-1])[path[-1]] = value
     assert not VALIDATOR.is_valid(bad)
     with pytest.raises(Problem):

@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-WHOLE = """\
+FULL_TOPOLOGY = """\
 cluster: {name: prod, options: {placement-strategy: balanced}}
 nodes:
   - {name: n1, address: 10.0.0.11, roles: [controller], attributes: {rack: r1}, utilization: {cpu: 16}}
@@ -70,7 +70,7 @@ alerts:
 invariants: {active: {default: 1, galera: 2}, even_split: no}
 """
 
-RULED = """\
+RULE_BASED_DEFAULTS = """\
 defaults:
   - name: office-hours
     for: resources

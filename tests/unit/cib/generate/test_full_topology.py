@@ -19,14 +19,14 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import verify
-from tests.support.cib.expected import ROUND_ROBIN, RULED, WHOLE
+from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN, RULE_BASED_DEFAULTS
 from tests.support.cib.topologies import LAB
 from tests.unit.cib.generate.test_render import crm
 
 
 @pytest.fixture(scope="module")
 def topology() -> Topology:
-    return parse_topology(WHOLE + RULED)
+    return parse_topology(FULL_TOPOLOGY + RULE_BASED_DEFAULTS)
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +49,7 @@ def test_output_passes_crm_verify(cib: Cib) -> None:
 
 def test_crmsh_text_leads_to_the_same_content(tmp_path: Path) -> None:
     # Rule-based defaults are covered by test_defaults_with_rules.
-    cib = build(parse_topology(WHOLE))
+    cib = build(parse_topology(FULL_TOPOLOGY))
     (tmp_path / "cib.crm").write_text(render_crm(cib))
     assert difference(render_cib(cib), crm(tmp_path, "update", str(tmp_path / "cib.crm"))) == ""
 

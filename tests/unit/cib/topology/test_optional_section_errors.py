@@ -9,8 +9,8 @@ from quorate.cib.agent_metadata import parse_metadata_output
 from quorate.cib.topology import resources
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
+from tests.support.cib.full_topology import FULL_TOPOLOGY, document
 from tests.support.cib.topologies import LAB
-from tests.support.cib.topology import WHOLE, document
 
 CASES = [
     ("remotes.0.name", "compute[10-08]", "remotes[0].name: the range [10-08] must be ascending"),
@@ -77,7 +77,7 @@ CASES = [
     ("key", "value", "expected"), CASES, ids=[f"{key}-{number}" for number, (key, *_) in enumerate(CASES)]
 )
 def test_error_names_position_and_cause(key: str, value: object, expected: str) -> None:
-    topology = document(WHOLE)
+    topology = document(FULL_TOPOLOGY)
     parent = topology
     *path, last = [int(step) if step.isdigit() else step for step in key.split(".")]
     for step in path:
@@ -145,7 +145,7 @@ def test_malformed_metadata_is_ignored() -> None:
 
 
 def test_missing_agent_causes_a_warning() -> None:
-    warnings = parse_topology(WHOLE).warnings
+    warnings = parse_topology(FULL_TOPOLOGY).warnings
     assert any(
         "resources.nova-compute.agent: ocf:other:nova-compute is not installed here" in each for each in warnings
     )
