@@ -54,6 +54,7 @@ def render_all_formats(text: str) -> None:
     render_pcs(cib)
 
 
+@pytest.mark.slow
 def test_generation_cost_is_linear_in_node_count() -> None:
     render_all_formats(topology_with_remotes(10))  # warm up the caches
     small, middle, big = (
