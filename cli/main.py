@@ -25,7 +25,7 @@ COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 
 
 @click.group(
-    cls=LazyGroup, elsewhere=COMMANDS, context_settings={"help_option_names": ["-h", "--help"]}, epilog=EXIT_CODES
+    cls=LazyGroup, lazy_commands=COMMANDS, context_settings={"help_option_names": ["-h", "--help"]}, epilog=EXIT_CODES
 )
 @click.version_option(quorate.__version__, prog_name="quorate")
 def quorate_command() -> None:

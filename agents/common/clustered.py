@@ -94,7 +94,7 @@ class Clustered(Daemon):
             peers = tuple(self.peers())
             if len(peers) != 1:
                 raise
-            self.host.alone(peers[0])
+            self.host.use_standalone_attributes(peers[0])
             return peers[0]
 
     def before_stop(self) -> None:

@@ -32,7 +32,7 @@ COMMANDS = {
 }
 
 
-@click.group(cls=LazyGroup, elsewhere=COMMANDS)
+@click.group(cls=LazyGroup, lazy_commands=COMMANDS)
 def cib() -> None:
     """Generate, check and apply the cluster configuration (CIB)."""
 

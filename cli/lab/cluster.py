@@ -42,7 +42,7 @@ RELEASE = click.option(
 COMMANDS = {"bench": "lab.bench:bench"}
 
 
-@click.group(cls=LazyGroup, elsewhere=COMMANDS)
+@click.group(cls=LazyGroup, lazy_commands=COMMANDS)
 def lab() -> None:
     """Run a real cluster in Docker: three nodes, real services, real fencing.
 

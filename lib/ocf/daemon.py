@@ -522,7 +522,7 @@ class Daemon(Agent):
         """Return why the service is not ready, or "" if it is ready or degraded. Raises OcfError if it has exited."""
         record = self.pid_record()
         if record is None or processes.read_recorded_process(self.host, record) is None:
-            status = self.host.ended(record.pid) if record else None
+            status = self.host.exit_status(record.pid) if record else None
             how = "" if status is None else f" with status {status}" if status >= 0 else f" on signal {-status}"
             raise OcfError(ERR_GENERIC, f"the service exited during startup{how}{self.log_tail()}")
         try:

@@ -108,7 +108,7 @@ class RealFiles:
                 _sync(made)
             _sync(parent)
 
-    def give(self, path: str, user: str) -> None:
+    def chown(self, path: str, user: str) -> None:
         with resolve(path) as file:
             file.require_file(os.W_OK)
             file.require_ownership()

@@ -70,7 +70,7 @@ if TYPE_CHECKING:
         def link(self, path: str) -> str:
             """Return the target of a symbolic link, or "" if it cannot be read."""
 
-        def give(self, path: str, user: str) -> None:
+        def chown(self, path: str, user: str) -> None:
             """Make *user* and its group the owners of *path*."""
 
         def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
@@ -115,7 +115,7 @@ if TYPE_CHECKING:
         def clock(self) -> Clock: ...
         @property
         def attributes(self) -> Attributes: ...
-        def alone(self, node: str) -> None:
+        def use_standalone_attributes(self, node: str) -> None:
             """Replace :attr:`attributes` with an in-memory cluster of only *node*, for use without Pacemaker."""
 
         def run(
@@ -128,7 +128,7 @@ if TYPE_CHECKING:
             stdin: bytes = b"",
         ) -> Result: ...
         def spawn(self, argv: Sequence[str], *, user: str, env: Mapping[str, str], log: str, cwd: str) -> int: ...
-        def ended(self, pid: int) -> int | None:
+        def exit_status(self, pid: int) -> int | None:
             """Return a spawned child's exit status (negative for a signal), or None if it is running or unknown."""
 
         def kill(self, pid: int, signal: int) -> None:
@@ -199,7 +199,7 @@ class RealHost:
             self._attributes = ClusterAttributes(self)
         return self._attributes
 
-    def alone(self, node: str) -> None:
+    def use_standalone_attributes(self, node: str) -> None:
         from quorate.lib.system.standalone import StandaloneAttributes
 
         self._attributes = StandaloneAttributes(node)
@@ -273,7 +273,7 @@ class RealHost:
         self._children[process.pid] = process
         return process.pid
 
-    def ended(self, pid: int) -> int | None:
+    def exit_status(self, pid: int) -> int | None:
         if pid not in self._children:
             return None
         try:

@@ -148,7 +148,7 @@ def terminate(
                 host.kill(process.pid, SIGCONT)
             targets = []
     while remaining:
-        # Search again after each round, because a dying parent may still fork.
+        # Search again after each round, because an exiting parent may still fork.
         for process in remaining:
             host.kill(process.pid, SIGKILL)
         host.clock.sleep(POLL_INTERVAL / 2)

@@ -88,7 +88,7 @@ class FakeFiles:
         self.content: dict[str, bytes] = {}
         self.modes: dict[str, int] = {}
         self.owners: dict[str, str] = {}
-        self.folders = {"/run"}
+        self.directories = {"/run"}
         # Modification times. Only tests set them; write() does not.
         self.times: dict[str, float] = {}
         self.free_bytes = 10**9
@@ -121,18 +121,18 @@ class FakeFiles:
         return self.read(path)[:size]
 
     def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
-        if path.rpartition("/")[0] not in self.folders:
+        if path.rpartition("/")[0] not in self.directories:
             raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
         self.content[path] = data
         self.modes[path] = mode
         if user:
-            self.give(path, user)
+            self.chown(path, user)
 
     def remove(self, path: str) -> None:
         self.content.pop(path, None)
 
     def exists(self, path: str) -> bool:
-        return path in self.content or path in self.folders or any(p.startswith(path + "/") for p in self.content)
+        return path in self.content or path in self.directories or any(p.startswith(path + "/") for p in self.content)
 
     def executable(self, path: str) -> bool:
         return path in self.content and bool(self.modes.get(path, 0o644) & 0o111)
@@ -148,9 +148,9 @@ class FakeFiles:
         return sorted({p[len(path) + 1 :].split("/")[0] for p in self.content if p.startswith(path + "/")})
 
     def make_dir(self, path: str, mode: int, user: str = "root") -> None:
-        if path not in self.folders:
-            self.folders.add(path)
-            self.give(path, user)
+        if path not in self.directories:
+            self.directories.add(path)
+            self.chown(path, user)
 
     def rename(self, old: str, new: str) -> None:
         for path in [p for p in self.content if p == old or p.startswith(old + "/")]:
@@ -159,7 +159,7 @@ class FakeFiles:
     def link(self, path: str) -> str:
         return "pid:[1]" if path.endswith("/ns/pid") else self.links.get(path, "")
 
-    def give(self, path: str, user: str) -> None:
+    def chown(self, path: str, user: str) -> None:
         if user not in self.users:
             raise KeyError(user)
         self.owners[path] = user
@@ -333,7 +333,7 @@ class FakeHost:
     def attributes(self) -> FakeAttributes:
         return self._attributes
 
-    def alone(self, node: str) -> None:
+    def use_standalone_attributes(self, node: str) -> None:
         self._attributes = FakeAttributes(FakeCluster([node], self._clock), node)
 
     def add(
@@ -383,7 +383,7 @@ class FakeHost:
         self.on_spawn(process)
         return process.pid
 
-    def ended(self, pid: int) -> int | None:
+    def exit_status(self, pid: int) -> int | None:
         return self.processes[pid].status if pid in self.processes else None
 
     def kill(self, pid: int, signal: int) -> None:

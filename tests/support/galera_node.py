@@ -25,7 +25,7 @@ class GaleraNode:
         self.log = RecordingLog()
         self.host.files.put("/usr/sbin/mariadbd", mode=0o755)
         self.host.files.put("/var/lib/mysql/mysql/db.frm")
-        self.host.files.folders |= {"/var/lib", "/var/lib/mysql"}
+        self.host.files.directories |= {"/var/lib", "/var/lib/mysql"}
         self.host.on_spawn = lambda process: self.set_status()
 
     def grastate(self, seqno: int, safe: int) -> None:

@@ -38,7 +38,7 @@ class RabbitNode:
         for path in ("/usr/lib/rabbitmq/bin/rabbitmq-server", "/usr/sbin/rabbitmqctl"):
             self.host.files.put(path, mode=0o755)
         self.host.files.put("/var/lib/rabbitmq/.erlang.cookie", "sesame", 0o400)
-        self.host.files.folders.add("/var/lib/rabbitmq")
+        self.host.files.directories.add("/var/lib/rabbitmq")
         self.data = f"/var/lib/rabbitmq/mnesia/rabbit@{name}"
         self.host.on_spawn = self.come_up
         # The result of evaluating rabbitmq-env.conf.

@@ -23,12 +23,12 @@ VARIABLES = (INSTANCE, TIMEOUT, "OCF_CHECK_LEVEL", "OCF_RESKEY_CRM_meta_on_node"
 def installed_host(name: str) -> FakeHost:
     """Return a host that passes validation, and on which the service exits as soon as it starts."""
     host = FakeHost()
-    host.files.folders.update((RUN_DIR, "/var/lib"))
+    host.files.directories.update((RUN_DIR, "/var/lib"))
     for parameter in load(name).parameters:
         if parameter.name in ("binary", "ctl", "ini", "config", "envvars"):
             host.files.put(parameter.default or "", mode=0o750)
         elif parameter.name in ("datadir", "home"):
-            host.files.folders.add(parameter.default or "")
+            host.files.directories.add(parameter.default or "")
             for entry in ("mysql/db.frm", "mysql.ibd", ".erlang.cookie"):
                 host.files.put(f"{parameter.default}/{entry}")
     host.on_spawn = lambda process: process.end(1)

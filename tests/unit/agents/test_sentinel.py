@@ -133,7 +133,7 @@ def test_a_daemon_without_its_socket_is_failed(host: FakeHost) -> None:
 
 
 def test_actions_leave_the_watch_records_unchanged(host: FakeHost) -> None:
-    host.files.folders |= {RUN_DIR, RECORD_DIR}
+    host.files.directories |= {RUN_DIR, RECORD_DIR}
     for name in ("keystone", "sentinel"):
         host.files.write(f"{RECORD_DIR}/{name}", b"{}")
     before = {path: data for path, data in host.files.content.items() if path.startswith(RECORD_DIR)}

@@ -34,7 +34,7 @@ def grastate(uuid: str, seqno: int, safe: int = 0) -> str:
 @pytest.fixture
 def host() -> FakeHost:
     machine = FakeHost("n1", FakeCluster(("n1", "n2", "n3")))
-    machine.files.folders |= {"/var/lib", DATADIR, "/run/quorate"}
+    machine.files.directories |= {"/var/lib", DATADIR, "/run/quorate"}
     machine.files.put("/usr/sbin/mariadbd", mode=0o755)
     machine.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {U}:42,0-1-7\n")
     return machine

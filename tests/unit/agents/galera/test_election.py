@@ -680,7 +680,7 @@ ATTRIBUTE = "quorate-g"
 def agent_on(host: FakeHost, timeout: float = 60) -> Galera:
     host.files.put("/usr/sbin/mariadbd", mode=0o755)
     host.files.put("/var/lib/mysql/grastate.dat", f"# GALERA\nuuid:    {U}\nseqno:   10\nsafe_to_bootstrap: 0\n")
-    host.files.folders |= {"/run/quorate", "/var/lib", "/var/lib/mysql"}
+    host.files.directories |= {"/run/quorate", "/var/lib", "/var/lib/mysql"}
     called = context(host, "start", instance="g", timeout=timeout, log=RecordingLog(), node="n1")
     return Galera(called, Params(Galera.parameters, GALERA))
 

@@ -42,7 +42,7 @@ class Site:
         for program in ("ndb_mgmd", "ndbmtd", "mysqld"):
             host.files.put(f"{BIN}/{program}", mode=0o755)
         host.files.put("/var/lib/mysql-cluster/sql/mysql.ibd")
-        host.files.folders.add("/var/lib/mysql-cluster")
+        host.files.directories.add("/var/lib/mysql-cluster")
         for address in ADDRESSES.values():
             host.sockets[address, 1186] = lambda: Management(self)
         host.on_spawn = lambda process: self.start_data_node(name, process)

@@ -13,8 +13,8 @@ from quorate.agents.ndb.config import Settings, connectstring, groups, node_id, 
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.deadline import Deadline
 from tests.support.fake_host import FakeHost
+from tests.support.fake_tls import TlsSocket, issue, server
 from tests.support.ndb_files import sysfile
-from tests.support.tls_ends import TlsSocket, issue, server
 
 PEERS = {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3"}
 DATADIR = "/data"

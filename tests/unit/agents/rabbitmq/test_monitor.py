@@ -18,8 +18,8 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeClock, FakeCluster, FakeHost
+from tests.support.fake_tls import TlsSocket, issue, server
 from tests.support.rabbit_node import RabbitNode, publish_states, started
-from tests.support.tls_ends import TlsSocket, issue, server
 
 LOGIN = "/etc/quorate/probe.login"
 BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]

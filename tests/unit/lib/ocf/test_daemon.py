@@ -41,7 +41,7 @@ def test_start_returns_when_the_service_answers(host: FakeHost) -> None:
     assert 0.5 <= host.clock.now - began < 1
     assert host.files.content[RECORD] == f"{process.pid} {process.start}\n".encode()
     assert process.environ[TAG] == "r1"
-    assert {RUN_DIR, LOG_DIR} <= host.files.folders
+    assert {RUN_DIR, LOG_DIR} <= host.files.directories
 
 
 def test_start_of_a_running_service_starts_nothing(host: FakeHost) -> None:
@@ -220,7 +220,7 @@ def test_monitor_without_a_record_or_a_process(host: FakeHost) -> None:
 
 @pytest.mark.parametrize("garbage", ["", "x", "1", "99999 1", "1 2 3"])
 def test_monitor_with_a_garbage_record(host: FakeHost, garbage: str) -> None:
-    host.files.folders.add(RUN_DIR)
+    host.files.directories.add(RUN_DIR)
     host.files.put(RECORD, garbage)
     assert run_action(Service, host, "monitor") == (NOT_RUNNING, "")
 

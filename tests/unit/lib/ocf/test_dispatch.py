@@ -252,7 +252,7 @@ def test_declared_timeout_is_the_fallback(depth: str, timeout: float) -> None:
         assert context.timeout == timeout
 
 
-def test_an_action_s_deadline_is_its_timeout_less_a_margin() -> None:
+def test_action_deadline_is_the_timeout_minus_a_margin() -> None:
     context = context_from(RecordingAgent, "start", {"OCF_RESKEY_CRM_meta_timeout": "10000"}, FakeHost())
     assert RecordingAgent(context, Params((), {})).deadline.remaining() == pytest.approx(9.2)
 

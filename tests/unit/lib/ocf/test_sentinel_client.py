@@ -87,7 +87,7 @@ def test_start_registers_the_main_process_and_parameters(host: FakeHost) -> None
     # Defaults are not recorded.
     assert found.parameters == {"owner": "me", "check_timeout": "3s"}
     assert host.files.modes[PATH] == 0o600
-    assert f"{RUN_DIR}/sentinel" in host.files.folders
+    assert f"{RUN_DIR}/sentinel" in host.files.directories
     assert sentinel.requests == ["forget r1\n", "watch r1\n"]
     assert sentinel.records == [False, True]
 
@@ -135,7 +135,7 @@ def test_a_start_registers_only_when_the_service_answers(host: FakeHost) -> None
 
 
 def test_start_unregisters_before_terminating_leftovers(host: FakeHost) -> None:
-    host.files.folders |= {RUN_DIR, f"{RUN_DIR}/sentinel"}
+    host.files.directories |= {RUN_DIR, f"{RUN_DIR}/sentinel"}
     host.files.write(PATH, watch_records.WatchRecord("r1", "service", 7, 70, {}).encode())
     orphan = host.add("served", {"QUORATE_INSTANCE": "r1"})
     observed: list[tuple[str, list[int]]] = []
@@ -222,10 +222,10 @@ def test_monitor_recreates_the_runtime_directory(host: FakeHost) -> None:
     process = started(host)
     for path in [p for p in host.files.content if p.startswith(f"{RUN_DIR}/")]:
         del host.files.content[path]
-    host.files.folders -= {RUN_DIR, f"{RUN_DIR}/sentinel"}
+    host.files.directories -= {RUN_DIR, f"{RUN_DIR}/sentinel"}
     assert run_action(Service, host, "monitor") == (SUCCESS, "")
     assert record(host).pid == process.pid
-    assert {RUN_DIR, f"{RUN_DIR}/sentinel"} <= host.files.folders
+    assert {RUN_DIR, f"{RUN_DIR}/sentinel"} <= host.files.directories
 
 
 def test_a_reload_writes_the_new_parameters(host: FakeHost) -> None:
@@ -325,7 +325,9 @@ def test_full_disk_only_logs_a_warning(host: FakeHost, monkeypatch: pytest.Monke
     assert not process.gone
 
 
-@pytest.mark.parametrize("error", [PermissionError(13, "no"), IsADirectoryError(21, "a folder"), RuntimeError("odd")])
+@pytest.mark.parametrize(
+    "error", [PermissionError(13, "no"), IsADirectoryError(21, "Is a directory"), RuntimeError("odd")]
+)
 def test_unremovable_record_does_not_fail_a_stop(
     host: FakeHost, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
@@ -390,7 +392,7 @@ def test_unwatched_agent_never_contacts_the_sentinel(host: FakeHost) -> None:
         assert run_action(Unwatched, host, action, probe=probe) == (SUCCESS, "")
     assert run_action(Unwatched, host, "stop") == (SUCCESS, "")
     assert sentinel.requests == []
-    assert f"{RUN_DIR}/sentinel" not in host.files.folders
+    assert f"{RUN_DIR}/sentinel" not in host.files.directories
 
 
 # --- sentinel_check

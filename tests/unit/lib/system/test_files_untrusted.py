@@ -76,7 +76,7 @@ def test_planted_entry_is_refused_and_can_be_replaced(attack: str, uid: int, mod
         with pytest.raises(UnsafePathError):
             files.read(path)
         with pytest.raises(UnsafePathError):
-            files.give(path, USER.pw_name)
+            files.chown(path, USER.pw_name)
         with pytest.raises(UnsafePathError):
             RealHost().spawn(["/bin/echo"], user="", env={}, log=path, cwd="/")
         Log("test", {"HA_logfile": path}).info("message")

@@ -90,7 +90,7 @@ def test_a_reused_pid_is_not_the_recorded_process() -> None:
     assert read_recorded_process(host, PidRecord(17, 900)) is not None
 
 
-def test_a_reused_pid_s_session_is_not_ours() -> None:
+def test_session_of_a_reused_pid_is_not_ours() -> None:
     # The daemon's pid now leads another session. The kernel reuses a pid only after its old session is empty.
     host = FakeHost()
     host.add("sshd", pid=17, start=900)
@@ -299,15 +299,15 @@ def test_a_process_that_ignores_term_is_killed_within_the_deadline(started: Star
     )
     took = started.terminate(record, 6)
     assert 2.9 <= took < 6
-    assert started.host.ended(record.pid) == -signal.SIGKILL
+    assert started.host.exit_status(record.pid) == -signal.SIGKILL
 
 
-def test_a_stopped_process_is_ended_by_term(started: Started) -> None:
+def test_suspended_process_exits_on_sigterm(started: Started) -> None:
     record = started.spawn("/bin/sleep", "60")
     os.kill(record.pid, signal.SIGSTOP)
     until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).stopped)
     assert started.terminate(record, 10) < 5
-    assert started.host.ended(record.pid) == -signal.SIGTERM
+    assert started.host.exit_status(record.pid) == -signal.SIGTERM
 
 
 BIG_AND_LISTENING = """
@@ -344,8 +344,8 @@ def test_a_zombie_counts_as_gone(started: Started) -> None:
     assert started.members(record) == []
     assert started.terminate(record, 5) < 2.5, "nothing was waited for"
     # The exit status is still available for the exit reason of a failed start.
-    assert started.host.ended(record.pid) == -signal.SIGKILL
-    assert started.host.ended(record.pid) is None
+    assert started.host.exit_status(record.pid) == -signal.SIGKILL
+    assert started.host.exit_status(record.pid) is None
 
 
 def test_a_spawned_daemon_has_its_own_session_no_input_and_a_log(started: Started) -> None:
