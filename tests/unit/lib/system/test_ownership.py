@@ -155,12 +155,12 @@ def test_bookkeeping_errors_do_not_fail_a_stop(host: FakeHost, name: str, monkey
 
 
 def test_unreadable_broker_configuration_is_tried_once(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
-    def time_out(agent: Daemon) -> str:
+    def time_out(broker: object) -> str:
         host.clock.sleep(10)
         raise TimeoutError
 
     host.files.put(f"/proc/{add(host, 'beam.smp', RABBITMQ).pid}/cmdline", "beam.smp\0-s\0rabbit\0boot\0")
-    monkeypatch.setattr(load("rabbitmq"), "data_path", time_out)
+    monkeypatch.setattr("quorate.agents.rabbitmq.broker.Broker.env", time_out)
     began = host.clock.now
     assert run_action(load("rabbitmq"), host, "stop", PARAMETERS, timeout=20)[0] == SUCCESS
     assert host.clock.now - began < 20
