@@ -53,6 +53,11 @@ class DataDirectory:
         """The Erlang names of the members that were running when this broker stopped; empty if unknown."""
         return self._node_lists(RUNNING)[0]
 
+    def schema_mentions(self, name: str) -> bool:
+        """Whether the Mnesia schema contains the Erlang node *name* as an atom. It may be a former member's."""
+        atom = name.encode()
+        return bytes([len(atom) % 256]) + atom in self._read(f"{self.path}/{SCHEMA}")
+
     def has_lost_schema(self) -> bool:
         """Whether the Mnesia schema of an existing database is unusable, so that RabbitMQ must not boot from it."""
         lists = self._node_lists(MEMBERS)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from quorate.agents.rabbitmq.state import DATA, FORM, LEFT, PAUSED, RUN, Candidate
+from quorate.agents.rabbitmq.state import DATA, FORM, FRESH, LEFT, PAUSED, RUN, Candidate
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -182,6 +182,19 @@ def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decisio
     if first == me:
         return Decision(StartAction.UNPAUSE, f"{paused[0]} is paused and will resume when this node boots")
     return wait(f"{paused[0]} is paused and will resume when {first} boots")
+
+
+def conflicting_peers(me: str, peers: tuple[str, ...], states: States, non_members: frozenset[str]) -> frozenset[str]:
+    """Return the peers beside which this node would be a second cluster. Its database does not list *non_members*.
+
+    Invariants:
+        A database that lists no peer boots only if every present peer is going to join it.
+        Any other database boots beside running peers only if it lists one of them. The rest may have joined later.
+    """
+    if non_members >= set(peers) - {me}:
+        return frozenset(node for node in non_members if states.get(node) not in (None, FRESH, LEFT))
+    running = frozenset(node for node in peers if node != me and states.get(node) == RUN)
+    return running if running <= non_members else frozenset()
 
 
 def peers_not_starting(

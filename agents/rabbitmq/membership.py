@@ -60,6 +60,11 @@ class Membership:
             peer for peer, name in known.items() if name not in names and (recognised or name in self._members)
         )
 
+    def non_members(self, members: frozenset[str]) -> frozenset[str]:
+        """The other peers that are certainly not among *members*, which may be another cluster's. Empty if unknown."""
+        named = {peer for peer, name in self._names.items() if name not in members}
+        return (self.absent_from(members) | named) - {self._node} if members else frozenset()
+
     def is_removed(self, peer: str) -> bool:
         return self._epochs.get(peer, 0) % 2 == 1
 

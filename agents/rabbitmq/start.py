@@ -9,6 +9,7 @@ from __future__ import annotations
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.rabbitmq import boot, definitions, election, removal
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
+from quorate.agents.rabbitmq.cluster_status import members_of
 from quorate.agents.rabbitmq.election import Decision, StartAction
 from quorate.agents.rabbitmq.state import (
     DATA,
@@ -19,6 +20,7 @@ from quorate.agents.rabbitmq.state import (
     LEFT,
     PAUSED,
     RUN,
+    STANDALONE,
     Candidate,
     boot_requested_by,
     statuses_of,
@@ -105,6 +107,8 @@ class Coordinator:
         self.stopped_earlier = self._record_stopped_earlier()
         if not self.removed and self._data.has_lost_schema():
             self._replace_damaged_database()
+        if self._is_standalone():
+            self._require_only_database()
         # Publish before reading: a peer that is about to remove this node either sees our state, or we see its state.
         self.publish(self._non_member_status() or self._candidate().encode())
 
@@ -206,6 +210,66 @@ class Coordinator:
         """Poll, then ask a running peer whether this broker is a member. Return None without a running majority."""
         running = [node for node, value in self.poll().items() if value == RUN and node != self._me]
         return removal.is_member_according_to(self._broker, running[0]) if running else None
+
+    def require_same_cluster(self, states: States) -> None:
+        """Raise OcfError if booting the local database would create a second cluster."""
+        self._refuse_conflicts(election.conflicting_peers(self._me, self._peers, states, self._non_members()))
+
+    def verify_same_cluster(self) -> None:
+        """Repeat :meth:`require_same_cluster` after the boot, when the list of members is reliable."""
+        if not self._data.uses_khepri():
+            members = self._data.members()
+        elif self._state.policy_applied.exists():
+            return
+        else:
+            # Khepri has no status files. Ask the broker, but only until the agent has started it once.
+            members = frozenset(members_of(self._broker.control().mapping("cluster_status")))
+        if non_members := self._membership.non_members(members):
+            self._refuse_conflicts(election.conflicting_peers(self._me, self._peers, self.poll(), non_members))
+
+    def _non_members(self) -> frozenset[str]:
+        """Return the peers that are certainly unknown to the database that this node is going to boot."""
+        if self._non_member_status() or self._data.uses_khepri():
+            return frozenset()
+        unlisted = self._membership.non_members(self._data.members())
+        # The status file lags behind the schema during a join, and after RabbitMQ has recreated it.
+        return frozenset(node for node in unlisted if not self._data.schema_mentions(self._broker.name_of(node)))
+
+    def _is_standalone(self) -> bool:
+        return 0 < len(self._non_members()) == len(self._peers) - 1
+
+    def _require_only_database(self) -> None:
+        """Wait for the online peers' states, and raise OcfError if one of them also has a database.
+
+        This precedes the election, in which a standalone broker would appear to have stopped last.
+        """
+        clock, marker = self._host.clock, self._state.conflicts
+        self.publish(STANDALONE)
+        # A peer clears its state when its start fails. That must not let this node win on its next attempt.
+        conflicts = frozenset(marker.read().split() if marker.exists() else ())
+        while True:
+            states = self.poll()
+            if self.removed:
+                return
+            pending = self._host.attributes.members().intersection(self._peers) - states.keys() - {self._me}
+            conflicts &= pending
+            conflicts |= election.conflicting_peers(self._me, self._peers, states, self._non_members())
+            if not pending or clock.monotonic() - self._started_at >= LATE_PUBLISH_WINDOW:
+                break
+            clock.sleep(POLL_INTERVAL)
+        marker.write(" ".join(sorted(conflicts)))
+        if STANDALONE in map(states.get, conflicts):
+            # Let those peers read our state before it is cleared.
+            clock.sleep(self._broker.deadline().at_most(PUBLISH_WINDOW))
+        self._refuse_conflicts(conflicts)
+
+    def _refuse_conflicts(self, peers: frozenset[str]) -> None:
+        if peers:
+            raise OcfError(
+                ERR_GENERIC,
+                f"Database is not clustered with {', '.join(sorted(peers))}: to join as an empty node, move "
+                f"{self._data.path} to a backup location; to keep it, stop those peers and move theirs",
+            )
 
     def _decide_after_outage(self, states: States) -> Decision:
         elapsed = self._host.clock.monotonic() - self._started_at
@@ -319,6 +383,7 @@ class Start:
             if self._data.has_database() and all(states.get(node) == FRESH for node in self._others):
                 # There is no cluster left to join, and this database is the only one.
                 self._state.joining.remove()
+            coordinator.require_same_cluster(states)
             coordinator.publish(coordinator.next_state(states))
             decision = coordinator.decide(states)
             waiting = decision.action is StartAction.WAIT
@@ -355,6 +420,12 @@ class Start:
         if action in JOINS and not self._is_clustered_with(decision.peers):
             self._undo_failed_join(decision.peers, had_data=had_data)
             return False
+        if action in (*USES_OWN_TABLES, *USES_PEER_TABLES):
+            try:
+                self._coordinator.verify_same_cluster()
+            except OcfError:
+                self._supervisor.terminate_broker()
+                raise
         self._state.joining.remove()
         if self._coordinator.removed and action in (*JOINS, StartAction.FORM):
             removal.finish_join_as_new(broker)

@@ -5,6 +5,7 @@ Each node publishes its state in the private node attribute ``quorate-INSTANCE``
 - ``fresh``: starting, and has never had a database.
 - ``data``: starting with an existing database, or joining. The details are a :class:`Candidate`.
 - ``left``: starting with a database that does not belong to the cluster, usually because the node was removed.
+  ``left:standalone`` means that the database lists no peer as a member. It may boot if no peer has a database.
 - ``form``: elected to boot first. ``form:n2,n3`` asks those peers to boot too, to resolve an in-doubt transaction.
 - ``run``: the broker has started.
 - ``failed``: a recurring monitor has failed, but the broker's processes still exist.
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 FRESH: Final = "fresh"
 DATA: Final = "data"
 LEFT: Final = "left"
+STANDALONE: Final = "left:standalone"
 FORM: Final = "form"
 RUN: Final = "run"
 FAILED: Final = "failed"
@@ -149,6 +151,8 @@ class NodeState:
         self.stopped_earlier = Marker(host, f"{prefix}.stopped-earlier")
         # One "NODE STATE" line per candidate seen since the outage.
         self.candidates = Marker(host, f"{prefix}.candidates")
+        # The peers that had their own database when this node last tried to start with a standalone one.
+        self.conflicts = Marker(host, f"{prefix}.conflicts")
         # The failed peers for which a start has already been aborted.
         self.aborted_for = Marker(host, f"{prefix}.aborted-for")
 
@@ -203,7 +207,7 @@ class NodeState:
 
     def clear_election_markers(self) -> None:
         """Discard what was recorded about the last outage. Call this only when the broker is serving."""
-        for marker in (self.last_write, self.stopped_earlier, self.candidates, self.aborted_for):
+        for marker in (self.last_write, self.stopped_earlier, self.candidates, self.conflicts, self.aborted_for):
             marker.remove()
 
     def clear_monitor_markers(self) -> None:

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from quorate.agents.rabbitmq.environment import SCRIPT
 from quorate.agents.rabbitmq.policies import PRIORITY
+from quorate.agents.rabbitmq.state import STANDALONE
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states, started
@@ -190,3 +191,53 @@ def test_differing_consumer_counts_alone_disconnect_nobody() -> None:
     clients.fake.channels = [{**row, "healthy": True} for row in clients.fake.channels]
     clients.connect("A2")
     assert clients.monitor() == before
+
+
+@pytest.mark.parametrize("members", ["rabbit@n1", "rabbit@n1,rabbit@x,rabbit@y"])
+def test_foreign_database_does_not_boot_beside_running_peers(cluster: FakeCluster, members: str) -> None:
+    node = with_running_peers(cluster)
+    for peer in ("n2", "n3"):
+        cluster.write(peer, MEMBERSHIP_ATTRIBUTE, f"rabbit@{peer}/")
+    node.put_database(members)
+    rc, reason = node.act("start")
+    assert rc == ERR_GENERIC
+    assert DATA in reason
+    assert not node.host.spawned
+    assert node.host.files.exists(f"{DATA}/msg_stores")
+
+
+@pytest.mark.parametrize("state", [STANDALONE, "data:9.000::"])
+def test_standalone_database_boots_only_once_the_peers_are_empty(cluster: FakeCluster, state: str) -> None:
+    node = RabbitNode(cluster)
+    node.put_database("rabbit@n1")
+    publish_states(cluster, n2=state, n3=state)
+    for _ in range(2):
+        assert node.act("start")[0] == ERR_GENERIC
+        for view in cluster.views.values():
+            view.clear()
+    assert not node.host.spawned
+    publish_states(cluster, n2="fresh", n3="fresh")
+    assert node.act("start") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize(("after_boot", "expected"), [("rabbit@n1,rabbit@n2", SUCCESS), ("rabbit@n1", ERR_GENERIC)])
+def test_doubtful_status_file_is_checked_after_the_boot(cluster: FakeCluster, after_boot: str, expected: int) -> None:
+    def boot(process: object) -> None:
+        node.come_up(process)
+        node.put_database(after_boot)
+
+    node = with_running_peers(cluster)
+    node.put_database("rabbit@n1")
+    node.host.files.content[f"{DATA}/schema.DAT"] += b"\x09rabbit@n2"
+    node.host.on_spawn = boot
+    assert node.act("start")[0] == expected
+    assert [process.gone for process in node.host.processes.values()] == [expected != SUCCESS]
+
+
+def test_standalone_khepri_broker_is_terminated(cluster: FakeCluster) -> None:
+    node = with_running_peers(cluster)
+    node.put_database()
+    node.host.files.put(f"{DATA}-feature_flags", "[khepri_db].")
+    node.members = node.running = ["rabbit@n1"]
+    assert node.act("start")[0] == ERR_GENERIC
+    assert [process.gone for process in node.host.processes.values()] == [True]
