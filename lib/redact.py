@@ -14,7 +14,8 @@ REDACTED = "[redacted]"
 # Both are matched against a name in lower case with '_' between its words.
 _SECRET_NAME = re.compile(
     r"(?:password|passwd|passphrase|secret|token|cookie|(?:^|_)(?:pass|credentials?|community))\d*(?:_|$)"
-    r"|(?:(?:api|private|secret|access|auth|shared|account|encrypt|encryption|file)_?key|sessionid|authorization"
+    r"|(?:(?:api|private|secret|access|auth|shared|account|encrypt|encryption|file)_?key|hmac_keys?"
+    r"|sessionid|authorization"
     r"|(?:db|root|admin|user|require|store|key|ssh|bind|auth)(?:pass|pw)|masterauth|sst_auth|pwd|(?:^|_)(?:pw|psk|kg))$"
 )
 _SETTING_ABOUT_SECRET = re.compile(
@@ -36,6 +37,9 @@ _ASSIGNMENTS = tuple(
     re.compile(pattern)
     for pattern in (
         rf"(?<![\w.-])-*{_NAME}(?:=|(?P<rest_of_line>\s+=\s*))",  # --name=value, name = value
+        rf"(?<![\w.-]){_NAME}=[ \t]++(?!-|[\w.-]+=[^=\s])",  # name= value, unless the next setting follows
+        r"(?<![\w./:@-])(?<!using )(?P<name>(?i:[\w-]{0,64}pass(?:word|wd|phrase))):(?![\s:])",  # password:value
+        r"(?<![\w./-])(?P<name>auth_pass|requirepass|masterauth)\s++(?!=|(?:is|to|must|in|for) )",  # keepalived, Redis
         rf"""(?<![\w.-])--?{_NAME}(?:\s+|["'],\s*)(?!["']?--|\s)""",  # --name value, also in a list
         rf"""["']{_NAME}["']\s*(?::|=>)\s*""",  # JSON, Python
         r"(?<![\w./:-])(?<!using )(?P<name>[A-Za-z][\w-]*+): +(?:(?:Basic|Bearer) )?",  # HTTP header, YAML
@@ -49,6 +53,7 @@ _SYNTAXES = tuple(
     for label, pattern in (
         # A URL's password may contain anything, so it extends to the last '@'. After host:port, a blank ends the URL.
         ("user:password@", r"""://(?!\[)[^/\s:]*+:((?!\d+[/\s,;:?'")]).{1,1024}|\S{1,1024})@"""),
+        ("user:password@", r"(?<=\w):(\S{1,256})@(?:tcp[46]?|unix)\("),  # Go's MySQL driver
         ("IDENTIFIED BY", rf"(?i:IDENTIFIED (?:(?:WITH|VIA) \S+ )?(?:BY|AS|USING) (?:PASSWORD )?)({_QUOTED}+)"),
         ("PASSWORD()", rf"(?i:PASSWORD ?\(|SET PASSWORD FOR \S+ ?= ?)({_QUOTED}+)"),
         ("Cookie", r"\bCookie: (.+)"),
@@ -70,7 +75,7 @@ _SYNTAXES = tuple(
 # A line with none of these cannot match. Skipping it keeps large logs fast.
 _HINT = re.compile(
     r"pass|secret|token|cookie|credential|community|key(?!stone)|sessionid|auth|pw|psk|kg|://|identified|gaaaaa"
-    r"|-p|redis-cli|curl|_user"
+    r"|-p|redis-cli|curl|_user|@tcp|@unix"
 )
 
 
