@@ -17,9 +17,12 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.port_block import PortBlock
 
+# Replaces Debian's default lock directory, whose name any user can take because /run/lock is world-writable.
+LOCK_DIR = "/run/apache2/quorate-lock"
 # Source the environment file as Debian's apache2ctl does. exec preserves the pid that the agent has recorded.
-SOURCE_AND_RUN = '. "$1" && exec "$2" -f "$3" -DFOREGROUND'
-DUMP_SETTINGS = '. "$1" && exec "$2" -f "$3" -t -DDUMP_RUN_CFG'
+SOURCE = '. "$1" && case $APACHE_LOCK_DIR in /var/lock/*|/run/lock/*) APACHE_LOCK_DIR=$4;; esac'
+SOURCE_AND_RUN = f'{SOURCE} && exec "$2" -f "$3" -DFOREGROUND'
+DUMP_SETTINGS = f'{SOURCE} && exec "$2" -f "$3" -t -DDUMP_RUN_CFG'
 
 
 class Dashboard(Daemon):
@@ -88,8 +91,7 @@ class Dashboard(Daemon):
     def prepare(self) -> None:
         # Debian's apache2ctl would create these. /run is empty after a boot.
         self.host.files.make_dir("/run/apache2", 0o755)
-        self.host.files.make_dir("/run/lock", 0o1777)
-        self.host.files.make_dir("/run/lock/apache2", 0o755, "www-data")
+        self.host.files.make_dir(self._lock_dir(), 0o755, "www-data")
         self._remove_stale_pid_file()
 
     def _remove_stale_pid_file(self) -> None:
@@ -113,8 +115,18 @@ class Dashboard(Daemon):
         if not is_our_binary and all(server.pid != pid for server in servers):
             self.host.files.remove(path)
 
+    def _lock_dir(self) -> str:
+        return f"{LOCK_DIR}-{self.context.instance}"
+
     def _shell_command(self, script: str) -> list[str]:
-        return ["/bin/sh", "-c", script, "sh", *map(self.params.text, ("envvars", "binary", "config"))]
+        return [
+            "/bin/sh",
+            "-c",
+            script,
+            "sh",
+            *map(self.params.text, ("envvars", "binary", "config")),
+            self._lock_dir(),
+        ]
 
     def command(self) -> Command:
         return Command(self._shell_command(SOURCE_AND_RUN), log=self.params.text("log"))

@@ -472,7 +472,9 @@ class Daemon(Agent):
         except OSError:
             return None
 
-    def service_processes(self, record: PidRecord | None, known: Iterable[Process] = ()) -> list[Process]:
+    def service_processes(
+        self, record: PidRecord | None, known: Iterable[Process] = (), *, by_tag: bool = True
+    ) -> list[Process]:
         """Return all processes of this resource, including those of *known* that still exist."""
         from quorate.lib.system import ownership
 
@@ -482,7 +484,13 @@ class Daemon(Agent):
             parents = {server.parent for server in external}
             external += [p for p in ownership.running_programs(self.host, self.supervisors, user) if p.pid in parents]
         return ownership.members(
-            self.host, self.context.instance, record, user, worker_uids=self._worker_uids(), known=[*known, *external]
+            self.host,
+            self.context.instance,
+            record,
+            user,
+            worker_uids=self._worker_uids(),
+            known=[*known, *external],
+            by_tag=by_tag,
         )
 
     def check_deadline(self) -> Deadline:
@@ -564,10 +572,16 @@ class Daemon(Agent):
     def _terminate(self, record: PidRecord | None, deadline: Deadline | None = None) -> None:
         until = deadline or self.deadline
         found: list[Process] = []
+        original: set[tuple[int, int]] | None = None
 
         def find(*, helpers: bool) -> list[Process]:
+            nonlocal original
             # A process stays ours while it exits, even after it has closed its files or lost its parent.
-            found[:] = self.service_processes(record, found)
+            found[:] = self.service_processes(record, found, by_tag=original is None or bool(original))
+            # The service account can create tagged processes forever. Accept new ones only up to the first search
+            # after the original processes have exited, which finds what those have left behind.
+            alive = {(process.pid, process.start) for process in found if process.comm not in self.helpers}
+            original = alive if original is None else original & alive
             return [process for process in found if (process.comm in self.helpers) == helpers]
 
         def terminate_unused_helpers() -> None:

@@ -79,6 +79,7 @@ def members(
     *,
     worker_uids: Collection[int] | None = None,
     known: Iterable[Process] = (),
+    by_tag: bool = True,
 ) -> list[Process]:
     """Return the recorded process, its session, tagged processes of *user*, and all their descendants.
 
@@ -89,6 +90,7 @@ def members(
         user: The account of the service.
         worker_uids: The accounts that a service running as root has switched to. None if not known.
         known: Processes identified earlier or by other evidence.
+        by_tag: Whether the tag alone identifies a process.
     """
     uid = host.user_id(user)
     everything = all_processes(host)
@@ -102,7 +104,8 @@ def members(
             pids.update(pid for pid in session if runs_as(host, pid, {0, uid, *(worker_uids or ())}))
         elif leader is None or leader.start == record.start:
             pids.update(session)
-    for pid in {process.pid for process in everything} - pids:
+    unidentified = {process.pid for process in everything} - pids if by_tag else set()
+    for pid in unidentified:
         # Credentials first: reading the environment of a hostile process can block indefinitely.
         if runs_as(host, pid, (uid,)) and claimed_instance(host, pid) == instance and in_our_pid_namespace(host, pid):
             pids.add(pid)

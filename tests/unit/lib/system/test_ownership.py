@@ -7,10 +7,12 @@ import os
 import socket
 import struct
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
+from quorate.agents.openstack.dashboard import LOCK_DIR
 from quorate.agents.registry import CLASSES, load
 from quorate.lib.ocf.daemon import RUN_DIR, Daemon
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
@@ -191,3 +193,37 @@ def test_open_files_are_found_through_a_symlinked_directory(tmp_path: Path) -> N
     with (tmp_path / "file").open("w"):
         assert has_open_file_in(RealHost(), os.getpid(), f"{tmp_path}/link")
     assert not has_open_file_in(RealHost(), os.getpid(), f"{tmp_path}/link")
+
+
+def test_respawned_tagged_processes_do_not_fail_a_stop(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    tagged = [add(host, "uwsgi", host.uids["keystone"], tag="r1")]
+
+    def kill_and_respawn(pid: int, signal: int) -> None:
+        FakeHost.kill(host, pid, signal)
+        if tagged[-1].gone:
+            tagged.append(add(host, "sleep", host.uids["keystone"], tag="r1"))
+
+    monkeypatch.setattr(host, "kill", kill_and_respawn)
+    assert run_action(load("keystone"), host, "stop")[0] == SUCCESS
+    assert tagged[0].gone
+    assert tagged[1].gone, "the service may have forked this one while it exited"
+
+
+@pytest.mark.parametrize(("configured", "used"), [("/var/lock/apache2", f"{LOCK_DIR}-r1"), ("/srv/lock", "/srv/lock")])
+def test_apache_avoids_the_shared_lock_directory(host: FakeHost, tmp_path: Path, configured: str, used: str) -> None:
+    files = {"envvars": f"export APACHE_LOCK_DIR={configured}", "binary": "echo $APACHE_LOCK_DIR", "config": ""}
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
+        host.files.put(f"{tmp_path}/{name}", mode=0o755)
+    outputs = []
+
+    def shell(argv: Sequence[str]) -> Result:
+        outputs.append(RealHost().run(argv, timeout=30))
+        return outputs[-1]
+
+    host.commands["/bin/sh"] = shell
+    parameters = {"port": "8080", **{name: f"{tmp_path}/{name}" for name in files}}
+    assert run_action(load("dashboard"), host, "start", parameters)[0] == SUCCESS
+    assert outputs[0].out.strip() == used
+    assert not host.files.exists("/run/lock/apache2")
