@@ -1,6 +1,6 @@
-"""Whether two CIBs are written alike, to the last id: what went into a cluster, and what it holds.
+"""Compare two configurations literally, including ids, to check that a cluster stored exactly what was loaded.
 
-Whether they *mean* the same under other ids is asked of :mod:`quorate.cib.canonical.normalize`.
+For a semantic comparison, see :mod:`quorate.cib.canonical.normalize`.
 """
 
 from __future__ import annotations
@@ -10,36 +10,35 @@ import difflib
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration
-from quorate.cib.canonical.values import OWN_PROPERTIES
+from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
 
 _ORDERED = {"group", "resource_set", "rule"}
 
 
 def canonical(xml: str | bytes) -> str:
-    """The configuration section of *xml* (a whole CIB or the section) in one form, one element per line.
+    """Serialise the configuration section of *xml* (a CIB or the section itself), one element per line.
 
-    Left out: the order of attributes, and of elements where it has no meaning; counters and status; the
-    properties that Pacemaker writes itself; a node's type and attributes (such as standby); empty containers.
-    Raises Problem when there is no configuration in it.
+    Attributes are sorted, and so are elements outside groups, resource sets and rules. Properties maintained by
+    Pacemaker, node types, node attributes and empty containers are omitted. Raises Problem if *xml* is not a CIB.
     """
     return "\n".join(_lines(configuration(xml), 0)) + "\n"
 
 
-def difference(generated: str | bytes, held: str | bytes) -> str:
-    """A unified diff of the canonical forms; empty when both ask for the same."""
+def difference(generated: str | bytes, live: str | bytes) -> str:
+    """Return a unified diff of the canonical forms, or an empty string if they are equal."""
     return "".join(
         difflib.unified_diff(
             canonical(generated).splitlines(keepends=True),
-            canonical(held).splitlines(keepends=True),
+            canonical(live).splitlines(keepends=True),
             "generated",
-            "held by the cluster",
+            "live",
         )
     )
 
 
 def _lines(element: etree._Element, depth: int) -> list[str]:
     attributes = {str(name): str(value) for name, value in element.items()}
-    children = [child for child in element if isinstance(child.tag, str) and not _own(child)]
+    children = [child for child in element if isinstance(child.tag, str) and not _is_managed_property(child)]
     if element.tag == "node" and depth == 2:
         attributes.pop("type", None)
         children = []
@@ -48,14 +47,14 @@ def _lines(element: etree._Element, depth: int) -> list[str]:
         blocks.sort()
     if not blocks and not attributes and depth > 0:
         return []
-    shown = "".join(f' {name}="{value}"' for name, value in sorted(attributes.items()))
-    return ["  " * depth + f"<{element.tag!s}{shown}>", *(line for block in blocks for line in block)]
+    formatted = "".join(f' {name}="{value}"' for name, value in sorted(attributes.items()))
+    return ["  " * depth + f"<{element.tag!s}{formatted}>", *(line for block in blocks for line in block)]
 
 
-def _own(element: etree._Element) -> bool:
+def _is_managed_property(element: etree._Element) -> bool:
     return (
         element.tag == "nvpair"
-        and element.get("name") in OWN_PROPERTIES
+        and element.get("name") in PACEMAKER_MANAGED_PROPERTIES
         and (parent := element.getparent()) is not None
         and parent.tag == "cluster_property_set"
     )

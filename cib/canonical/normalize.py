@@ -1,9 +1,11 @@
-"""What a CIB's configuration means: the one place where two of them are judged alike or not.
+"""Reduce a configuration to a canonical form, so that equivalent configurations compare equal.
 
-Left out is what changes nothing: the order of attributes, sets, resources and constraints; the ids of attribute sets,
-nvpairs, operations, rules and constraints; counters and status; Pacemaker's own properties, and our agents' marks;
-defaults that are written out; several spellings of one value; who names an attribute set how. Templates and ``id-ref``
-are resolved. Kept is what means something, the order of a group's members and of an ordered set among it.
+Templates and ``id-ref`` are resolved. The form ignores:
+
+- the order of attributes, nvpair sets, resources and constraints (but not of group members or sequential sets);
+- the ids of nvpair sets, nvpairs, operations, rules and constraints;
+- epochs, status and the properties that Pacemaker maintains;
+- explicit default values and alternative spellings such as ``1min`` for ``60s``.
 """
 
 from __future__ import annotations
@@ -18,33 +20,32 @@ from quorate.cib.query.nvpairs import Resolver
 from quorate.cib.safe_xml import parse_xml
 from quorate.lib.errors import Problem
 
-Place = tuple[str, ...]
-"""Where a fact stands: ``("resource", "galera", "parameter", "peers")``. A conditional one ends with its rule."""
+Key = tuple[str, ...]
+"""The path of a setting: ``("resource", "galera", "parameter", "peers")``. If conditional, it ends with the rule."""
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
 
 
 @dataclass(frozen=True)
-class Meaning:
-    """A configuration as facts. Equal when both configurations mean the same.
+class CanonicalConfig:
+    """A configuration as a flat map of settings. Only *settings* is compared.
 
-    *names* are the ids of what means the same under any id (constraints), for people.
-    *source* is the ``<configuration>`` that the facts were read from.
+    *constraint_ids* holds the original ids for display. *source* is the ``<configuration>`` that was read.
     """
 
-    facts: Mapping[Place, str]
-    names: Mapping[Place, str] = field(default_factory=dict, compare=False)
+    settings: Mapping[Key, str]
+    constraint_ids: Mapping[Key, str] = field(default_factory=dict, compare=False)
     source: etree._Element | None = field(default=None, compare=False, repr=False)
 
 
-def normalize(cib: str | bytes | etree._Element) -> Meaning:
-    """The meaning of *cib*: a whole one, or the ``<configuration>`` alone. Raises Problem when it is neither."""
+def normalize(cib: str | bytes | etree._Element) -> CanonicalConfig:
+    """Return the canonical form of a CIB or its ``<configuration>``. Raises Problem for any other input."""
     section = configuration(cib)
     return _Reader(section).read()
 
 
 def configuration(cib: str | bytes | etree._Element) -> etree._Element:
-    """The ``<configuration>`` of *cib* (itself, if it is one). Raises Problem when there is none."""
+    """Return the ``<configuration>`` element of *cib*, which may be *cib* itself. Raises Problem if there is none."""
     if isinstance(cib, (str, bytes)):
         try:
             cib = parse_xml(cib, remove_comments=True)
@@ -57,18 +58,18 @@ def configuration(cib: str | bytes | etree._Element) -> etree._Element:
 
 
 class _Reader:
-    """Collects the facts of one configuration."""
+    """Collects the settings of one configuration."""
 
     def __init__(self, section: etree._Element) -> None:
         self.section = section
-        self.facts: dict[Place, str] = {}
-        self.names: dict[Place, str] = {}
+        self.settings: dict[Key, str] = {}
+        self.constraint_ids: dict[Key, str] = {}
         self.resolver = Resolver(section)
         self.defaults = _set_names(section.find("rsc_defaults"), "meta_attributes", self)
         self.operation_defaults = _set_names(section.find("op_defaults"), "meta_attributes", self)
 
-    def read(self) -> Meaning:
-        """All sections."""
+    def read(self) -> CanonicalConfig:
+        """Read all sections and return the canonical form."""
         readers = {
             "crm_config": self._properties,
             "nodes": self._nodes,
@@ -87,28 +88,26 @@ class _Reader:
                 reader(section)
             else:
                 self._other(str(section.tag), [section])
-        return Meaning(self.facts, self.names, self.section)
+        return CanonicalConfig(self.settings, self.constraint_ids, self.section)
 
     # -- sections ----------------------------------------------------------------------------------------------
 
     def _properties(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "cluster_property_set"):
-            value = values.spelled(name, value)
-            own = name in values.OWN_PROPERTIES
-            if not own and (condition or values.PROPERTIES.get(name) != value):
+            value = values.canonical_value(name, value)
+            managed = name in values.PACEMAKER_MANAGED_PROPERTIES
+            if not managed and (condition or values.PROPERTY_DEFAULTS.get(name) != value):
                 self.put(("property", name), value, condition)
 
     def _nodes(self, section: etree._Element) -> None:
         for node in section.iterfind("node"):
-            place: Place = ("node", node.get("uname", node.get("id", "")))
+            key: Key = ("node", node.get("uname", node.get("id", "")))
             kind = node.get("type", "member")
-            self.facts[place] = "member" if kind == "normal" else kind
+            self.settings[key] = "member" if kind == "normal" else kind
             for condition, name, value in self.pairs(node, "instance_attributes"):
-                if values.is_mark(name):
-                    continue
-                self.put((*place, "attribute", name), value, condition)
+                self.put((*key, "attribute", name), value, condition)
             for condition, name, value in self.pairs(node, "utilization"):
-                self.put((*place, "utilization", name), value, condition)
+                self.put((*key, "utilization", name), value, condition)
 
     def _resources(self, section: etree._Element) -> None:
         known = [child for child in text.children(section) if child.tag in _RESOURCES]
@@ -118,18 +117,18 @@ class _Reader:
 
     def _constraints(self, section: etree._Element) -> None:
         for child in text.children(section):
-            place = self._once(("constraint", text.constraint(child, self.resolver.follow)))
-            self.facts[place] = ""
-            self.names[place] = child.get("id", "")
+            key = self._unique_key(("constraint", text.constraint(child, self.resolver.follow)))
+            self.settings[key] = ""
+            self.constraint_ids[key] = child.get("id", "")
 
     def _resource_defaults(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "meta_attributes"):
-            name = values.RENAMED.get(name, name)
-            self.put(("resource default", name), values.spelled(name, value), condition)
+            name = values.LEGACY_META_NAMES.get(name, name)
+            self.put(("resource default", name), values.canonical_value(name, value), condition)
 
     def _operation_defaults(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "meta_attributes"):
-            self.put(("operation default", name), values.spelled(name, value), condition)
+            self.put(("operation default", name), values.canonical_value(name, value), condition)
 
     def _levels(self, section: etree._Element) -> None:
         for level in section.iterfind("fencing-level"):
@@ -137,146 +136,151 @@ class _Reader:
             pattern = level.get("target-pattern")
             target = level.get("target") or (f"/{pattern}/" if pattern else f"{attribute}={value}")
             devices = ",".join(device.strip() for device in level.get("devices", "").split(","))
-            self.facts[self._once(("fencing level", target, level.get("index", "")))] = devices
+            self.settings[self._unique_key(("fencing level", target, level.get("index", "")))] = devices
 
     def _tags(self, section: etree._Element) -> None:
         for tag in section.iterfind("tag"):
             members = sorted(each.get("id", "") for each in tag.iterfind("obj_ref"))
-            self.facts[("tag", tag.get("id", ""))] = " ".join(members)
+            self.settings[("tag", tag.get("id", ""))] = " ".join(members)
 
     def _alerts(self, section: etree._Element) -> None:
         for alert in section.iterfind("alert"):
-            place: Place = ("alert", alert.get("id", ""))
-            self.facts[place] = alert.get("path", "")
-            self._alert_details(alert, place)
+            key: Key = ("alert", alert.get("id", ""))
+            self.settings[key] = alert.get("path", "")
+            self._alert_details(alert, key)
             for recipient in alert.iterfind("recipient"):
-                to = self._once((*place, "recipient", recipient.get("value", "")))
-                self.facts[to] = ""
-                self._alert_details(recipient, to)
+                recipient_key = self._unique_key((*key, "recipient", recipient.get("value", "")))
+                self.settings[recipient_key] = ""
+                self._alert_details(recipient, recipient_key)
 
-    def _alert_details(self, element: etree._Element, place: Place) -> None:
+    def _alert_details(self, element: etree._Element, key: Key) -> None:
         for kind, tag in (("parameter", "instance_attributes"), ("meta", "meta_attributes")):
             for condition, name, value in self.pairs(element, tag):
-                self.put((*place, kind, name), value, condition)
+                self.put((*key, kind, name), value, condition)
         for select in element.iterfind("select"):
-            self.facts[(*place, "select")] = text.plain(select, self.resolver.follow)
+            self.settings[(*key, "select")] = text.generic(select, self.resolver.follow)
 
     def _acls(self, section: etree._Element) -> None:
         for child in text.children(section):
-            # The first permission that fits decides: their order means something. A role is known by its id.
-            inner = [text.plain(each, self.resolver.follow, named=each.tag == "role") for each in text.children(child)]
-            place = self._once(("acl", str(child.tag).removeprefix("acl_"), child.get("name", child.get("id", ""))))
-            self.facts[place] = "; ".join(inner)
+            # Keep the order, because the first matching permission applies. A role reference is identified by its id.
+            inner = [
+                text.generic(each, self.resolver.follow, include_ids=each.tag == "role")
+                for each in text.children(child)
+            ]
+            key = self._unique_key(("acl", str(child.tag).removeprefix("acl_"), child.get("name", child.get("id", ""))))
+            self.settings[key] = "; ".join(inner)
 
     def _other(self, section: str, elements: Iterable[etree._Element]) -> None:
         for element in elements:
             if len(element) or element.attrib:
-                self.facts[self._once(("other", section, text.plain(element, self.resolver.follow, named=True)))] = ""
+                self.settings[
+                    self._unique_key(("other", section, text.generic(element, self.resolver.follow, include_ids=True)))
+                ] = ""
 
     # -- resources ---------------------------------------------------------------------------------------------
 
     def _resource(self, element: etree._Element, inherited: frozenset[str], promotable: bool) -> None:
-        place: Place = ("resource", element.get("id", ""))
-        self.facts[place] = _kind(element, self)
+        key: Key = ("resource", element.get("id", ""))
+        self.settings[key] = _kind(element, self)
         members = [child for child in text.children(element) if child.tag in _RESOURCES]
         if element.tag == "group":
-            self.facts[(*place, "members")] = " ".join(child.get("id", "") for child in members)
+            self.settings[(*key, "members")] = " ".join(child.get("id", "") for child in members)
         elif members:
-            self.facts[(*place, "of")] = " ".join(child.get("id", "") for child in members)
+            self.settings[(*key, "of")] = " ".join(child.get("id", "") for child in members)
         if element.get("description"):
-            self.facts[(*place, "description")] = element.get("description", "")
-        holders = self.resolver.with_template(element)
+            self.settings[(*key, "description")] = element.get("description", "")
+        owners = self.resolver.with_template(element)
         if element.tag == "master":
-            self.facts[(*place, "meta", "promotable")] = "true"
-        named = {"promotable"} if element.tag == "master" else set()
-        promotable = promotable or element.tag == "master" or _replicas_have_roles(element)
-        for condition, name, value in self.pairs_of(holders, "meta_attributes"):
-            name = values.RENAMED.get(name, name)
-            value = values.spelled(name, value)
-            named.add(name)
+            self.settings[(*key, "meta", "promotable")] = "true"
+        meta_names = {"promotable"} if element.tag == "master" else set()
+        promotable = promotable or element.tag == "master" or _is_promotable_bundle(element)
+        for condition, name, value in self.pairs_of(owners, "meta_attributes"):
+            name = values.LEGACY_META_NAMES.get(name, name)
+            value = values.canonical_value(name, value)
+            meta_names.add(name)
             promotable = promotable or (name, value) == ("promotable", "true")
-            if condition or name in inherited or values.META.get(name) != value:
-                self.put((*place, "meta", name), value, condition)
+            if condition or name in inherited or values.META_DEFAULTS.get(name) != value:
+                self.put((*key, "meta", name), value, condition)
         for kind, tag in (("parameter", "instance_attributes"), ("utilization", "utilization")):
-            for condition, name, value in self.pairs_of(holders, tag):
-                self.put((*place, kind, name), value, condition)
-        self._operations(place, holders, promotable)
+            for condition, name, value in self.pairs_of(owners, tag):
+                self.put((*key, kind, name), value, condition)
+        self._operations(key, owners, promotable)
         if element.tag == "bundle":
             details = [child for child in text.children(element) if child.tag not in (*_RESOURCES, "meta_attributes")]
             for child in details:
-                self.facts[self._once((*place, "bundle", text.plain(child, self.resolver.follow)))] = ""
+                self.settings[self._unique_key((*key, "bundle", text.generic(child, self.resolver.follow)))] = ""
         for child in members:
-            self._resource(child, inherited | named, promotable)
+            self._resource(child, inherited | meta_names, promotable)
 
-    def _operations(self, place: Place, holders: tuple[etree._Element, ...], promotable: bool) -> None:
+    def _operations(self, key: Key, owners: tuple[etree._Element, ...], promotable: bool) -> None:
         seen: set[str] = set()
-        for holder in holders:
+        for owner in owners:
             found: list[str] = []
-            for container in holder.iterfind("operations"):
+            for container in owner.iterfind("operations"):
                 for operation in self.resolver.follow(container).iterfind("op"):
-                    key = _operation_key(operation, promotable)
-                    if key not in seen:  # the primitive's own hides the template's
-                        found.append(key)
-                        self._operation((*place, "operation", key), operation)
+                    identity = _operation_key(operation, promotable)
+                    if identity not in seen:  # The primitive's operation overrides the template's.
+                        found.append(identity)
+                        self._operation((*key, "operation", identity), operation)
             seen.update(found)
 
-    def _operation(self, place: Place, operation: etree._Element) -> None:
-        # What is given as meta attributes of an operation stands for attributes that are not there.
+    def _operation(self, key: Key, operation: etree._Element) -> None:
+        # The op element's XML attributes take precedence over its meta attributes.
         meta = {name: value for condition, name, value in self.pairs(operation, "meta_attributes") if not condition}
-        given = {**meta, **{str(name): str(value) for name, value in operation.items()}}
-        facts: dict[Place, str] = {}
-        for name, value in given.items():
-            value = values.spelled(name, value)
-            default = values.OPERATION.get(name) == value and name not in self.operation_defaults
+        options = {**meta, **{str(name): str(value) for name, value in operation.items()}}
+        settings: dict[Key, str] = {}
+        for name, value in options.items():
+            value = values.canonical_value(name, value)
+            default = values.OPERATION_DEFAULTS.get(name) == value and name not in self.operation_defaults
             if name not in ("id", "name", "interval", "role", "description") and not default:
-                facts[(*place, name)] = value
+                settings[(*key, name)] = value
         for condition, name, value in self.pairs(operation, "instance_attributes"):
-            facts[_where((*place, "parameter", name), condition)] = value
-        if facts or " " in place[-1]:  # one without an interval that says nothing is none
-            place = self._once(place)
-            self.facts[place] = ""
-            self.facts.update({(*place, *fact[len(place) :]): value for fact, value in facts.items()})
+            settings[_conditional_key((*key, "parameter", name), condition)] = value
+        if settings or " " in key[-1]:  # Omit a non-recurring operation without a role or settings.
+            key = self._unique_key(key)
+            self.settings[key] = ""
+            self.settings.update({(*key, *path[len(key) :]): value for path, value in settings.items()})
 
     # -- attribute sets ----------------------------------------------------------------------------------------
 
-    def pairs(self, holder: etree._Element, tag: str) -> Iterator[tuple[str, str, str]]:
-        """The attributes in the sets *tag* of *holder*: (condition or empty, name, value)."""
-        return self.pairs_of((holder,), tag)
+    def pairs(self, owner: etree._Element, tag: str) -> Iterator[tuple[str, str, str]]:
+        """Yield (condition, name, value) from the *tag* nvpair sets of *owner*. The condition may be empty."""
+        return self.pairs_of((owner,), tag)
 
-    def pairs_of(self, holders: tuple[etree._Element, ...], tag: str) -> Iterator[tuple[str, str, str]]:
-        """The same for a primitive and its template."""
-        won: dict[tuple[str, str], str] = {}
-        sets = [self.resolver.follow(child) for holder in holders for child in holder.iterfind(tag)]
+    def pairs_of(self, owners: tuple[etree._Element, ...], tag: str) -> Iterator[tuple[str, str, str]]:
+        """Like :meth:`pairs`, for the combined sets of a primitive and its template."""
+        effective: dict[tuple[str, str], str] = {}
+        sets = [self.resolver.follow(child) for owner in owners for child in owner.iterfind(tag)]
         conditional = any(child.find("rule") is not None for child in sets)
         for each in self.resolver.by_precedence(sets):
             condition = _condition(each, conditional, self)
             for pair in self.resolver.pairs([each]):
-                won.setdefault((condition, pair.name), pair.value)
-        # '#default' only hides what others would have set.
-        yield from ((condition, name, value) for (condition, name), value in won.items() if value != "#default")
+                effective.setdefault((condition, pair.name), pair.value)
+        # "#default" overrides other sets and restores the default, so it is equivalent to no value.
+        yield from ((condition, name, value) for (condition, name), value in effective.items() if value != "#default")
 
-    def put(self, place: Place, value: str, condition: str) -> None:
-        """Add one attribute."""
-        self.facts[_where(place, condition)] = value
+    def put(self, key: Key, value: str, condition: str) -> None:
+        """Record a setting that applies under *condition*, or always if that is empty."""
+        self.settings[_conditional_key(key, condition)] = value
 
-    def _once(self, place: Place) -> Place:
-        """*place*, or the next free one beside it: what stands twice counts twice."""
-        number, free = 1, place
-        while free in self.facts:
+    def _unique_key(self, key: Key) -> Key:
+        """Return *key*, with a numeric suffix if it is already in use, so that duplicates are preserved."""
+        number, candidate = 1, key
+        while candidate in self.settings:
             number += 1
-            free = (*place[:-1], f"{place[-1]} #{number}")
-        return free
+            candidate = (*key[:-1], f"{key[-1]} #{number}")
+        return candidate
 
 
-def _where(place: Place, condition: str) -> Place:
-    return (*place, f"when {condition}") if condition else place
+def _conditional_key(key: Key, condition: str) -> Key:
+    return (*key, f"when {condition}") if condition else key
 
 
-def _condition(element: etree._Element, mixed: bool, reader: _Reader) -> str:
+def _condition(element: etree._Element, has_rules: bool, reader: _Reader) -> str:
     rules = " and ".join(sorted(text.rule(rule, reader.resolver.follow) for rule in element.iterfind("rule")))
     score = values.score(element.get("score", "0"))
-    # Beside sets with rules the score decides which of them wins; otherwise it has done its work by now.
-    return " ".join(part for part in (rules, f"score {score}" if mixed and score != "0" else "") if part)
+    # A set's score matters only if some set has a rule. Otherwise precedence has already been resolved.
+    return " ".join(part for part in (rules, f"score {score}" if has_rules and score != "0" else "") if part)
 
 
 def _set_names(section: etree._Element | None, tag: str, reader: _Reader) -> frozenset[str]:
@@ -284,20 +288,20 @@ def _set_names(section: etree._Element | None, tag: str, reader: _Reader) -> fro
 
 
 def _operation_key(operation: etree._Element, promotable: bool) -> str:
-    """``start``, or ``monitor 10s``, or ``monitor 10s Promoted``."""
-    interval = values.spelled("interval", operation.get("interval", "0"))
-    role = values.spelled("role", operation.get("role", ""))
+    """Return the identity of an operation, such as ``start``, ``monitor 10s`` or ``monitor 10s Promoted``."""
+    interval = values.canonical_value("interval", operation.get("interval", "0"))
+    role = values.canonical_value("role", operation.get("role", ""))
     if role == "Started" and not promotable:
-        # Instances with roles are promoted or not: what is for Started is never run there.
+        # Started is the default role, except in a promotable clone, where such an operation never runs.
         role = ""
     parts = (operation.get("name", ""), "" if interval == "0s" else interval, role)
     return " ".join(part for part in parts if part)
 
 
-def _replicas_have_roles(element: etree._Element) -> bool:
+def _is_promotable_bundle(element: etree._Element) -> bool:
     """Whether *element* is a bundle whose replicas can be promoted."""
-    most = element.xpath("string(*/@promoted-max | */@masters)") if element.tag == "bundle" else ""
-    return str(most).strip() not in ("", "0")
+    promoted_max = element.xpath("string(*/@promoted-max | */@masters)") if element.tag == "bundle" else ""
+    return str(promoted_max).strip() not in ("", "0")
 
 
 def _kind(element: etree._Element, reader: _Reader) -> str:

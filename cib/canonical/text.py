@@ -1,6 +1,6 @@
-"""Constraints, rules and what else has no name of its own, as one line of text each that leaves the ids out.
+"""Render constraints, rules and other elements as one line of canonical text, without ids.
 
-Two elements give the same line exactly when they mean the same, whatever their ids and the order of what is unordered.
+Equivalent elements produce the same line, regardless of their ids and the order of unordered children.
 """
 
 from __future__ import annotations
@@ -9,51 +9,49 @@ from collections.abc import Callable, Mapping
 
 from lxml import etree
 
-from quorate.cib.canonical.values import CONSTRAINT, spelled
+from quorate.cib.canonical.values import CONSTRAINT_DEFAULTS, canonical_value
 
 Resolve = Callable[[etree._Element], etree._Element]
-"""From an element that only refers to another (``id-ref``) to that one."""
+"""Returns the target of an element's ``id-ref``, or the element itself."""
 
-_COMMUTES = ("and", "or")
+_BOOLEAN_OPERATORS = ("and", "or")
 
 
 def children(element: etree._Element) -> list[etree._Element]:
-    """The elements in *element*, without comments."""
+    """Return the child elements, skipping comments."""
     return [child for child in element if isinstance(child.tag, str)]
 
 
-def attributes(element: etree._Element, without: tuple[str, ...] = ()) -> dict[str, str]:
-    """The attributes that mean something: no id, no default written out, one spelling; not those in *without*."""
-    defaults = CONSTRAINT.get(str(element.tag), {})
+def attributes(element: etree._Element, exclude: tuple[str, ...] = ()) -> dict[str, str]:
+    """Return the XML attributes with canonical values, omitting id, description, defaults and the names in *exclude*."""
+    defaults = CONSTRAINT_DEFAULTS.get(str(element.tag), {})
     found = {}
     for key, value in element.items():
-        name, text = str(key), spelled(str(key), str(value))
-        if name not in ("id", "description", *without) and defaults.get(name) != text:
+        name, text = str(key), canonical_value(str(key), str(value))
+        if name not in ("id", "description", *exclude) and defaults.get(name) != text:
             found[name] = text
     return found
 
 
-def plain(element: etree._Element, resolve: Resolve, named: bool = False) -> str:
-    """Any element: its tag, attributes, and content, sorted. With *named*, ids count as well."""
+def generic(element: etree._Element, resolve: Resolve, include_ids: bool = False) -> str:
+    """Render any element as its tag, attributes and sorted children."""
     element = resolve(element)
-    shown = attributes(element)
-    if named and element.get("id") is not None:
-        shown["id"] = element.get("id", "")
-    inner = sorted(plain(child, resolve, named) for child in children(element))
+    options = attributes(element)
+    if include_ids and element.get("id") is not None:
+        options["id"] = element.get("id", "")
+    inner = sorted(generic(child, resolve, include_ids) for child in children(element))
     text = (element.text or "").strip()
-    return (
-        f"{element.tag!s}{_listed(shown)}{' [' + '; '.join(inner) + ']' if inner else ''}{' ' + text if text else ''}"
-    )
+    return f"{element.tag!s}{_format_options(options)}{' [' + '; '.join(inner) + ']' if inner else ''}{' ' + text if text else ''}"
 
 
 def rule(element: etree._Element, resolve: Resolve) -> str:
-    """A rule: ``#uname eq n1 and (date ...)``, with its score and role behind it."""
+    """Render a rule as ``(#uname eq n1 and ...)``, followed by its score and role."""
     element = resolve(element)
-    shown = attributes(element, ("boolean-op",))
-    word = element.get("boolean-op", "and").lower()
+    options = attributes(element, ("boolean-op",))
+    operator = element.get("boolean-op", "and").lower()
     parts = sorted(_expression(child, resolve) for child in children(element))
-    body = f" {word if word in _COMMUTES else 'and'} ".join(parts)
-    return f"({body}){_listed(shown)}"
+    body = f" {operator if operator in _BOOLEAN_OPERATORS else 'and'} ".join(parts)
+    return f"({body}){_format_options(options)}"
 
 
 def _expression(element: etree._Element, resolve: Resolve) -> str:
@@ -65,71 +63,75 @@ def _expression(element: etree._Element, resolve: Resolve) -> str:
         source = (
             {} if element.get("value-source", "literal") == "literal" else {"from": element.get("value-source", "")}
         )
-        words = (element.get("attribute"), element.get("operation"), element.get("value"))
-        return " ".join(word for word in words if word) + _listed({**kind, **source})
-    return plain(element, resolve)
+        tokens = (element.get("attribute"), element.get("operation"), element.get("value"))
+        return " ".join(token for token in tokens if token) + _format_options({**kind, **source})
+    return generic(element, resolve)
 
 
 def constraint(element: etree._Element, resolve: Resolve) -> str:
-    """A constraint, as ``order galera-clone then keystone-clone (kind=Optional)``."""
-    return _CONSTRAINTS.get(str(element.tag), plain)(element, resolve)
+    """Render a constraint, for example as ``order galera-clone then keystone-clone (kind=Optional)``."""
+    return _CONSTRAINTS.get(str(element.tag), generic)(element, resolve)
 
 
 def _order(element: etree._Element, resolve: Resolve) -> str:
-    shown = attributes(element, ("first", "then", "score"))
-    if "score" in element.attrib and "kind" not in element.attrib and spelled("score", element.get("score", "")) == "0":
-        shown["kind"] = "Optional"  # the older way to say it
-    shown.setdefault("kind", "Mandatory")  # said, because it is what people look for
-    if shown.get("then-action") == element.get("first-action", "start"):
-        del shown["then-action"]  # the same as the first by default
+    options = attributes(element, ("first", "then", "score"))
+    if (
+        "score" in element.attrib
+        and "kind" not in element.attrib
+        and canonical_value("score", element.get("score", "")) == "0"
+    ):
+        options["kind"] = "Optional"  # score="0" is the legacy syntax.
+    options.setdefault("kind", "Mandatory")  # Always shown, because operators look for it.
+    if options.get("then-action") == element.get("first-action", "start"):
+        del options["then-action"]  # It defaults to first-action.
     if element.get("first") is None:
-        return f"order {_sets(element, resolve, ordered=True)}{_listed(shown)}"
-    return f"order {element.get('first')} then {element.get('then')}{_listed(shown)}"
+        return f"order {_sets(element, resolve, ordered=True)}{_format_options(options)}"
+    return f"order {element.get('first')} then {element.get('then')}{_format_options(options)}"
 
 
 def _colocation(element: etree._Element, resolve: Resolve) -> str:
-    shown = attributes(element, ("rsc", "with-rsc"))
+    options = attributes(element, ("rsc", "with-rsc"))
     if element.get("rsc") is None:
-        return f"colocation {_sets(element, resolve, ordered=True)}{_listed(shown)}"
-    inner = sorted(plain(child, resolve) for child in children(element))
-    return f"colocation {element.get('rsc')} with {element.get('with-rsc')}{_listed(shown)}{''.join(inner)}"
+        return f"colocation {_sets(element, resolve, ordered=True)}{_format_options(options)}"
+    inner = sorted(generic(child, resolve) for child in children(element))
+    return f"colocation {element.get('rsc')} with {element.get('with-rsc')}{_format_options(options)}{''.join(inner)}"
 
 
 def _location(element: etree._Element, resolve: Resolve) -> str:
     rules = [resolve(child) for child in children(element) if child.tag == "rule"]
     other = [child for child in children(element) if child.tag not in ("rule", "resource_set")]
-    what = element.get("rsc") or (f"/{element.get('rsc-pattern')}/" if element.get("rsc-pattern") else "")
-    what = what or _sets(element, resolve, ordered=False)
-    shown = attributes(element, ("rsc", "rsc-pattern", "node", "score"))
+    subject = element.get("rsc") or (f"/{element.get('rsc-pattern')}/" if element.get("rsc-pattern") else "")
+    subject = subject or _sets(element, resolve, ordered=False)
+    options = attributes(element, ("rsc", "rsc-pattern", "node", "score"))
     node, score = element.get("node"), element.get("score")
-    if node is None and len(rules) == 1 and not other and (simple := _one_node(rules[0])):
-        # `rule 100: #uname eq n1` is the long way to write `100: n1`.
+    if node is None and len(rules) == 1 and not other and (simple := _single_node_preference(rules[0])):
+        # `rule 100: #uname eq n1` is equivalent to `100: n1`.
         node, score = simple
         rules = []
     if node is not None:
-        shown["score"] = spelled("score", score or "0")
+        options["score"] = canonical_value("score", score or "0")
         tail = f"on {node}"
     else:
         tail = "where " + " or ".join(sorted(rule(each, resolve) for each in rules))
-    return f"location {what} {tail}{_listed(shown)}{''.join(sorted(' ' + plain(each, resolve) for each in other))}"
+    return f"location {subject} {tail}{_format_options(options)}{''.join(sorted(' ' + generic(each, resolve) for each in other))}"
 
 
-def _one_node(element: etree._Element) -> tuple[str, str] | None:
-    inside = children(element)
-    if set(element.keys()) - {"id", "score", "boolean-op"} or element.get("score") is None or len(inside) != 1:
+def _single_node_preference(element: etree._Element) -> tuple[str, str] | None:
+    expressions = children(element)
+    if set(element.keys()) - {"id", "score", "boolean-op"} or element.get("score") is None or len(expressions) != 1:
         return None
-    only = inside[0]
-    given = {str(name): str(value) for name, value in only.items() if name != "id"}
-    if only.tag != "expression" or given.pop("type", "string") != "string" or "value-source" in given:
+    expression = expressions[0]
+    fields = {str(name): str(value) for name, value in expression.items() if name != "id"}
+    if expression.tag != "expression" or fields.pop("type", "string") != "string" or "value-source" in fields:
         return None
-    if given.get("attribute") != "#uname" or given.get("operation") != "eq" or not given.get("value"):
+    if fields.get("attribute") != "#uname" or fields.get("operation") != "eq" or not fields.get("value"):
         return None
-    return given["value"], element.get("score", "")
+    return fields["value"], element.get("score", "")
 
 
 def _ticket(element: etree._Element, resolve: Resolve) -> str:
-    what = element.get("rsc") or _sets(element, resolve, ordered=False)
-    return f"ticket {element.get('ticket')} for {what}{_listed(attributes(element, ('rsc', 'ticket')))}"
+    subject = element.get("rsc") or _sets(element, resolve, ordered=False)
+    return f"ticket {element.get('ticket')} for {subject}{_format_options(attributes(element, ('rsc', 'ticket')))}"
 
 
 def _sets(element: etree._Element, resolve: Resolve, ordered: bool) -> str:
@@ -138,13 +140,13 @@ def _sets(element: etree._Element, resolve: Resolve, ordered: bool) -> str:
 
 def _set(element: etree._Element, ordered: bool) -> str:
     members = [member.get("id", "") for member in element.iterfind("resource_ref")]
-    if not ordered or spelled("sequential", element.get("sequential", "true")) == "false":
+    if not ordered or canonical_value("sequential", element.get("sequential", "true")) == "false":
         members.sort()
-    return f"[{' '.join(members)}]{_listed(attributes(element))}"
+    return f"[{' '.join(members)}]{_format_options(attributes(element))}"
 
 
-def _listed(shown: Mapping[str, str]) -> str:
-    return f" ({', '.join(f'{name}={value}' for name, value in sorted(shown.items()))})" if shown else ""
+def _format_options(options: Mapping[str, str]) -> str:
+    return f" ({', '.join(f'{name}={value}' for name, value in sorted(shown.items()))})" if options else ""
 
 
 _CONSTRAINTS: Mapping[str, Callable[[etree._Element, Resolve], str]] = {

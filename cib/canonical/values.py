@@ -1,16 +1,15 @@
-"""Values of a CIB in one spelling each, and the ones that say what Pacemaker does anyway."""
+"""Canonical spellings and default values of Pacemaker options."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 from quorate.cib import duration, options
-from quorate.cib.query import values as facts
+from quorate.cib.query import values
 
 INFINITY = "INFINITY"
 ROLES = {"master": "Promoted", "slave": "Unpromoted", "started": "Started", "stopped": "Stopped"}
-"""Roles by their lower-case names, the older ones in today's words."""
+"""Canonical role names by lower-case name, including the legacy names."""
 
 _ALL = {**options.CLUSTER, **options.CLONE_META, **options.OPERATION}
 _FLAGS = {name for name, kind in _ALL.items() if kind is options.FLAG} | {
@@ -29,10 +28,10 @@ _TIMES = {name for name, kind in _ALL.items() if kind is options.TIME} | {"inter
 _SCORES = {name for name, kind in _ALL.items() if kind is options.SCORE} | {"score"}
 _ROLES = {"role", "rsc-role", "with-rsc-role", "target-role"}
 
-RENAMED = {"master-max": "promoted-max", "master-node-max": "promoted-node-max"}
-"""Meta attributes that got another name."""
+LEGACY_META_NAMES = {"master-max": "promoted-max", "master-node-max": "promoted-node-max"}
+"""The current names of renamed meta attributes."""
 
-PROPERTIES: Mapping[str, str] = {
+PROPERTY_DEFAULTS: Mapping[str, str] = {
     "batch-limit": "0",
     "cluster-delay": "60s",
     "cluster-recheck-interval": "900s",
@@ -60,9 +59,9 @@ PROPERTIES: Mapping[str, str] = {
     "symmetric-cluster": "true",
     "transition-delay": "0s",
 }
-"""Pacemaker 2.1's defaults (``pacemaker-schedulerd metadata``); left out are those that depend on how it was built."""
+"""Pacemaker 2.1's defaults (``pacemaker-schedulerd metadata``), except those that depend on build options."""
 
-META: Mapping[str, str] = {
+META_DEFAULTS: Mapping[str, str] = {
     "clone-node-max": "1",
     "critical": "true",
     "failure-timeout": "0s",
@@ -82,10 +81,15 @@ META: Mapping[str, str] = {
 }
 """Defaults of a resource's meta attributes (Pacemaker Explained, "Resource Options", "Clone Options")."""
 
-OPERATION: Mapping[str, str] = {"enabled": "true", "start-delay": "0s", "record-pending": "true", "role": "Started"}
-"""Defaults of an operation."""
+OPERATION_DEFAULTS: Mapping[str, str] = {
+    "enabled": "true",
+    "start-delay": "0s",
+    "record-pending": "true",
+    "role": "Started",
+}
+"""Defaults of operation properties."""
 
-CONSTRAINT: Mapping[str, Mapping[str, str]] = {
+CONSTRAINT_DEFAULTS: Mapping[str, Mapping[str, str]] = {
     "rsc_order": {"kind": "Mandatory", "symmetrical": "true", "first-action": "start"},
     "rsc_colocation": {"rsc-role": "Started", "with-rsc-role": "Started", "node-attribute": "#uname"},
     "rsc_location": {"resource-discovery": "always", "role": "Started"},
@@ -95,41 +99,34 @@ CONSTRAINT: Mapping[str, Mapping[str, str]] = {
 }
 """Defaults of constraints' attributes, by element."""
 
-OWN_PROPERTIES = frozenset(
+PACEMAKER_MANAGED_PROPERTIES = frozenset(
     {"cluster-infrastructure", "cluster-name", "dc-version", "have-watchdog", "last-lrm-refresh"}
 )
-"""What Pacemaker and its tools write by themselves."""
-
-_MARK = re.compile(r"quorate-.+-left-behind")
+"""Cluster properties that Pacemaker and its tools set automatically."""
 
 
-def is_mark(attribute: str) -> bool:
-    """Whether our agents write this *attribute* of a node: that the others went on without its data."""
-    return _MARK.fullmatch(attribute) is not None
+def canonical_value(name: str, value: str) -> str:
+    """Return the canonical spelling of the value of option *name*: ``yes`` becomes ``true``, ``1min`` becomes ``60s``.
 
-
-def spelled(name: str, value: str) -> str:
-    """*value* of the option *name* in the one spelling that we compare: ``yes`` is true, ``1min`` is 60s.
-
-    For Pacemaker's own options only: an agent's parameter means what its agent makes of it, letter by letter.
+    Use this only for Pacemaker's options. Agent parameters are opaque strings and must be compared literally.
     """
-    plain = value.strip()
+    stripped = value.strip()
     if name in _FLAGS:
-        truth = facts.boolean(plain)
-        return plain if truth is None else str(truth).lower()
+        flag = values.boolean(stripped)
+        return stripped if flag is None else str(flag).lower()
     if name in _TIMES:
-        time = duration.milliseconds(plain)
-        return plain if time is None else duration.canonical(time)
+        time = duration.milliseconds(stripped)
+        return stripped if time is None else duration.canonical(time)
     if name in _SCORES:
-        return score(plain)
+        return score(stripped)
     if name in _ROLES:
-        return ROLES.get(plain.lower(), plain)
-    return plain
+        return ROLES.get(stripped.lower(), stripped)
+    return stripped
 
 
 def score(value: str) -> str:
-    """A score in one spelling: a million and more is INFINITY."""
-    number = facts.score(value)
+    """Return the canonical spelling of a score. Values of 1,000,000 or more become INFINITY."""
+    number = values.score(value)
     if number is None:
         return value.strip()
-    return facts.format_score(number)
+    return values.format_score(number)

@@ -1,1 +1,1 @@
-"""What a new configuration would change and do, and its careful loading."""
+"""Compare configurations, predict the scheduler's response to a change, apply the change and roll it back."""

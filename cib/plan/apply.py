@@ -1,4 +1,4 @@
-"""Carry out a plan: load it, wait until the cluster is at rest, look whether all is as planned, or take it back."""
+"""Apply a plan: load the configuration, wait for the cluster to settle, verify the result, optionally roll back."""
 
 from __future__ import annotations
 
@@ -11,225 +11,230 @@ from pathlib import Path
 
 from lxml import etree
 
-from quorate.cib.canonical.normalize import Meaning, configuration, normalize
+from quorate.cib.canonical.normalize import CanonicalConfig, configuration, normalize
 from quorate.cib.plan import backups
 from quorate.cib.plan.cluster import Cluster, query
 from quorate.cib.plan.diff import differences
 from quorate.cib.plan.errors import RolledBack
-from quorate.cib.plan.history_workarounds import forget
-from quorate.cib.plan.merge import digest, version, with_marks
+from quorate.cib.plan.history_workarounds import delete_probe_records
+from quorate.cib.plan.merge import digest, version
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.plan import Plan
-from quorate.cib.plan.predict import Instance, clock, running, state_of
-from quorate.cib.plan.push import load, refuse_changed
-from quorate.cib.query.resources import base_id
+from quorate.cib.plan.predict import Instance, current_time, active_instances, read_state
+from quorate.cib.plan.push import load, require_unchanged
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.status import count_last_failure_records
 from quorate.cib.scheduler.runner import parse
 from quorate.lib.errors import Failed, Problem
 
-SUCCESS = ("0", "8")
-"""Exit codes of an operation that found a resource running, or promoted."""
-WAIT = 15
-"""Seconds after which a cluster that is waited for is looked at: it may be at rest, and its own tool not see it."""
-LOOKS = 5
-"""How often a cluster at rest is looked at before a difference counts: an agent's promotion score comes late."""
+SETTLE_POLL_INTERVAL = 15
+"""Seconds per ``crm_resource --wait`` call. Between calls we check whether it is waiting for stale operations."""
+VERIFY_ATTEMPTS = 5
+"""Checks of a settled cluster, one second apart, before a difference is reported. Promotion scores can be late."""
 
 
 @dataclass(frozen=True)
 class SettleTimeout:
-    """How long (seconds) the cluster gets to come to rest. The clock is the caller's, for tests."""
+    """The time allowed for the cluster to settle. Tests can replace the clock."""
 
-    deadline: float = 300.0
+    seconds: float = 300.0
     now: Callable[[], float] = time.monotonic
     sleep: Callable[[float], None] = time.sleep
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """What came of it. *differences* from what was planned, one sentence each: none is success. *copy* is the former
-    CIB's file; None when there was nothing to do."""
+    """The result of an apply or rollback.
+
+    *differences* describes each deviation from the expected state and is empty on success. *backup* is the file with
+    the previous CIB, if one was written. *seconds* is the time spent waiting for the cluster to settle.
+    """
 
     differences: tuple[str, ...]
-    copy: Path | None
+    backup: Path | None
     seconds: float = 0.0
-    remarks: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class _Goal:
-    """What must be true in the end. *seen* says how much of an instance counts, in words; *wanted* are the ones, in
-    the same words, that must run, and no others."""
+class _ExpectedState:
+    """The expected configuration and the exact set of active instances.
 
-    meaning: Meaning
-    wanted: Counter[str]
-    seen: Callable[[Instance], str]
+    *describe* reduces an instance to the properties that must match. *instances* counts these descriptions.
+    """
+
+    config: CanonicalConfig
+    instances: Counter[str]
+    describe: Callable[[Instance], str]
 
 
-def _as_planned(plan: Plan) -> _Goal:
-    def seen(instance: Instance) -> str:
-        role = "" if instance.resource in plan.prediction.guessed else f" as {instance.role}"
+def _planned_state(plan: Plan) -> _ExpectedState:
+    def describe(instance: Instance) -> str:
+        role = "" if instance.resource in plan.prediction.assumed_promotions else f" as {instance.role}"
         return f"{instance.resource} on {instance.node}{role}"
 
-    return _Goal(normalize(plan.configuration), Counter(map(seen, plan.prediction.after)), seen)
+    return _ExpectedState(normalize(plan.configuration), Counter(map(describe, plan.prediction.after)), describe)
 
 
-def _as_before(old: etree._Element) -> _Goal:
-    def seen(instance: Instance) -> str:
-        # What has moved away need not come back, and promotion is the agents' choice: it must run, that is all.
+def _previous_state(old: etree._Element) -> _ExpectedState:
+    def describe(instance: Instance) -> str:
+        # Ignore node and role: a resource that moved need not move back, and the agents decide on promotion.
         return f"an instance of {instance.resource}"
 
-    return _Goal(normalize(old), Counter(map(seen, running(state_of(old)))), seen)
+    return _ExpectedState(normalize(old), Counter(map(describe, active_instances(read_state(old)))), describe)
 
 
 def apply(
     plan: Plan,
     cluster: Cluster,
     *,
-    how: str = "crm",
+    method: str = "crm",
     rollback: bool = False,
-    patience: SettleTimeout | None = None,
-    where: Path | None = None,
+    timeout: SettleTimeout | None = None,
+    backup_dir: Path | None = None,
 ) -> Outcome:
-    """Carry out exactly *plan* on *cluster*; *how* is ``crm`` or ``cibadmin``. *where* the former CIB is kept.
+    """Back up the current CIB, load *plan* with *method* (``crm`` or ``cibadmin``) and verify the result.
 
-    Raises ChangedSince when the cluster's configuration is not the plan's base any more, Failed when loading fails,
-    and, with *rollback*, RolledBack when what came of it was not what was planned. Nothing is taken back once somebody
-    else has changed the configuration: that would take back their change, too.
+    With *rollback*, restore the previous configuration if verification fails. This is skipped if another client has
+    changed the configuration in the meantime, because it would revert that change too.
+
+    Raises:
+        StalePlan: The configuration changed after the plan was made.
+        RolledBack: Verification failed and the previous configuration was restored.
+        Failed: Loading failed, or the rollback failed or was skipped.
     """
-    patience = patience or SettleTimeout()
+    timeout = timeout or SettleTimeout()
     text = query(cluster)
-    held = parse(text)
-    refuse_changed(plan.base, version(held), cluster.name)
+    current = parse(text)
+    require_unchanged(plan.base, version(current), cluster.name)
     if not plan.changes:
         return Outcome((), None)
-    kept = backups.keep(text, where or backups.folder())
-    forget(cluster, held)
-    load(cluster, held, plan.configuration, plan.schema, how, patience.sleep)
-    loaded = _asked(cluster, patience, patience.now() + patience.deadline)
-    seconds, left = _wait(cluster, _as_planned(plan), patience)
-    now = _asked(cluster, patience, patience.now())
-    remarks = _overtaken(plan, version(parse(now)).epoch) if how == "crm" and now else ()
-    if left and rollback:
-        why = "; ".join(left)
+    backup = backups.save(text, backup_dir or backups.default_directory())
+    delete_probe_records(cluster, current)
+    load(cluster, current, plan.configuration, plan.schema, method, timeout.sleep)
+    loaded = _query_with_retry(cluster, timeout, timeout.now() + timeout.seconds)
+    seconds, deviations = _settle_and_verify(cluster, _planned_state(plan), timeout)
+    now = _query_with_retry(cluster, timeout, timeout.now())
+    warnings = _concurrent_change_warnings(plan, version(parse(now)).epoch) if method == "crm" and now else ()
+    if deviations and rollback:
+        reason = "; ".join(deviations)
         if now and loaded and normalize(now) != normalize(loaded):
             raise Failed(
-                f"{why}; not taken back, for somebody else changed the configuration since: the former CIB is {kept}"
+                f"{reason}; not rolled back, because another client has changed the configuration (CIB backup: {backup})"
             )
         try:
-            undone = roll_back(text, cluster, patience=patience)
+            restored = roll_back(text, cluster, timeout=timeout)
         except Problem as problem:
-            raise Failed(f"{why}; and taking it back failed ({problem}): the former CIB is {kept}") from problem
-        if undone.differences:
-            words = "; ".join(undone.differences)
-            raise Failed(f"{why}; the former configuration ({kept}) was loaded again, but: {words}")
-        raise RolledBack(f"{why}; the former configuration ({kept}) is in force again")
-    return Outcome(left, kept, seconds, remarks)
+            raise Failed(
+                f"{reason}; rollback failed ({problem}); retry with `quorate cib rollback {backup}`"
+            ) from problem
+        if restored.differences:
+            detail = "; ".join(restored.differences)
+            raise Failed(f"{reason}; restored the configuration from {backup}, but verification failed: {detail}")
+        raise RolledBack(f"{reason}; rolled back to the previous configuration ({backup})")
+    return Outcome(deviations, backup, seconds, warnings)
 
 
 def roll_back(
-    former: str, cluster: Cluster, *, patience: SettleTimeout | None = None, where: Path | None = None
+    previous_cib: str, cluster: Cluster, *, timeout: SettleTimeout | None = None, backup_dir: Path | None = None
 ) -> Outcome:
-    """Load the configuration of the CIB *former* again, forget the failures that came since, and wait.
+    """Restore the configuration of *previous_cib* (XML), clean up resources that failed since, and verify.
 
-    It goes by cibadmin: whatever crmsh made of the change must not hinder its end. With *where*, what is there now is
-    kept there first. Raises Problem when *former* is another cluster's.
+    Always uses cibadmin, so that a crmsh problem cannot block the rollback. If *backup_dir* is given, the current CIB
+    is saved there first. Raises Problem if *previous_cib* belongs to another cluster.
     """
-    patience = patience or SettleTimeout()
+    timeout = timeout or SettleTimeout()
     text = query(cluster)
-    held, old = parse(text), parse(former)
-    was, now = version(old), version(held)
-    if was.cluster and now.cluster and was.cluster != now.cluster:
-        raise Problem(f"{cluster.name}: is the cluster {now.cluster!r}, and the copy is of {was.cluster!r}")
-    kept = backups.keep(text, where) if where is not None else None
-    target = with_marks(held, old)
-    if digest(target) != now.digest:
+    current, old = parse(text), parse(previous_cib)
+    backup_version, live = version(old), version(current)
+    if backup_version.cluster and live.cluster and backup_version.cluster != live.cluster:
+        raise Problem(
+            f"{cluster.name}: the cluster is {live.cluster!r}, but the backup is of {backup_version.cluster!r}"
+        )
+    backup = backups.save(text, backup_dir) if backup_dir is not None else None
+    target = configuration(old)
+    if digest(target) != live.digest:
         section = etree.tostring(target, encoding="unicode", with_tail=False)
-        # Without it, what could be reloaded is restarted: better than to stay with what is taken back.
+        # If this fails, resources restart instead of reloading. That is better than keeping the bad configuration.
         with suppress(Failed):
-            forget(cluster, held)
-        load(cluster, held, section, old.get("validate-with", ""), "cibadmin", patience.sleep)
-    known = {each.get("id", "") for each in configuration(old).iter("primitive")}
-    failed = sorted((_failures(parse(query(cluster))) - _failures(old)).keys() & known)
+            delete_probe_records(cluster, current)
+        load(cluster, current, section, old.get("validate-with", ""), "cibadmin", timeout.sleep)
+    before, after = read_cib(old), read_cib(parse(query(cluster)))
+    new_failures = count_last_failure_records(after) - count_last_failure_records(before)
+    failed = sorted(new_failures.keys() & before.by_id.keys())
     if failed:
-        _rest(cluster, patience, patience.now() + patience.deadline)
+        _wait_until_settled(cluster, timeout, timeout.now() + timeout.seconds)
         for resource in failed:
             cluster.run(["crm_resource", "--cleanup", "--resource", resource], timeout=60)
-    seconds, left = _wait(cluster, _as_before(old), patience)
-    return Outcome(left, kept, seconds)
+    seconds, deviations = _settle_and_verify(cluster, _previous_state(old), timeout)
+    return Outcome(deviations, backup, seconds)
 
 
-def _verify(cib: str, goal: _Goal) -> tuple[str, ...]:
-    """How the cluster with *cib* differs from *goal*, one sentence each."""
-    changes = differences(goal.meaning, normalize(cib))
-    state = state_of(cib)
-    there = Counter(map(goal.seen, running(state)))
-    broken = {f"{each.resource} on {each.node}" for each in state.active if each.failed}
+def _verify(cib: str, expected: _ExpectedState) -> tuple[str, ...]:
+    """Return one message for each difference between *cib* and *expected*."""
+    changes = differences(expected.config, normalize(cib))
+    state = read_state(cib)
+    active = Counter(map(expected.describe, active_instances(state)))
+    failed = {f"{each.resource} on {each.node}" for each in state.active if each.failed}
     return (
-        *(f"the configuration differs: {change.place} is {change.action}" for change in changes),
-        *(f"{what} does not run, and should" for what in sorted((goal.wanted - there).elements())),
-        *(f"{what} runs, and should not" for what in sorted((there - goal.wanted).elements())),
-        *(f"{what} has failed" for what in sorted(broken)),
+        *(f"the configuration differs: {change.label} is {change.action}" for change in changes),
+        *(f"{instance} is expected but not running" for instance in sorted((expected.instances - active).elements())),
+        *(f"{instance} is running unexpectedly" for instance in sorted((active - expected.instances).elements())),
+        *(f"{instance} has failed" for instance in sorted(failed)),
     )
 
 
-def _wait(cluster: Cluster, goal: _Goal, patience: SettleTimeout) -> tuple[float, tuple[str, ...]]:
-    """Until all is as it should be, or the cluster is at rest and it is not, or time is up: (seconds, what differs)."""
-    begun = patience.now()
-    until = begun + patience.deadline
-    looks = 0
+def _settle_and_verify(
+    cluster: Cluster, expected: _ExpectedState, timeout: SettleTimeout
+) -> tuple[float, tuple[str, ...]]:
+    """Wait for the cluster to settle in the *expected* state. Return (seconds waited, remaining differences)."""
+    started_at = timeout.now()
+    deadline = started_at + timeout.seconds
+    attempts = 0
     while True:
-        trouble = _rest(cluster, patience, until)
-        cib = _asked(cluster, patience, until)
+        error = _wait_until_settled(cluster, timeout, deadline)
+        cib = _query_with_retry(cluster, timeout, deadline)
         if not cib:
-            return patience.now() - begun, (trouble or "the cluster does not say what its configuration is",)
-        left = _verify(cib, goal)
-        looks += 1
-        if not left and not trouble:
-            return patience.now() - begun, ()
-        if trouble or looks >= LOOKS or patience.now() >= until:
-            return patience.now() - begun, (*((trouble,) if trouble else ()), *left)
-        patience.sleep(1.0)
+            return timeout.now() - started_at, (error or "cannot verify the result: the CIB query failed",)
+        deviations = _verify(cib, expected)
+        attempts += 1
+        if not deviations and not error:
+            return timeout.now() - started_at, ()
+        if error or attempts >= VERIFY_ATTEMPTS or timeout.now() >= deadline:
+            return timeout.now() - started_at, (*((error,) if error else ()), *deviations)
+        timeout.sleep(1.0)
 
 
-def _asked(cluster: Cluster, patience: SettleTimeout, until: float) -> str:
-    """The CIB; empty when the cluster has not given it by the time *until*. While a node takes over, nobody does."""
+def _query_with_retry(cluster: Cluster, timeout: SettleTimeout, deadline: float) -> str:
+    """Return the CIB, or an empty string if queries still fail at *deadline*. They fail during a DC election."""
     while True:
         try:
             return query(cluster)
         except Problem:
-            if patience.now() >= until:
+            if timeout.now() >= deadline:
                 return ""
-            patience.sleep(1.0)
+            timeout.sleep(1.0)
 
 
-def _rest(cluster: Cluster, patience: SettleTimeout, until: float) -> str:
-    """Wait until the cluster has nothing left to do; a sentence when it still has at the time *until*."""
-    words = "no time was left to ask"
-    while (left := until - patience.now()) > 0:
-        seconds = max(1, min(int(left), WAIT))
-        ran = cluster.run(["crm_resource", "--wait", f"--timeout={seconds}s"], timeout=left + 15)
-        if ran.rc == 0:
+def _wait_until_settled(cluster: Cluster, timeout: SettleTimeout, deadline: float) -> str:
+    """Wait until no actions are pending. Return an error message if *deadline* passes, otherwise an empty string."""
+    detail = "timed out before `crm_resource --wait` could run"
+    while (remaining := deadline - timeout.now()) > 0:
+        seconds = max(1, min(int(remaining), SETTLE_POLL_INTERVAL))
+        result = cluster.run(["crm_resource", "--wait", f"--timeout={seconds}s"], timeout=remaining + 15)
+        if result.rc == 0:
             return ""
-        words = ran.words
+        detail = result.summary
         with suppress(Problem):
-            if only_stale_operations_pending(query(cluster), clock()):
+            if only_stale_operations_pending(query(cluster), current_time()):
                 return ""
-        # Without an answer, a node may just be taking over as DC.
-        patience.sleep(min(1.0, max(0.1, left)))
-    return f"the cluster has not come to rest after {patience.deadline:g} s ({words})"
+        # The command also fails during a DC election.
+        timeout.sleep(min(1.0, max(0.1, remaining)))
+    return f"the cluster did not settle within {timeout.seconds:g} s ({detail})"
 
 
-def _failures(cib: etree._Element) -> Counter[str]:
-    """Resources (primitives' ids) with the number of failed operations that the cluster remembers."""
-    return Counter(
-        base_id(resource.get("id", ""))
-        for resource in cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
-        for operation in resource.iterfind("lrm_rsc_op")
-        if "_last_failure_" in operation.get("id", "") and operation.get("rc-code") not in SUCCESS
-    )
-
-
-def _overtaken(plan: Plan, epoch: int) -> tuple[str, ...]:
+def _concurrent_change_warnings(plan: Plan, epoch: int) -> tuple[str, ...]:
     if epoch <= plan.base.epoch + 1:
         return ()
-    more = epoch - plan.base.epoch - 1
-    return (f"the configuration was changed {more} more time(s) around the loading: look whether that was you",)
+    extra = epoch - plan.base.epoch - 1
+    return (f"the configuration was changed {extra} more time(s) during the apply; check for concurrent edits",)

@@ -1,4 +1,4 @@
-"""Copies of former CIBs, so that a change can be taken back. For their owner's eyes only."""
+"""CIB backups for rollback. They can contain secrets, so only the owner can read them."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from pathlib import Path
 from quorate.lib.errors import Problem
 
 
-def folder() -> Path:
-    """Where copies are kept: ``~/.local/state/quorate/cib``, or under ``XDG_STATE_HOME``."""
+def default_directory() -> Path:
+    """Return ``$XDG_STATE_HOME/quorate/cib``, by default ``~/.local/state/quorate/cib``."""
     state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
     return Path(state, "quorate", "cib")
 
 
-def keep(cib: str, where: Path) -> Path:
-    """Write *cib* to a new file in *where*, named after the time (UTC), mode 0600. Raises Problem."""
+def save(cib: str, directory: Path) -> Path:
+    """Write *cib* to a new file (mode 0600) named after the UTC time and return its path. Raises Problem on failure."""
     stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
     try:
-        where.mkdir(mode=0o700, parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         for number in range(1000):
-            path = where / (f"{stamp}-{number}.xml" if number else f"{stamp}.xml")
+            path = directory / (f"{stamp}-{number}.xml" if number else f"{stamp}.xml")
             try:
                 descriptor = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
             except FileExistsError:
@@ -32,5 +32,5 @@ def keep(cib: str, where: Path) -> Path:
                 os.fsync(stream.fileno())
             return path
     except OSError as error:
-        raise Problem(f"{where}: the former CIB cannot be kept there: {error.strerror or error}") from None
-    raise Problem(f"{where}: holds a thousand copies of this second already")
+        raise Problem(f"{directory}: cannot write the CIB backup: {error.strerror or error}") from None
+    raise Problem(f"{directory}: cannot write the CIB backup: 1000 files for {stamp} already exist; try again")

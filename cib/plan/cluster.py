@@ -1,4 +1,4 @@
-"""The door to a cluster: commands on one of its nodes. This machine's own cluster here; the lab has another one."""
+"""The interface for running commands on a cluster node, and its implementation for the local machine."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ from quorate.lib.errors import Failed, Unavailable
 
 @dataclass(frozen=True)
 class CommandResult:
-    """How a command ended."""
+    """The exit code, stdout and stderr of a command."""
 
     rc: int
     out: str
     err: str
 
     @property
-    def words(self) -> str:
-        """What it said, in one line."""
+    def summary(self) -> str:
+        """The last 600 characters of stderr (or else stdout) on one line, or the exit code if both are empty."""
         return " ".join((self.err.strip() or self.out.strip()).split())[-600:] or f"exit code {self.rc}"
 
 
 class Cluster(Protocol):
-    """A cluster that can be asked and told."""
+    """A running cluster on which commands can be run."""
 
     @property
     def name(self) -> str:
-        """What to call it in sentences."""
+        """The name to use in messages."""
 
     def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
-        """Run *argv* on a node of the cluster, as root, within *timeout* seconds (seconds; else :class:`Failed`)."""
+        """Run *argv* as root on any cluster node. Raises Failed after *timeout* seconds."""
 
 
 class LocalCluster:
@@ -42,12 +42,12 @@ class LocalCluster:
     name = "live"
 
     def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
-        """Run *argv* here. Raises :class:`Unavailable` when it is not installed."""
+        """Run *argv* locally. Raises Unavailable if the program is not installed."""
         program = shutil.which(argv[0])
         if program is None:
-            raise Unavailable(f"{argv[0]} is not installed: is this machine a node of a cluster?")
+            raise Unavailable(f"{argv[0]} is not installed; run this command on a cluster node")
         try:
-            done = subprocess.run(
+            process = subprocess.run(
                 [program, *argv[1:]],
                 capture_output=True,
                 text=True,
@@ -57,13 +57,13 @@ class LocalCluster:
                 input=stdin,
             )
         except subprocess.TimeoutExpired:
-            raise Failed(f"`{' '.join(argv)[:120]}` was not done within {timeout:g} s") from None
-        return CommandResult(done.returncode, done.stdout, done.stderr)
+            raise Failed(f"`{' '.join(argv)[:120]}` timed out after {timeout:g} s") from None
+        return CommandResult(process.returncode, process.stdout, process.stderr)
 
 
 def query(cluster: Cluster) -> str:
-    """The CIB that *cluster* holds now, with its status. Raises :class:`Unavailable` when it does not answer."""
-    ran = cluster.run(["cibadmin", "--query"], timeout=30)
-    if ran.rc != 0:
-        raise Unavailable(f"{cluster.name}: no running cluster gave its CIB: {ran.words}")
-    return ran.out
+    """Return the live CIB as XML, including its status section. Raises Unavailable if the query fails."""
+    result = cluster.run(["cibadmin", "--query"], timeout=30)
+    if result.rc != 0:
+        raise Unavailable(f"{cluster.name}: cannot query the CIB: {result.summary}; check that Pacemaker is running")
+    return result.out

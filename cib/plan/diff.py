@@ -1,4 +1,4 @@
-"""The difference between two configurations, as changes that a person would name. Pure."""
+"""Compute the semantic differences between two configurations."""
 
 from __future__ import annotations
 
@@ -6,23 +6,28 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 
 from quorate.cib import secret
-from quorate.cib.canonical.normalize import Meaning, Place
-from quorate.cib.canonical.values import PROPERTIES
+from quorate.cib.canonical.normalize import CanonicalConfig, Key
+from quorate.cib.canonical.values import PROPERTY_DEFAULTS
 from quorate.lib.redact import REDACTED
 
 ADDED, REMOVED, CHANGED = "added", "removed", "changed"
 
-_WHOLES = ("resource", "node", "alert")
-"""What comes and goes with all that is in it."""
+_OBJECT_KINDS = ("resource", "node", "alert")
+"""Objects whose addition or removal is reported as one change, together with their settings."""
 
 
 @dataclass(frozen=True)
 class Change:
-    """One difference. *kind* is what it is about (``parameter``, ``constraint`` …), *action* added, removed or changed.
+    """One difference between two configurations, with secrets redacted.
 
-    *subject* is the object (the resource, node, constraint …) and *name* the part of it, where there is one. *old* and
-    *new* are the values, empty where there is none. *details* is what an added or removed object has in it. *note* is
-    said where the change looks like something that was left behind. Values of what looks like a secret are never in it.
+    Attributes:
+        kind: What changed, such as ``parameter`` or ``constraint``.
+        action: ADDED, REMOVED or CHANGED.
+        subject: The resource, node, constraint or other object. Empty for cluster-wide settings.
+        name: The setting within the subject, if any.
+        details: The settings of an added or removed object.
+        note: A hint for the operator, such as the command that probably caused the difference.
+        reloadable: This is a parameter that the agent is known to apply without a restart.
     """
 
     kind: str
@@ -33,134 +38,137 @@ class Change:
     new: str = ""
     details: tuple[str, ...] = ()
     note: str = ""
+    reloadable: bool = False
 
     @property
-    def place(self) -> str:
-        """Where, in words: ``galera: parameter peers``."""
+    def label(self) -> str:
+        """The changed item for display, such as ``galera: parameter peers``."""
         if not self.name:
             return f"{self.kind} {self.subject}"
         return f"{self.subject}: {self.kind} {self.name}" if self.subject else f"{self.kind} {self.name}"
 
     def as_json(self) -> dict[str, object]:
-        """All of it, for programs."""
-        return {"place": self.place, **asdict(self), "details": list(self.details)}
+        """Return the fields and the label as JSON-compatible data."""
+        return {"label": self.label, **asdict(self), "details": list(self.details)}
 
 
-def differences(old: Meaning, new: Meaning) -> tuple[Change, ...]:
-    """What changes from *old* to *new*; nothing exactly when they mean the same."""
-    places = sorted({*old.facts, *new.facts})
+def differences(old: CanonicalConfig, new: CanonicalConfig) -> tuple[Change, ...]:
+    """Return the changes from *old* to *new*. The result is empty if and only if they are equivalent."""
+    keys = sorted({*old.settings, *new.settings})
     changes: list[Change] = []
-    whole: set[Place] = set()
-    for place in places:
-        if any(place[: len(prefix)] == prefix for prefix in _prefixes(place) & whole):
+    reported_objects: set[Key] = set()
+    for key in keys:
+        if _prefixes(key) & reported_objects:
             continue
-        before, after = old.facts.get(place), new.facts.get(place)
+        before, after = old.settings.get(key), new.settings.get(key)
         if before == after:
             continue
-        if _is_whole(place) and (before is None or after is None):
-            whole.add(place)
-            changes.append(_whole(place, old.facts if after is None else new.facts, before, after))
-        elif place[0] == "constraint":
-            changes.append(_constraint(place, old, new))
+        if _is_object(key) and (before is None or after is None):
+            reported_objects.add(key)
+            changes.append(_object_change(key, old.settings if after is None else new.settings, before, after))
+        elif key[0] == "constraint":
+            changes.append(_constraint_change(key, old, new))
         else:
-            changes.append(_part(place, before, after))
+            changes.append(_setting_change(key, before, after))
     redactor = secret.Redactor(side.source for side in (old, new) if side.source is not None)
-    return redactor.redact(tuple(_paired(changes)))
+    return redactor.redact(tuple(_combine_replacements(changes)))
 
 
-def leftovers(changes: Iterable[Change], cluster: str) -> tuple[Change, ...]:
-    """*changes*, with a note at those whose value in the cluster looks like something that a command left behind.
+def annotate_leftovers(changes: Iterable[Change], live_side: str) -> tuple[Change, ...]:
+    """Add a note to each change that was probably left by a command such as ``crm resource ban``.
 
-    *cluster* says which side that is: ``old`` (a plan) or ``new`` (drift).
+    *live_side* is the side of the comparison that comes from the cluster: ``old`` for a plan, ``new`` for drift.
     """
-    return tuple(replace(change, note=_leftover(change, cluster) or change.note) for change in changes)
+    return tuple(replace(change, note=_leftover_note(change, live_side) or change.note) for change in changes)
 
 
-def _leftover(change: Change, cluster: str) -> str:
-    held = change.old if cluster == "old" else change.new
-    if change.kind == "constraint" and held and change.subject.startswith("cli-ban-"):
-        return "left over from `crm resource ban` (or move); `crm resource clear` takes it back"
-    if change.kind == "constraint" and held and change.subject.startswith(("cli-prefer-", "cli-standby-")):
-        return "left over from `crm resource move`; `crm resource clear` takes it back"
-    if change.kind == "meta" and change.name == "target-role" and held in ("Stopped", "Unpromoted"):
-        return "as `crm resource stop` (or demote) leaves it"
-    if change.kind == "meta" and (change.name, held) in (("is-managed", "false"), ("maintenance", "true")):
-        return "as `crm resource unmanage` (or maintenance) leaves it"
-    if change.kind == "node attribute" and change.name in ("standby", "maintenance") and held in ("on", "true"):
-        return f"as `crm node {change.name}` leaves it"
-    if change.kind == "property" and (change.name, held) == ("maintenance-mode", "true"):
-        return "as `crm maintenance on` leaves it"
+def _leftover_note(change: Change, live_side: str) -> str:
+    current = change.old if live_side == "old" else change.new
+    if change.kind == "constraint" and current and change.subject.startswith("cli-ban-"):
+        return "left over from `crm resource ban` (or move); remove it with `crm resource clear`"
+    if change.kind == "constraint" and current and change.subject.startswith(("cli-prefer-", "cli-standby-")):
+        return "left over from `crm resource move`; remove it with `crm resource clear`"
+    if change.kind == "meta" and change.name == "target-role" and current in ("Stopped", "Unpromoted"):
+        return "probably set by `crm resource stop` (or demote)"
+    if change.kind == "meta" and (change.name, current) in (("is-managed", "false"), ("maintenance", "true")):
+        return "probably set by `crm resource unmanage` (or maintenance)"
+    if change.kind == "node attribute" and change.name in ("standby", "maintenance") and current in ("on", "true"):
+        return f"probably set by `crm node {change.name}`"
+    if change.kind == "property" and (change.name, current) == ("maintenance-mode", "true"):
+        return "probably set by `crm maintenance on`"
     return ""
 
 
-def _prefixes(place: Place) -> set[Place]:
-    return {place[:length] for length in range(1, len(place))}
+def _prefixes(key: Key) -> set[Key]:
+    return {key[:length] for length in range(1, len(key))}
 
 
-def _is_whole(place: Place) -> bool:
-    if place[0] in _WHOLES and len(place) == 2:
+def _is_object(key: Key) -> bool:
+    if key[0] in _OBJECT_KINDS and len(key) == 2:
         return True
-    return place[0] == "resource" and len(place) == 4 and place[2] == "operation"
+    return key[0] == "resource" and len(key) == 4 and key[2] == "operation"
 
 
-def _whole(place: Place, facts: Mapping[Place, str], before: str | None, after: str | None) -> Change:
+def _object_change(key: Key, settings: Mapping[Key, str], before: str | None, after: str | None) -> Change:
     action = ADDED if before is None else REMOVED
-    inner = sorted(other for other in facts if len(other) > len(place) and other[: len(place)] == place)
-    if len(place) == 4:
-        shown = " ".join(_pair(other[4:], _masked(other, facts[other])) for other in inner)
+    child_keys = sorted(child for child in settings if len(child) > len(key) and child[: len(key)] == key)
+    if len(key) == 4:
+        options = " ".join(_format_setting(child[4:], _redact(child, settings[child])) for child in child_keys)
         return Change(
-            "operation", action, place[1], place[3], shown if after is None else "", shown if before is None else ""
+            "operation", action, key[1], key[3], options if after is None else "", options if before is None else ""
         )
-    return Change(place[0], action, place[1], old=before or "", new=after or "", details=_details(place, inner, facts))
+    return Change(
+        key[0], action, key[1], old=before or "", new=after or "", details=_details(key, child_keys, settings)
+    )
 
 
-def _details(place: Place, inner: Iterable[Place], facts: Mapping[Place, str]) -> tuple[str, ...]:
-    """What is in an object, an operation in one line."""
-    lines: dict[Place, list[str]] = {}
-    for other in inner:
-        rest = other[len(place) :]
-        value = _masked(rest, facts[other])
-        if rest[0] == "operation":
-            lines.setdefault(rest[:2], []).extend([_pair(rest[2:], value)] if rest[2:] else [])
+def _details(key: Key, child_keys: Iterable[Key], settings: Mapping[Key, str]) -> tuple[str, ...]:
+    """Format the settings of an object, one line per setting or operation."""
+    lines: dict[Key, list[str]] = {}
+    for child in child_keys:
+        suffix = child[len(key) :]
+        value = _redact(suffix, settings[child])
+        if suffix[0] == "operation":
+            lines.setdefault(suffix[:2], []).extend([_format_setting(suffix[2:], value)] if suffix[2:] else [])
         else:
-            lines.setdefault(rest, []).append(_pair(rest[1:], value) if len(rest) > 1 else value)
-    heads = {rest: " ".join(rest[:2] if rest[0] == "operation" else rest[:1]) for rest in lines}
-    return tuple(f"{heads[rest]} {' '.join(parts)}".strip() for rest, parts in lines.items())
+            lines.setdefault(suffix, []).append(_format_setting(suffix[1:], value) if len(suffix) > 1 else value)
+    heads = {suffix: " ".join(suffix[:2] if suffix[0] == "operation" else suffix[:1]) for suffix in lines}
+    return tuple(f"{heads[suffix]} {' '.join(parts)}".strip() for suffix, parts in lines.items())
 
 
-def _pair(rest: Place, value: str) -> str:
-    name = " ".join(rest)
+def _format_setting(suffix: Key, value: str) -> str:
+    name = " ".join(suffix)
     return f"{name}={value}" if value else name
 
 
-def _constraint(place: Place, old: Meaning, new: Meaning) -> Change:
-    if place in new.facts:
-        return Change("constraint", ADDED, new.names.get(place, ""), new=place[1])
-    return Change("constraint", REMOVED, old.names.get(place, ""), old=place[1])
+def _constraint_change(key: Key, old: CanonicalConfig, new: CanonicalConfig) -> Change:
+    if key in new.settings:
+        return Change("constraint", ADDED, new.constraint_ids.get(key, ""), new=key[1])
+    return Change("constraint", REMOVED, old.constraint_ids.get(key, ""), old=key[1])
 
 
-def _part(place: Place, before: str | None, after: str | None) -> Change:
+def _setting_change(key: Key, before: str | None, after: str | None) -> Change:
     action = ADDED if before is None else REMOVED if after is None else CHANGED
-    old, new = _masked(place, before or ""), _masked(place, after or "")
-    first = place[0]
-    if first == "property" and place[1] in PROPERTIES and len(place) == 2:
-        default = f"{PROPERTIES[place[1]]} (by default)"
+    old, new = _redact(key, before or ""), _redact(key, after or "")
+    section = key[0]
+    if section == "property" and key[1] in PROPERTY_DEFAULTS and len(key) == 2:
+        default = f"{PROPERTY_DEFAULTS[key[1]]} (by default)"
         action, old, new = CHANGED, old or default, new or default
-    if first in ("property", "resource default", "operation default"):
-        return Change(first, action, "", " ".join(place[1:]), old, new)
-    if first in ("tag", "acl", "fencing level"):
-        return Change(first, action, " ".join(place[1:]), old=old, new=new)
-    if first == "other":
-        return Change(first, action, place[1], " ".join(place[2:]), old, new)
-    if len(place) == 2:
-        return Change(first, action, place[1], old=old, new=new)
-    kind = f"{first} {place[2]}" if first in ("node", "alert") else place[2]
+    if section in ("property", "resource default", "operation default"):
+        return Change(section, action, "", " ".join(key[1:]), old, new)
+    if section in ("tag", "acl", "fencing level"):
+        return Change(section, action, " ".join(key[1:]), old=old, new=new)
+    if section == "other":
+        return Change(section, action, key[1], " ".join(key[2:]), old, new)
+    if len(key) == 2:
+        return Change(section, action, key[1], old=old, new=new)
+    kind = f"{section} {key[2]}" if section in ("node", "alert") else key[2]
     kind = "operation option" if kind == "operation" else kind
-    return Change(kind, action, place[1], " ".join(place[3:]), old, new)
+    return Change(kind, action, key[1], " ".join(key[3:]), old, new)
 
 
-def _paired(changes: Iterable[Change]) -> Iterator[Change]:
-    """One that goes and one that comes under the same name, with nothing else that could be meant, is one change."""
+def _combine_replacements(changes: Iterable[Change]) -> Iterator[Change]:
+    """Combine the removal and addition of the same constraint id or operation name into one change, if unambiguous."""
     groups: dict[tuple[str, str, str], list[Change]] = {}
     for change in changes:
         if change.kind == "operation" and change.action != CHANGED and " " in change.name:
@@ -171,26 +179,26 @@ def _paired(changes: Iterable[Change]) -> Iterator[Change]:
             key = (change.kind, change.subject, f"\0{len(groups)}")
         groups.setdefault(key, []).append(change)
     for group in groups.values():
-        gone = [change for change in group if change.action == REMOVED]
-        come = [change for change in group if change.action == ADDED]
-        if len(gone) == len(come) == 1 and len(group) == 2:
-            yield _merged(gone[0], come[0])
+        removed = [change for change in group if change.action == REMOVED]
+        added = [change for change in group if change.action == ADDED]
+        if len(removed) == len(added) == 1 and len(group) == 2:
+            yield _replacement(removed[0], added[0])
         else:
             yield from group
 
 
-def _merged(gone: Change, come: Change) -> Change:
-    if gone.kind == "constraint":
-        return replace(come, action=CHANGED, old=gone.old)
-    name = gone.name.split()[0]
+def _replacement(removed: Change, added: Change) -> Change:
+    if removed.kind == "constraint":
+        return replace(added, action=CHANGED, old=removed.old)
+    name = removed.name.split()[0]
     old, new = (
-        f"{change.name.removeprefix(name).strip()} {change.old or change.new}".strip() for change in (gone, come)
+        f"{change.name.removeprefix(name).strip()} {change.old or change.new}".strip() for change in (removed, added)
     )
-    return replace(come, action=CHANGED, name=name, old=old, new=new)
+    return replace(added, action=CHANGED, name=name, old=old, new=new)
 
 
-def _masked(place: Place, value: str) -> str:
-    names = [part for part in place if not part.startswith("when ")]
+def _redact(key: Key, value: str) -> str:
+    names = [part for part in key if not part.startswith("when ")]
     if value and names and secret.objection(names[-1], value) is not None:
         return REDACTED
     return value

@@ -1,4 +1,4 @@
-"""Why a plan is not carried out, or has been taken back: each with an exit code of its own."""
+"""Errors of ``quorate cib apply`` that have their own exit codes."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from quorate.lib.errors import Problem
 
 
 class StalePlan(Problem):
-    """The cluster's configuration is not the one that the plan was made for. Exit code 4."""
+    """The cluster's configuration changed after the plan was made."""
 
     exit_code = 4
 
 
 class RolledBack(Problem):
-    """The change did not do what was planned, and the former configuration is in force again. Exit code 5."""
+    """The result differed from the plan, and the previous configuration was restored."""
 
     exit_code = 5

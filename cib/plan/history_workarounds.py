@@ -1,11 +1,11 @@
-"""Records of probes that keep Pacemaker from reloading what it could reload.
+"""Work around probe records in the operation history that turn a reload into a restart.
 
-A probe that finds a resource running (after ``crm_resource --refresh`` or ``--cleanup``) is remembered twice: as the
-last operation, and as the last one that was not as expected. The second record lacks what tells which parameters can be
-reloaded, so Pacemaker (seen with 2.1.5) takes any change for one that needs a restart, on all nodes at once. The first
-says all the rest as well: without the second nothing is lost.
+A probe that finds a resource active (after ``crm_resource --refresh`` or ``--cleanup``) is recorded twice: as
+``*_last_0`` and, because the result was unexpected, as ``*_last_failure_0``. The second entry, called a probe record
+here, has no ``op-restart-digest``. Pacemaker (observed with 2.1.5) therefore restarts the resource on all nodes at once
+for any parameter change. The entry is otherwise a duplicate, so it is safe to delete.
 
-From 2.1.7 on Pacemaker writes it again within seconds of its being taken away. There a restart it is.
+Pacemaker 2.1.7 and later recreate the entry within seconds, so this workaround cannot prevent the restart there.
 """
 
 from __future__ import annotations
@@ -18,53 +18,56 @@ from quorate.cib.plan.cluster import Cluster
 from quorate.cib.query.resources import base_id
 from quorate.lib.errors import Failed
 
-_ALL = (
+_ALL_PROBE_RECORDS = (
     "//lrm_rsc_op[@operation='monitor'][@interval='0'][@rc-code='0' or @rc-code='8'][contains(@id,'_last_failure_0')]"
 )
-_DEGRADED = "//lrm_rsc_op[contains(@id,'_last_failure_0')][@rc-code='190' or @rc-code='191']"
-RECORDS = f"{_ALL}[@call-id=../lrm_rsc_op[contains(@id,'_last_0')]/@call-id]"
-"""An XPath to them: it was found running, or promoted."""
-_WRITTEN_AGAIN = (3, 19)
-"""The feature set that Pacemaker has from 2.1.7 on."""
-FORGET = ("cibadmin", "--force", "--delete-all", "--xpath", RECORDS)
-"""The command that takes them away. Pacemaker calls every deletion of more than one element dangerous."""
+_DEGRADED_RECORDS = "//lrm_rsc_op[contains(@id,'_last_failure_0')][@rc-code='190' or @rc-code='191']"
+_DUPLICATE_RECORDS = f"{_ALL_PROBE_RECORDS}[@call-id=../lrm_rsc_op[contains(@id,'_last_0')]/@call-id]"
+"""XPath of the probe records that duplicate the resource's last operation."""
+_RECREATED_SINCE = (3, 19)
+"""The CRM feature set of Pacemaker 2.1.7."""
+DELETE_PROBE_RECORDS = ("cibadmin", "--force", "--delete-all", "--xpath", _DUPLICATE_RECORDS)
+"""The command that deletes them. cibadmin requires ``--force`` with ``--delete-all``."""
 
 
 def probe_records_recur(cib: etree._Element) -> bool:
-    """Whether the cluster of *cib* would write such a record again."""
-    release = cib.get("crm_feature_set", "").split(".")
-    return tuple(int(part) for part in release if part.isdecimal()) >= _WRITTEN_AGAIN
+    """Return whether the cluster's Pacemaker version recreates deleted probe records."""
+    feature_set = cib.get("crm_feature_set", "").split(".")
+    return tuple(int(part) for part in feature_set if part.isdecimal()) >= _RECREATED_SINCE
 
 
 def resources_with_probe_records(cib: etree._Element) -> frozenset[str]:
-    """The primitives that *cib* has such a record of."""
-    return frozenset(base_id(record.getparent().get("id", "")) for record in cib.xpath(RECORDS))
+    """Return the ids of the primitives that have a probe record."""
+    return frozenset(base_id(record.getparent().get("id", "")) for record in cib.xpath(_DUPLICATE_RECORDS))
 
 
-def without(cib: etree._Element) -> etree._Element:
-    """A copy of *cib* that has none but those that last."""
-    return copy.deepcopy(cib) if probe_records_recur(cib) else _cleared(copy.deepcopy(cib), RECORDS)
+def without_probe_records(cib: etree._Element) -> etree._Element:
+    """Return a copy of *cib* as it would be after :func:`delete_probe_records`."""
+    return copy.deepcopy(cib) if probe_records_recur(cib) else _remove(copy.deepcopy(cib), _DUPLICATE_RECORDS)
 
 
-def overcome(cib: etree._Element) -> etree._Element:
-    """The simulated *cib* without any, whatever was started since, nor last failures that were only degraded.
+def clear_stale_history(cib: etree._Element) -> etree._Element:
+    """Remove all probe records and degraded last-failure entries from a simulated *cib* in place, and return it.
 
-    They keep the parameters that they were done with, and a simulation goes by these for ever. (Of what is unmanaged
-    the scheduler clears no failure.)
+    These entries keep their old parameter digest, so the simulation would repeat the same actions forever. The
+    scheduler does not clear the failures of unmanaged resources itself.
     """
-    return _cleared(cib, f"{_ALL} | {_DEGRADED}")
+    return _remove(cib, f"{_ALL_PROBE_RECORDS} | {_DEGRADED_RECORDS}")
 
 
-def _cleared(cib: etree._Element, records: str) -> etree._Element:
-    for record in cib.xpath(records):
+def _remove(cib: etree._Element, xpath: str) -> etree._Element:
+    for record in cib.xpath(xpath):
         record.getparent().remove(record)
     return cib
 
 
-def forget(cluster: Cluster, cib: etree._Element) -> None:
-    """Take them away from *cluster*, whose CIB is *cib*; it does nothing about it. Raises :class:`Failed`."""
+def delete_probe_records(cluster: Cluster, cib: etree._Element) -> None:
+    """Delete the probe records from *cluster*, whose current CIB is *cib*, unless Pacemaker would recreate them.
+
+    This triggers no resource actions. Raises Failed if cibadmin fails.
+    """
     if probe_records_recur(cib) or not resources_with_probe_records(cib):
         return
-    ran = cluster.run(FORGET)
-    if ran.rc != 0:
-        raise Failed(f"{cluster.name}: nothing was changed: records of probes cannot be taken away: {ran.words}")
+    result = cluster.run(DELETE_PROBE_RECORDS)
+    if result.rc != 0:
+        raise Failed(f"{cluster.name}: nothing was changed: cannot delete probe records from the CIB: {result.summary}")

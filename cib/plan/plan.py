@@ -1,4 +1,4 @@
-"""A plan: what is to be loaded, into what, and what will come of it; and the file that it is kept in."""
+"""Create a plan (target configuration, changes, predicted actions, risks), and save and load it as JSON."""
 
 from __future__ import annotations
 
@@ -14,23 +14,30 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.files import write_atomically
-from quorate.cib.plan.diff import Change, differences, leftovers
-from quorate.cib.plan.history_workarounds import probe_records_recur, resources_with_probe_records, without
-from quorate.cib.plan.merge import Version, merged, version
+from quorate.cib.plan.diff import Change, differences, annotate_leftovers
+from quorate.cib.plan.history_workarounds import (
+    probe_records_recur,
+    resources_with_probe_records,
+    without_probe_records,
+)
+from quorate.cib.plan.merge import Version, merge_configuration, version
 from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
-from quorate.cib.plan.reloading import Reloadable, annotated, declared
+from quorate.cib.plan.reloading import Reloadable, annotate_reloadable, builtin_reloadable_parameters
 from quorate.cib.plan.risk import Risk, risks
 from quorate.cib.secret import Redactor
 from quorate.lib.errors import Problem
 
 FORMAT = 1
-"""The version of the file's form."""
+"""The version of the plan file format."""
 
 
 @dataclass(frozen=True)
 class Plan:
-    """*base* is the configuration that it was made for; *configuration* the whole section as it shall be (XML), and
-    *schema* what it is to be validated with."""
+    """A configuration change and its predicted consequences.
+
+    *base* is the version that the plan applies to, *configuration* the complete target ``<configuration>`` as XML, and
+    *schema* the target's ``validate-with``.
+    """
 
     base: Version
     configuration: str
@@ -39,46 +46,55 @@ class Plan:
     prediction: Prediction
     risks: tuple[Risk, ...]
 
-    def as_json(self, *, whole: bool = False) -> dict[str, Any]:
-        """For programs; *whole* with the configuration itself, as the file has it."""
-        told: dict[str, Any] = {
+    def as_json(self, *, include_configuration: bool = False) -> dict[str, Any]:
+        """Return JSON-compatible data. *include_configuration* adds the unredacted target, as needed in a plan file."""
+        data: dict[str, Any] = {
             "format": FORMAT,
             "base": asdict(self.base),
             "changes": [change.as_json() for change in self.changes],
             "prediction": self.prediction.as_json(),
             "risks": [asdict(risk) for risk in self.risks],
         }
-        return {**told, "schema": self.schema, "configuration": self.configuration} if whole else told
+        return {**data, "schema": self.schema, "configuration": self.configuration} if include_configuration else data
 
 
-def make_plan(held: etree._Element, new: etree._Element, reloadable: Reloadable = declared, now: str = "") -> Plan:
-    """The plan to load the configuration of *new* into the cluster whose CIB is *held*. Neither is changed.
+def make_plan(
+    current: etree._Element, new: etree._Element, reloadable: Reloadable = builtin_reloadable_parameters, now: str = ""
+) -> Plan:
+    """Plan loading the configuration of *new* into the cluster whose CIB is *current*. Neither is modified.
 
-    *reloadable* tells which parameters an agent can reload. Raises what the scheduler raises.
+    See :func:`~quorate.cib.plan.predict.predict` for *now* and for the errors raised.
     """
-    target = merged(held, new)
-    before, after = normalize(held), normalize(target)
-    changes = leftovers(annotated(differences(before, after), before, after, reloadable), "old")
-    # As `apply` does it.
-    prediction = Redactor([held, target]).redact(predict(without(held), without(target), now))
+    target = merge_configuration(current, new)
+    before, after = normalize(current), normalize(target)
+    changes = annotate_leftovers(annotate_reloadable(differences(before, after), before, after, reloadable), "old")
+    # `apply` deletes the probe records before loading, so predict without them.
+    prediction = Redactor([current, target]).redact(
+        predict(without_probe_records(current), without_probe_records(target), now)
+    )
     return Plan(
-        base=version(held),
+        base=version(current),
         configuration=etree.tostring(configuration(target), encoding="unicode", with_tail=False),
         schema=target.get("validate-with", ""),
         changes=changes,
         prediction=prediction,
         risks=risks(
-            changes, prediction, before, after, resources_with_probe_records(held), lasting=probe_records_recur(held)
+            changes,
+            prediction,
+            before,
+            after,
+            resources_with_probe_records(current),
+            records_recur=probe_records_recur(current),
         ),
     )
 
 
 def save(plan: Plan, file: str) -> None:
-    """Write *plan* to *file*, for its owner's eyes only: the configuration may hold what is nobody else's business."""
-    text = json.dumps(plan.as_json(whole=True), indent=1) + "\n"
+    """Write *plan* to *file* with mode 0600, because the configuration can contain secrets. Raises Problem on failure."""
+    text = json.dumps(plan.as_json(include_configuration=True), indent=1) + "\n"
     path = Path(file)
     if not path.exists():
-        # It gets its mode before its content.
+        # Restrict the mode before any content is written.
         try:
             os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
         except OSError as error:
@@ -87,52 +103,52 @@ def save(plan: Plan, file: str) -> None:
         try:
             path.chmod(0o600)
         except OSError as error:
-            raise Problem(f"{file}: its mode cannot be made 0600: {error.strerror or error}") from None
+            raise Problem(f"{file}: cannot set mode 0600: {error.strerror or error}") from None
     write_atomically(path, text)
 
 
 def load(file: str) -> Plan:
-    """The plan in *file*. Raises Problem when it is none."""
+    """Read a plan from *file*. Raises Problem if it is unreadable or invalid."""
     try:
-        told = json.loads(Path(file).read_text(encoding="utf-8"))
+        data = json.loads(Path(file).read_text(encoding="utf-8"))
     except OSError as error:
         raise Problem(f"{file}: cannot be read: {error.strerror or error}") from None
     except ValueError:
         raise Problem(f"{file}: is not a plan: not JSON") from None
-    if not isinstance(told, dict) or "format" not in told or "configuration" not in told:
-        raise Problem(f"{file}: is not a plan of `quorate cib plan --save`")
-    if told["format"] != FORMAT:
+    if not isinstance(data, dict) or "format" not in data or "configuration" not in data:
+        raise Problem(f"{file}: is not a plan; create one with `quorate cib plan --save`")
+    if data["format"] != FORMAT:
         raise Problem(
-            f"{file}: is a plan of the form {told['format']!r}, and this version reads {FORMAT}: make it anew"
+            f"{file}: unsupported plan format {data['format']!r} (expected {FORMAT}); run `quorate cib plan` again"
         )
     try:
-        return _plan(told)
+        return _decode_plan(data)
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise Problem(f"{file}: is no whole plan ({type(error).__name__}: {error}): make it anew") from None
+        raise Problem(f"{file}: invalid plan ({type(error).__name__}: {error}); run `quorate cib plan` again") from None
 
 
-def _plan(told: Mapping[str, Any]) -> Plan:
-    predicted = told["prediction"]
-    base = told["base"]
-    normalize(told["configuration"])
+def _decode_plan(data: Mapping[str, Any]) -> Plan:
+    predicted = data["prediction"]
+    base = data["base"]
+    normalize(data["configuration"])  # Raises Problem if the XML is invalid.
     return Plan(
         base=Version(**{**base, "nodes": tuple(base["nodes"])}),
-        configuration=told["configuration"],
-        schema=told["schema"],
-        changes=tuple(_change(each) for each in told["changes"]),
+        configuration=data["configuration"],
+        schema=data["schema"],
+        changes=tuple(_decode_change(each) for each in data["changes"]),
         prediction=Prediction(
             effects=tuple(Effect(**each) for each in predicted["effects"]),
             before=tuple(Instance(**each) for each in predicted["before"]),
             after=tuple(Instance(**each) for each in predicted["after"]),
             fenced=tuple(predicted["fenced"]),
-            reruns=tuple(predicted["reruns"]),
-            guessed=tuple(predicted["guessed"]),
-            words=predicted["words"],
+            recurring_changes=tuple(predicted["recurring_changes"]),
+            assumed_promotions=tuple(predicted["assumed_promotions"]),
+            scheduler_errors=predicted["scheduler_errors"],
         ),
-        risks=tuple(Risk(**each) for each in told["risks"]),
+        risks=tuple(Risk(**each) for each in data["risks"]),
     )
 
 
-def _change(told: Mapping[str, Any]) -> Change:
-    given = {name: value for name, value in told.items() if name != "place"}
-    return Change(**{**given, "details": tuple(told["details"])})
+def _decode_change(data: Mapping[str, Any]) -> Change:
+    fields = {name: value for name, value in data.items() if name != "label"}
+    return Change(**{**fields, "details": tuple(data["details"])})

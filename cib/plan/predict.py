@@ -1,4 +1,4 @@
-"""What the scheduler will do when a configuration is loaded into a cluster as it stands."""
+"""Predict the actions that the scheduler takes when a configuration is loaded into a running cluster."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from datetime import UTC, datetime
 
 from lxml import etree
 
-from quorate.cib.plan.history_workarounds import overcome
+from quorate.cib.plan.history_workarounds import clear_stale_history
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.result import PlannedAction, Simulation
 from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
 from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 from quorate.lib.errors import Failed
 
-QUIET = ("leave",)
-"""What the scheduler lists although nothing happens."""
+_NO_OP_ACTIONS = ("leave",)
+"""Actions that the scheduler lists but that change nothing."""
 
 
 @dataclass(frozen=True, order=True)
 class Instance:
-    """A resource instance that runs on a node. *role* is Started, or Promoted or Unpromoted."""
+    """An active resource instance. *role* is Started, Promoted or Unpromoted."""
 
     resource: str
     node: str
@@ -33,10 +33,9 @@ class Instance:
 
 @dataclass(frozen=True)
 class Effect:
-    """One thing that the cluster will do, in the scheduler's words (:class:`PlannedAction`).
+    """A predicted action, with the fields of :class:`PlannedAction`. *resource* is empty for node actions.
 
-    *resource* is empty for what is done to a node. *already*: it would do so without the change too. *round* counts the
-    transitions: what comes in a later one follows from an earlier one.
+    *already_pending* means that the action would also happen without the change. *transition* counts from 1.
     """
 
     kind: str
@@ -47,105 +46,112 @@ class Effect:
     next_role: str = ""
     reason: str = ""
     blocked: bool = False
-    already: bool = False
-    round: int = 1
+    already_pending: bool = False
+    transition: int = 1
 
     def __str__(self) -> str:
         where = f" from {self.node} to {self.to}" if self.to else f" on {self.node}"
         role = f" ({self.role} → {self.next_role})" if self.role != self.next_role and self.next_role else ""
         what = f"{self.kind} {self.resource}{where}" if self.resource else f"{self.kind} {self.node}"
-        return f"{what}{role}{' (blocked: it cannot be carried out)' if self.blocked else ''}"
+        return f"{what}{role}{' (blocked)' if self.blocked else ''}"
 
 
 @dataclass(frozen=True)
 class Prediction:
-    """*effects* in order; *before* and *after* are what runs where (sorted); *fenced* nodes that lose their power.
+    """The predicted response to a configuration change.
 
-    *reruns* are recurring operations that start anew or end without their instance being touched, as ``resource:
-    monitor every 10s``. *guessed* are promotable resources whose promotion is only guessed: their agents decide it, by
-    scores that they give after the start. *words* are the scheduler's complaints about the new configuration.
+    Attributes:
+        effects: The actions, ordered by transition.
+        before: The active instances before the change, sorted.
+        after: The active instances once the cluster has settled, sorted.
+        fenced: The nodes that will be fenced.
+        recurring_changes: Recurring operations that are scheduled or cancelled for otherwise unaffected resources,
+            such as ``vip: schedule monitor every 10s on n1``.
+        assumed_promotions: Resources whose roles are uncertain, because their agents set promotion scores after start.
+        scheduler_errors: The scheduler's error output for the new configuration.
     """
 
     effects: tuple[Effect, ...]
     before: tuple[Instance, ...]
     after: tuple[Instance, ...]
     fenced: tuple[str, ...] = ()
-    reruns: tuple[str, ...] = ()
-    guessed: tuple[str, ...] = ()
-    words: str = ""
+    recurring_changes: tuple[str, ...] = ()
+    assumed_promotions: tuple[str, ...] = ()
+    scheduler_errors: str = ""
 
     @property
     def caused(self) -> tuple[Effect, ...]:
-        """The effects of the change itself."""
-        return tuple(effect for effect in self.effects if not effect.already)
+        """The effects that would not happen without the change."""
+        return tuple(effect for effect in self.effects if not effect.already_pending)
 
     def as_json(self) -> dict[str, object]:
-        """All of it, for programs and for the file of a plan."""
+        """Return the fields as JSON-compatible data."""
         return asdict(self)
 
 
-def predict(held: etree._Element, new: etree._Element, now: str = "") -> Prediction:
-    """What the cluster in the state *held* does when *new* (its status with another configuration) is loaded.
+def predict(current: etree._Element, new: etree._Element, now: str = "") -> Prediction:
+    """Predict the response to replacing the CIB *current* with *new*, which has the same status section.
 
-    *now* is the time (ISO 8601; the clock's by default) for rules and for failures that expire. Raises what
-    :func:`~quorate.cib.scheduler.runner.simulate` raises; :class:`Failed` when the cluster would never come to rest.
+    *now* (ISO 8601, by default the current time) is used for rules and failure timeouts. Raises Failed if the cluster
+    would not settle, and propagates the errors of :func:`~quorate.cib.scheduler.runner.simulate`.
     """
-    when = now or clock()
-    at_first = state_of(held, when)
-    known = {(each.resource, each.node) for each in at_first.active} - _scored(held)
-    runs = _settle(new, known, when)
-    anyway = {_key(each) for run in _settle(held, known, when) for each in run.actions}
+    when = now or current_time()
+    initial = read_state(current, when)
+    unscored = {(each.resource, each.node) for each in initial.active} - _with_promotion_score(current)
+    runs = _settle(new, unscored, when)
+    pending = {_key(each) for run in _settle(current, unscored, when) for each in run.actions}
     effects = tuple(
-        _effect(action, number, _key(action) in anyway)
+        _effect(action, number, _key(action) in pending)
         for number, run in enumerate(runs, start=1)
         for action in run.actions
-        if action.kind not in QUIET
+        if action.kind not in _NO_OP_ACTIONS
     )
-    before, after = running(at_first), running(runs[-1])
-    touched = {effect.resource for effect in effects}
+    before, after = active_instances(initial), active_instances(runs[-1])
+    affected = {effect.resource for effect in effects}
     return Prediction(
         effects=effects,
         before=before,
         after=after,
         fenced=tuple(sorted({node for run in runs for node in run.fenced})),
-        reruns=_reruns(runs, touched),
-        guessed=_guessed(held, before, after),
-        words="\n".join(dict.fromkeys(run.errors for run in runs if run.errors)),
+        recurring_changes=_recurring_changes(runs, affected),
+        assumed_promotions=_assumed_promotions(current, before, after),
+        scheduler_errors="\n".join(dict.fromkeys(run.errors for run in runs if run.errors)),
     )
 
 
-def state_of(cib: str | etree._Element, now: str = "") -> Simulation:
-    """The cluster as it is, by the status in its CIB, at the time *now*."""
-    return simulate(cib, run=False, now=now or clock())
+def read_state(cib: str | etree._Element, now: str = "") -> Simulation:
+    """Return the scheduler's view of the status section at *now*, without executing a transition."""
+    return simulate(cib, run=False, now=now or current_time())
 
 
-def running(state: Simulation) -> tuple[Instance, ...]:
-    """What runs where in *state*, sorted, without orphans."""
+def active_instances(state: Simulation) -> tuple[Instance, ...]:
+    """Return the active instances in *state*, sorted and without orphans."""
     return tuple(sorted(Instance(each.resource, each.node, each.role) for each in state.active if not each.orphaned))
 
 
-def clock() -> str:
-    """Now, as the scheduler takes it."""
+def current_time() -> str:
+    """Return the current UTC time in the ISO 8601 format that the scheduler accepts."""
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def _settle(start: etree._Element, unfit: set[tuple[str, str]], now: str) -> tuple[Simulation, ...]:
-    """Transitions until nothing is left to do. Instances that start are taken to be fit for promotion, but not *unfit*
-    ones, which run already and have not said so: unlike in :func:`quorate.cib.scheduler.runner.settle`, there
-    is a real state
-    to respect."""
-    done = [simulate(start, now=now)]
-    while len(done) < MAX_TRANSITIONS:
-        last = done[-1]
-        root = overcome(parse(last.after))
-        fresh = add_promotion_scores(root, {(each.resource, each.node) for each in last.active} - unfit)
-        if not (fresh or last.steps):
-            return tuple(done)
-        done.append(simulate(root, now=now))
-    raise Failed(f"the scheduler does not come to rest within {MAX_TRANSITIONS} transitions of this configuration")
+def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> tuple[Simulation, ...]:
+    """Simulate transitions until no actions remain.
+
+    Newly started instances are given a promotion score. The (resource, node) pairs in *unscored* are not, because they
+    already run in the real cluster and their agents have set none.
+    """
+    runs = [simulate(start, now=now)]
+    while len(runs) < MAX_TRANSITIONS:
+        last = runs[-1]
+        root = clear_stale_history(parse(last.after))
+        scores_added = add_promotion_scores(root, {(each.resource, each.node) for each in last.active} - unscored)
+        if not (scores_added or last.steps):
+            return tuple(runs)
+        runs.append(simulate(root, now=now))
+    raise Failed(f"the simulated cluster does not settle within {MAX_TRANSITIONS} transitions with this configuration")
 
 
-def _scored(cib: etree._Element) -> set[tuple[str, str]]:
+def _with_promotion_score(cib: etree._Element) -> set[tuple[str, str]]:
     view = read_cib(cib)
     return {
         (name.removeprefix("master-"), node)
@@ -155,24 +161,24 @@ def _scored(cib: etree._Element) -> set[tuple[str, str]]:
     }
 
 
-def _guessed(cib: etree._Element, before: Iterable[Instance], after: Iterable[Instance]) -> tuple[str, ...]:
-    """Promotable resources with an instance that has not yet said what it is fit for."""
-    scored = _scored(cib)
-    roles = {each.resource for each in after if each.role in ("Promoted", "Unpromoted")}
-    there = {(each.resource, each.node) for each in before}
-    unsaid = {
+def _assumed_promotions(cib: etree._Element, before: Iterable[Instance], after: Iterable[Instance]) -> tuple[str, ...]:
+    """Return the promotable resources with an instance that is new or has no promotion score yet."""
+    scored = _with_promotion_score(cib)
+    promotable = {each.resource for each in after if each.role in ("Promoted", "Unpromoted")}
+    active = {(each.resource, each.node) for each in before}
+    uncertain = {
         each.resource
         for each in after
-        if (each.resource, each.node) not in scored or (each.resource, each.node) not in there
+        if (each.resource, each.node) not in scored or (each.resource, each.node) not in active
     }
-    return tuple(sorted(roles & unsaid))
+    return tuple(sorted(promotable & uncertain))
 
 
 def _key(action: PlannedAction) -> tuple[str, str, str, str]:
     return (action.kind, action.resource, action.node, action.to)
 
 
-def _effect(action: PlannedAction, number: int, already: bool) -> Effect:
+def _effect(action: PlannedAction, number: int, already_pending: bool) -> Effect:
     return Effect(
         kind=action.kind,
         resource=action.resource,
@@ -182,19 +188,19 @@ def _effect(action: PlannedAction, number: int, already: bool) -> Effect:
         next_role=action.next_role,
         reason=action.reason,
         blocked=action.blocked,
-        already=already,
-        round=number,
+        already_pending=already_pending,
+        transition=number,
     )
 
 
-def _reruns(runs: Iterable[Simulation], touched: set[str]) -> tuple[str, ...]:
-    found: dict[tuple[str, str, int], list[str]] = {}
+def _recurring_changes(runs: Iterable[Simulation], affected: set[str]) -> tuple[str, ...]:
+    nodes_by_operation: dict[tuple[str, str, int], list[str]] = {}
     for run in runs:
         for step in run.steps:
-            if step.kind == "resource" and step.interval and step.resource not in touched:
-                found.setdefault((step.resource, step.task, step.interval), []).append(step.node)
+            if step.kind == "resource" and step.interval and step.resource not in affected:
+                nodes_by_operation.setdefault((step.resource, step.task, step.interval), []).append(step.node)
     return tuple(
-        f"{resource}: {'end ' if task == 'cancel' else ''}{'monitor' if task == 'cancel' else task} every "
+        f"{resource}: {'cancel monitor' if task == 'cancel' else f'schedule {task}'} every "
         f"{interval / 1000:g}s on {', '.join(sorted(set(nodes)))}"
-        for (resource, task, interval), nodes in sorted(found.items())
+        for (resource, task, interval), nodes in sorted(nodes_by_operation.items())
     )

@@ -1,8 +1,8 @@
-"""A configuration into a running cluster, only if the one that is there is still the one that was looked at.
+"""Load a configuration into a running cluster, provided that its current configuration is the expected one.
 
-crmsh's own ``configure load`` cannot do this while resources run (crmsh 4.4): ``replace`` refuses to erase, ``update``
-never deletes, ``push`` refuses to delete what runs, and in its XML form takes the primitives inside of clones for
-deleted and rewrites the constraints. What works is to load the whole as a shadow CIB and commit that.
+``crm configure load`` (crmsh 4.4) cannot do this while resources are running: ``replace`` refuses to erase, ``update``
+never deletes, and ``push`` refuses to delete running resources. With XML input, ``push`` also treats cloned primitives
+as deleted and rewrites constraints. The crmsh method therefore imports and commits a shadow CIB.
 """
 
 from __future__ import annotations
@@ -27,94 +27,103 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import PACKAGE, parse
 from quorate.lib.errors import Failed, Problem, Unavailable
 
-QUIET = 30.0
-"""Seconds in which a cluster that does not answer after a load may find its voice again."""
+QUERY_RETRY_TIMEOUT = 30.0
+"""Seconds to retry the CIB query after a load command has failed."""
 
-_OLD = 103
-"""cibadmin's exit code for an update that is older than what it would change."""
-
-
-def refuse_changed(base: Version, now: Version, name: str) -> None:
-    """Raise Problem when *now* is another cluster's, ChangedSince when it is not the configuration *base*."""
-    if base.cluster and now.cluster and base.cluster != now.cluster:
-        raise Problem(f"{name}: is the cluster {now.cluster!r}, and the plan was made for {base.cluster!r}")
-    if (base.admin_epoch, base.epoch) != (now.admin_epoch, now.epoch):
-        old, new = f"{base.admin_epoch}.{base.epoch}", f"{now.admin_epoch}.{now.epoch}"
-        raise StalePlan(f"{name}: the configuration changed since the plan was made (epoch {old}, now {new})")
-    if base.digest != now.digest:
-        raise StalePlan(f"{name}: the configuration is not the one that the plan was made for, though its epoch is")
+_CRM_EX_OLD = 103
+"""cibadmin's exit code for "Update was older than existing configuration"."""
 
 
-class _Refused(Exception):
-    """The load did not go well, by what the command said; what came of it is another question."""
+def require_unchanged(base: Version, live: Version, name: str) -> None:
+    """Raise StalePlan if *live* differs from *base*, or Problem if it is another cluster. *name* prefixes the message."""
+    if base.cluster and live.cluster and base.cluster != live.cluster:
+        raise Problem(f"{name}: the cluster is {live.cluster!r}, but the plan was made for {base.cluster!r}")
+    if (base.admin_epoch, base.epoch) != (live.admin_epoch, live.epoch):
+        old, new = f"{base.admin_epoch}.{base.epoch}", f"{live.admin_epoch}.{live.epoch}"
+        raise StalePlan(
+            f"{name}: the configuration changed since the plan was made (epoch {old}, now {new}); make a new plan"
+        )
+    if base.digest != live.digest:
+        raise StalePlan(f"{name}: the configuration content changed although the epoch is the same; make a new plan")
+
+
+class _LoadError(Exception):
+    """A load command reported failure. The configuration may have been loaded nevertheless."""
 
 
 def load(
     cluster: Cluster,
-    held: etree._Element,
+    current: etree._Element,
     section: str,
     schema: str,
-    how: str,
+    method: str,
     sleep: Callable[[float], None] = time.sleep,
 ) -> None:
-    """Make *section* (a ``<configuration>``) the configuration of *cluster*, which must still be that of *held*.
+    """Replace the configuration of *cluster* with *section* (XML), if it still matches the CIB *current*.
 
-    *how* is one of :data:`WAYS`. With ``cibadmin`` nothing can come in between: the cluster itself refuses the change
-    unless its epoch is *held*'s. With ``crm`` that is looked at just before. Raises ChangedSince, Failed (which says
-    whether anything was changed), Unavailable.
+    With the method ``cibadmin``, Pacemaker checks the epoch atomically. With ``crm``, the epoch is checked just before
+    the commit, which leaves a short race.
+
+    Raises:
+        StalePlan: The configuration no longer matches *current*.
+        Failed: Loading failed. The message states whether anything was changed.
+        Unavailable: A required tool is not installed.
     """
-    target = copy.deepcopy(held)
-    fresh = parse_xml(section)
-    target.replace(configuration(target), fresh)
+    target = copy.deepcopy(current)
+    new_section = parse_xml(section)
+    target.replace(configuration(target), new_section)
     if schema:
         target.set("validate-with", schema)
     try:
-        WAYS[how](cluster, held, target)
-    except _Refused as refusal:
-        # A command that got no answer in time may have done its work.
-        now = _asked_again(cluster, str(refusal), sleep)
-        if normalize(now) == normalize(target):
+        LOAD_METHODS[method](cluster, current, target)
+    except _LoadError as error:
+        # A command that timed out may still have taken effect.
+        live = _query_after_failure(cluster, str(error), sleep)
+        if normalize(live) == normalize(target):
             return
-        if normalize(now) == normalize(held):
-            raise Failed(f"{cluster.name}: nothing was changed: {refusal}") from None
-        raise Failed(f"{cluster.name}: the configuration is neither the former nor the new one: {refusal}") from None
+        if normalize(live) == normalize(current):
+            raise Failed(f"{cluster.name}: nothing was changed: {error}") from None
+        raise Failed(
+            f"{cluster.name}: {error}; the configuration matches neither the previous nor the planned one, "
+            "check it with `quorate cib diff`"
+        ) from None
 
 
-def _asked_again(cluster: Cluster, refusal: str, sleep: Callable[[float], None]) -> etree._Element:
-    for _ in range(int(QUIET)):
+def _query_after_failure(cluster: Cluster, error: str, sleep: Callable[[float], None]) -> etree._Element:
+    for _ in range(int(QUERY_RETRY_TIMEOUT)):
         try:
             return parse(query(cluster))
         except Problem:
             sleep(1.0)
-    raise Failed(f"{cluster.name}: {refusal}; and the cluster does not say whether the configuration was changed")
+    raise Failed(f"{cluster.name}: {error}; the CIB cannot be queried, so it is unknown whether it was changed")
 
 
-def _cibadmin(cluster: Cluster, held: etree._Element, target: etree._Element) -> None:
-    ran = cluster.run(["cibadmin", "--patch", "--sync-call", "--xml-pipe"], stdin=patch(held, target))
-    if ran.rc == _OLD or "older than existing" in ran.words or "update diff failed" in ran.words:
-        raise StalePlan(f"{cluster.name}: the configuration changed at the last moment; nothing was loaded")
-    if ran.rc != 0:
-        raise _Refused(f"cibadmin refuses the configuration: {ran.words}")
+def _load_with_cibadmin(cluster: Cluster, current: etree._Element, target: etree._Element) -> None:
+    result = cluster.run(["cibadmin", "--patch", "--sync-call", "--xml-pipe"], stdin=patch(current, target))
+    if result.rc == _CRM_EX_OLD or "older than existing" in result.summary or "update diff failed" in result.summary:
+        raise StalePlan(f"{cluster.name}: the configuration changed concurrently; nothing was loaded")
+    if result.rc != 0:
+        raise _LoadError(f"`cibadmin --patch` failed: {result.summary}")
 
 
-def patch(held: etree._Element, target: etree._Element) -> str:
-    """What turns *held* into *target*, as ``cibadmin --patch`` takes it, for exactly the epoch of *held*.
+def patch(current: etree._Element, target: etree._Element) -> str:
+    """Return the input for ``cibadmin --patch`` that turns *current* into *target*, using the local ``crm_diff``.
 
-    Its counter of updates is left open: the state of the cluster may move on, its configuration may not.
+    The patch requires the epoch of *current* but accepts any ``num_updates``, so status updates do not invalidate it.
     """
     program = shutil.which("crm_diff")
     if program is None:
         raise Unavailable(f"crm_diff is not installed; install it with: apt-get install {PACKAGE}")
-    old, new = (_without_status(root) for root in (held, target))
-    new.set("epoch", str(int(held.get("epoch", "0")) + 1))
+    old, new = (_without_status(root) for root in (current, target))
+    new.set("epoch", str(int(current.get("epoch", "0")) + 1))
     new.set("num_updates", "0")
-    with tempfile.TemporaryDirectory(prefix="quorate-plan-") as folder:
-        files = [Path(folder, "old.xml"), Path(folder, "new.xml")]
+    with tempfile.TemporaryDirectory(prefix="quorate-plan-") as directory:
+        files = [Path(directory, "old.xml"), Path(directory, "new.xml")]
         for file, root in zip(files, (old, new), strict=True):
             file.write_bytes(etree.tostring(root))
-        environment = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": folder}
+        environment = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": directory}
         try:
-            done = subprocess.run(
+            process = subprocess.run(
                 [program, f"--original={files[0]}", f"--new={files[1]}"],
                 capture_output=True,
                 text=True,
@@ -123,16 +132,16 @@ def patch(held: etree._Element, target: etree._Element) -> str:
                 env=environment,
             )
         except subprocess.TimeoutExpired:
-            raise Failed("crm_diff gave no answer within 120 s") from None
+            raise Failed("crm_diff timed out after 120 s") from None
     try:
-        root = parse_xml(done.stdout)
+        root = parse_xml(process.stdout)
     except etree.XMLSyntaxError:
         raise Failed(
-            f"crm_diff makes no patch: {' '.join(done.stderr.split()) or f'exit code {done.returncode}'}"
+            f"crm_diff did not produce a patch: {' '.join(process.stderr.split()) or f'exit code {process.returncode}'}"
         ) from None
     source = root.find("version/source")
     if root.get("format") != "2" or source is None:
-        raise Failed("crm_diff makes a patch of the old form only: the CIB has no crm_feature_set of 3.0.9 or later")
+        raise Failed("crm_diff produced an unsupported v1 patch: the CIB needs crm_feature_set 3.0.9 or later")
     source.attrib.pop("num_updates", None)
     root.attrib.pop("digest", None)
     return etree.tostring(root, encoding="unicode")
@@ -145,35 +154,38 @@ def _without_status(root: etree._Element) -> etree._Element:
     return result
 
 
-def _crm(cluster: Cluster, held: etree._Element, target: etree._Element) -> None:
-    base = version(held)
-    wanted, has = target.get("validate-with"), held.get("validate-with")
-    if wanted != has:
+def _load_with_crmsh(cluster: Cluster, current: etree._Element, target: etree._Element) -> None:
+    base = version(current)
+    target_schema, current_schema = target.get("validate-with"), current.get("validate-with")
+    if target_schema != current_schema:
         raise Problem(
-            f"{cluster.name}: the configuration needs the schema {wanted}, the cluster has {has}: "
-            f"say `crm configure schema {wanted}` first, or load with cibadmin"
+            f"{cluster.name}: the configuration needs the schema {target_schema}, the cluster has {current_schema}: "
+            f"run `crm configure schema {target_schema}` first, or use `--with cibadmin`"
         )
     name = f"quorate-{uuid.uuid4().hex[:12]}"
     file = f"/run/{name}.xml"
-    empty = _without_status(target)
-    etree.SubElement(empty, "status")
-    _told(cluster, ["sh", "-c", 'umask 077; cat > "$1"', "sh", file], etree.tostring(empty, encoding="unicode"))
+    shadow = _without_status(target)
+    etree.SubElement(shadow, "status")
+    _run_step(cluster, ["sh", "-c", 'umask 077; cat > "$1"', "sh", file], etree.tostring(shadow, encoding="unicode"))
     try:
-        # The shadow CIB inherits the mode of nothing: crmsh opens a new file.
-        _told(cluster, ["sh", "-c", 'umask 077; exec crm -F cib import "$1" "$2"', "sh", file, name])
-        refuse_changed(base, version(parse(query(cluster))), cluster.name)
-        _told(cluster, ["crm", "-F", "cib", "commit", name])
+        # crmsh creates a new file for the shadow CIB, so it needs the umask too.
+        _run_step(cluster, ["sh", "-c", 'umask 077; exec crm -F cib import "$1" "$2"', "sh", file, name])
+        require_unchanged(base, version(parse(query(cluster))), cluster.name)
+        _run_step(cluster, ["crm", "-F", "cib", "commit", name])
     finally:
         cluster.run(["crm_shadow", "--delete", name, "--force", "--batch"])
         cluster.run(["rm", "-f", file])
 
 
-def _told(cluster: Cluster, argv: list[str], stdin: str = "") -> None:
-    ran = cluster.run(argv, timeout=60, stdin=stdin)
-    if ran.rc != 0:
-        words = " ".join(argv[argv.index("crm") :]) if "crm" in argv else "the loading"
-        raise _Refused(f"`{words}` failed: {ran.words}")
+def _run_step(cluster: Cluster, argv: list[str], stdin: str = "") -> None:
+    result = cluster.run(argv, timeout=60, stdin=stdin)
+    if result.rc != 0:
+        step = f"`{' '.join(argv)}`" if argv[0] == "crm" else "creating the shadow CIB"
+        raise _LoadError(f"{step} failed: {result.summary}")
 
 
-WAYS: Mapping[str, Callable[[Cluster, etree._Element, etree._Element], None]] = {"crm": _crm, "cibadmin": _cibadmin}
-"""How a configuration can be loaded."""
+LOAD_METHODS: Mapping[str, Callable[[Cluster, etree._Element, etree._Element], None]] = {
+    "crm": _load_with_crmsh,
+    "cibadmin": _load_with_cibadmin,
+}
+"""The load functions, by the name used with ``--with``."""

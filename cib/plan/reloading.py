@@ -1,91 +1,64 @@
-"""Which parameters an agent can change while it runs, from its metadata."""
+"""Determine from agent metadata which parameter changes need only a reload instead of a restart."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import cache
 
-from lxml import etree
-
-from quorate.agents.registry import BY_NAME
-from quorate.cib.agent_metadata import valid_agent_name
-from quorate.cib.canonical.normalize import Meaning
+from quorate.cib.agent_metadata import BuiltinCatalogue, parse_metadata_output, valid_agent_name
+from quorate.cib.canonical.normalize import CanonicalConfig
 from quorate.cib.plan.cluster import Cluster
 from quorate.cib.plan.diff import Change
-from quorate.cib.topology.build import PROVIDER
-from quorate.lib.errors import Problem
 
-CAN_RELOAD = "the agent can reload it"
-"""The note at such a parameter."""
 Reloadable = Callable[[str], frozenset[str] | None]
-"""From an agent (``ocf:heartbeat:IPaddr2``) to the parameters that it can reload; None when nobody knows."""
+"""Maps an agent (``ocf:heartbeat:IPaddr2``) to its reloadable parameters, or to None if its metadata is unavailable."""
 
 
-def declared(agent: str) -> frozenset[str] | None:
-    """For our own agents, from their declarations."""
-    standard, _, rest = agent.partition(":")
-    provider, _, name = rest.partition(":")
-    if standard != "ocf" or provider != PROVIDER or name not in BY_NAME:
-        return None
-    known = BY_NAME[name]
-    if all(action.name != "reload-agent" for action in known.actions):
-        return frozenset()
-    return frozenset(parameter.name for parameter in known.parameters if parameter.reloadable)
+@cache
+def builtin_reloadable_parameters(agent: str) -> frozenset[str] | None:
+    """Return the reloadable parameters of an ``ocf:quorate`` agent, or None for any other agent."""
+    parts = agent.split(":")
+    metadata = BuiltinCatalogue().find(*parts) if len(parts) == 3 else None
+    return None if metadata is None else metadata.reloadable_parameters
 
 
 def read_reloadable_parameters(cluster: Cluster) -> Reloadable:
-    """For every agent that is installed on the node of *cluster* that answers; ours are known without asking."""
-    asked: dict[str, frozenset[str] | None] = {}
+    """Return a cached lookup that also covers other OCF agents, by querying their metadata on a node of *cluster*."""
 
+    @cache
     def reloadable(agent: str) -> frozenset[str] | None:
-        if agent not in asked:
-            known = declared(agent)
-            asked[agent] = _ask(cluster, agent) if known is None else known
-        return asked[agent]
+        builtin = builtin_reloadable_parameters(agent)
+        return _query_reloadable(cluster, agent) if builtin is None else builtin
 
     return reloadable
 
 
-def parse_metadata(xml: str) -> frozenset[str]:
-    """The reloadable parameters in an agent's metadata; none without the action reload-agent. Raises Problem."""
-    try:
-        root = etree.fromstring(xml.encode(), etree.XMLParser(resolve_entities=False, no_network=True))
-    except etree.XMLSyntaxError as error:
-        raise Problem(f"not well-formed metadata: {error.msg}") from None
-    if not any(action.get("name") == "reload-agent" for action in root.iterfind("actions/action")):
-        return frozenset()
-    found = root.iterfind("parameters/parameter")
-    return frozenset(each.get("name", "") for each in found if each.get("reloadable") in ("1", "true"))
+def annotate_reloadable(
+    changes: Iterable[Change], old: CanonicalConfig, new: CanonicalConfig, reloadable: Reloadable
+) -> tuple[Change, ...]:
+    """Set ``reloadable`` and ``note`` on each parameter change for which agent metadata is available."""
+    return tuple(_annotate(change, old, new, reloadable) for change in changes)
 
 
-def annotated(changes: Iterable[Change], old: Meaning, new: Meaning, reloadable: Reloadable) -> tuple[Change, ...]:
-    """*changes*, with a note at each changed parameter that says whether its agent can reload it."""
-    return tuple(_annotate(change, old.facts, new.facts, reloadable) for change in changes)
-
-
-def _annotate(
-    change: Change, old: Mapping[tuple[str, ...], str], new: Mapping[tuple[str, ...], str], reloadable: Reloadable
-) -> Change:
-    place = ("resource", change.subject)
-    if change.kind != "parameter" or change.note or old.get(place) != new.get(place):
+def _annotate(change: Change, old: CanonicalConfig, new: CanonicalConfig, reloadable: Reloadable) -> Change:
+    key = ("resource", change.subject)
+    if change.kind != "parameter" or change.note or old.settings.get(key) != new.settings.get(key):
         return change
-    agent = new.get(place, "")
-    if agent.startswith("stonith:"):
+    agent = new.settings.get(key, "")
+    parameters = None if agent.startswith("stonith:") else reloadable(agent)
+    if parameters is None:
         return change
-    known = reloadable(agent)
-    if known is None:
-        return change
-    name = change.name.split(" ", maxsplit=1)[0]
-    return replace(change, note=CAN_RELOAD if name in known else "needs a restart of the resource")
+    if change.name.split(" ", maxsplit=1)[0] in parameters:
+        return replace(change, reloadable=True, note="the agent can reload it")
+    return replace(change, note="needs a restart of the resource")
 
 
-def _ask(cluster: Cluster, agent: str) -> frozenset[str] | None:
+def _query_reloadable(cluster: Cluster, agent: str) -> frozenset[str] | None:
     if agent.count(":") != 2 or not agent.startswith("ocf:") or not all(map(valid_agent_name, agent.split(":"))):
         return None
-    ran = cluster.run(["crm_resource", "--show-metadata", agent], timeout=30)
-    if ran.rc != 0:
+    result = cluster.run(["crm_resource", "--show-metadata", agent], timeout=30)
+    if result.rc != 0:
         return None
-    try:
-        return parse_metadata(ran.out[ran.out.find("<") :])
-    except Problem:
-        return None
+    metadata = parse_metadata_output(result.out[result.out.find("<") :].encode())
+    return None if metadata is None else metadata.reloadable_parameters

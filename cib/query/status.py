@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -58,6 +59,16 @@ def failed_operations(cib: CibView, resource: str, node: str) -> Iterator[Failed
         if rc not in (*_NON_FAILURE_CODES, expected_rc) or entry.get("op-status") in _FAILED_OP_STATUSES:
             definition = next((op for op in configured if (op.name, op.interval or 0) == (name, interval)), None)
             yield FailedOperation(entry.get("id", ""), name, interval, rc, entry.get("exit-reason", ""), definition)
+
+
+def count_last_failure_records(cib: CibView) -> Counter[str]:
+    """Count the last-failure entries of each primitive on all nodes, except probes that found it active."""
+    return Counter(
+        base_id(history.get("id", ""))
+        for history in cib.root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
+        for entry in history.iterfind("lrm_rsc_op")
+        if "_last_failure_" in entry.get("id", "") and entry.get("rc-code") not in ("0", "8")
+    )
 
 
 def recorded_resources(cib: CibView) -> Iterator[tuple[str, str]]:

@@ -1,10 +1,9 @@
-"""``quorate cib diff|drift|plan|apply|rollback``: what would change, what would come of it, and doing it."""
+"""The commands ``quorate cib diff``, ``drift``, ``plan``, ``apply`` and ``rollback``."""
 
 from __future__ import annotations
 
 import json
 import sys
-from pathlib import Path
 
 import click
 
@@ -13,10 +12,10 @@ from quorate.cib.document import LIVE, Document, document_of, parse_document
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.cluster import Cluster, LocalCluster, query
-from quorate.cib.plan.diff import Change, differences, leftovers
+from quorate.cib.plan.diff import Change, differences, annotate_leftovers
 from quorate.cib.plan.plan import load, make_plan, save
-from quorate.cib.plan.push import WAYS
-from quorate.cib.plan.reloading import Reloadable, declared, read_reloadable_parameters
+from quorate.cib.plan.push import LOAD_METHODS
+from quorate.cib.plan.reloading import Reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.yaml_source import read_text
 from quorate.cli.cib.plan_text import change_lines, plan_lines
 from quorate.lab.cluster.lab import open_lab
@@ -24,14 +23,14 @@ from quorate.lab.cluster.plan_adapter import LabCluster
 from quorate.lab.docker import engine
 from quorate.lib.errors import Problem
 
-LAB = click.option("--lab", "lab", metavar="NAME", help="'live' is the cluster of this lab, not this machine's.")
-JSON = click.option("--json", "as_json", is_flag=True, help="For programs.")
-DEADLINE = click.option(
-    "--deadline",
+LAB = click.option("--lab", "lab", metavar="NAME", help="Use the lab NAME as the live cluster instead of this machine.")
+JSON = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+TIMEOUT = click.option(
+    "--timeout",
     type=click.FloatRange(min=1),
     default=300.0,
     show_default=True,
-    help="Seconds that the cluster gets to come to rest.",
+    help="Seconds to wait for the cluster to settle.",
 )
 
 
@@ -41,10 +40,10 @@ DEADLINE = click.option(
 @LAB
 @JSON
 def diff_command(old: str, new: str, lab: str | None, as_json: bool) -> None:
-    """Show what differs in meaning between two configurations: OLD and NEW (default: live).
+    """Show the semantic differences between the configurations OLD and NEW (default: live).
 
-    Each is a topology, a CIB in XML, crmsh text, '-' for standard input, or 'live'. Ids of attribute sets, order
-    without a meaning, defaults written out and the like are no differences. Secrets are not shown.
+    Each can be a topology file, CIB XML, crmsh text, '-' for standard input, or 'live'. Attribute set ids, irrelevant
+    ordering and explicit default values are ignored. Secrets are redacted.
 
     \b
     Examples:
@@ -52,7 +51,7 @@ def diff_command(old: str, new: str, lab: str | None, as_json: bool) -> None:
       quorate cib diff topology.yaml --lab quorate
 
     \b
-    Exit codes: 0 both mean the same; 1 they differ; 2 bad input; 3 no cluster answers.
+    Exit codes: 0 equivalent; 1 different; 2 invalid input; 3 cluster unavailable.
     """
     changes = _differences(old, new, lab)
     _print_changes(changes, as_json)
@@ -62,14 +61,14 @@ def diff_command(old: str, new: str, lab: str | None, as_json: bool) -> None:
 
 
 @click.command("drift")
-@click.argument("wanted", metavar="TOPOLOGY")
-@click.argument("held", metavar="[live|CIB]", default=LIVE)
+@click.argument("topology", metavar="TOPOLOGY")
+@click.argument("current", metavar="[live|CIB]", default=LIVE)
 @LAB
 @JSON
-def drift_command(wanted: str, held: str, lab: str | None, as_json: bool) -> None:
+def drift_command(topology: str, current: str, lab: str | None, as_json: bool) -> None:
     """Show how the cluster has drifted from TOPOLOGY: '+' is in the cluster only, '-' in the topology only.
 
-    What looks like the leftover of a command (a ban, a standby, a stop) is named as such.
+    Differences that were probably left by a manual command (ban, standby, stop) are marked.
 
     \b
     Examples:
@@ -77,28 +76,34 @@ def drift_command(wanted: str, held: str, lab: str | None, as_json: bool) -> Non
       quorate cib drift topology.yaml --lab quorate --json
 
     \b
-    Exit codes: 0 as in the topology; 1 drifted; 2 bad input; 3 no cluster answers.
+    Exit codes: 0 no drift; 1 drift found; 2 invalid input; 3 cluster unavailable.
     """
-    changes = leftovers(_differences(wanted, held, lab), "new")
+    changes = annotate_leftovers(_differences(topology, current, lab), "new")
     _print_changes(changes, as_json)
     if not as_json:
-        left = sum(bool(change.note) for change in changes)
-        leftover = f", {left} of them like a command's leftover" if left else ""
-        words = f"drifted in {len(changes)} place{'' if len(changes) == 1 else 's'}{leftover}"
-        click.echo(words if changes else "no drift")
+        leftover_count = sum(bool(change.note) for change in changes)
+        leftover = f", {leftover_count} probably left by a manual command" if leftover_count else ""
+        summary = f"drift: {len(changes)} difference{'' if len(changes) == 1 else 's'}{leftover}"
+        click.echo(summary if changes else "no drift")
     sys.exit(1 if changes else 0)
 
 
 @click.command("plan")
 @click.argument("new")
-@click.option("--against", default=LIVE, show_default=True, metavar="CIB", help="A saved CIB, with its status.")
-@click.option("--save", "file", metavar="FILE", help="Keep the plan (mode 0600), for `quorate cib apply`.")
+@click.option(
+    "--against",
+    default=LIVE,
+    show_default=True,
+    metavar="CIB",
+    help="Plan against a saved CIB that includes its status.",
+)
+@click.option("--save", "file", metavar="FILE", help="Write the plan to FILE (mode 0600) for `quorate cib apply`.")
 @LAB
 @JSON
 def plan_command(new: str, against: str, file: str | None, lab: str | None, as_json: bool) -> None:
-    """Show what loading NEW (a topology or any CIB) would change, and what the scheduler would do about it.
+    """Show what loading NEW (a topology or CIB) would change, and which actions Pacemaker would take.
 
-    Pacemaker's own scheduler is asked, with the cluster's state as it is. Nothing is touched.
+    Runs Pacemaker's scheduler on a copy of the current cluster state. The cluster is not modified.
 
     \b
     Examples:
@@ -107,18 +112,18 @@ def plan_command(new: str, against: str, file: str | None, lab: str | None, as_j
       quorate cib plan new.xml --against saved.xml --json
 
     \b
-    Exit codes: 0 planned; 1 the scheduler refuses the configuration; 2 bad input; 3 a tool or the cluster is missing.
+    Exit codes: 0 success; 1 configuration rejected by the scheduler; 2 invalid input; 3 tool or cluster unavailable.
     """
-    reloadable: Reloadable = declared
+    reloadable: Reloadable = builtin_reloadable_parameters
     if against == LIVE:
         cluster = _cluster(lab)
-        held = parse_document(query(cluster), cluster.name)
+        current = parse_document(query(cluster), cluster.name)
         reloadable = read_reloadable_parameters(cluster)
     elif lab is not None:
-        raise Problem("--lab and --against exclude each other: the lab's cluster is what 'live' means with --lab")
+        raise Problem("--lab and --against are mutually exclusive: plan against either a lab or a saved CIB")
     else:
-        held = _document(against, lab)
-    plan = make_plan(held.root, _document(new, lab).root, reloadable)
+        current = _document(against, lab)
+    plan = make_plan(current.root, _document(new, lab).root, reloadable)
     if file is not None:
         save(plan, file)
     if as_json:
@@ -132,17 +137,24 @@ def plan_command(new: str, against: str, file: str | None, lab: str | None, as_j
 
 @click.command("apply")
 @click.argument("file", metavar="PLAN")
-@click.option("--with", "how", type=click.Choice(list(WAYS)), default="crm", show_default=True, help="How to load it.")
-@click.option("--rollback-on-failure", is_flag=True, help="Load the former configuration again if anything differs.")
-@DEADLINE
+@click.option(
+    "--with",
+    "method",
+    type=click.Choice(list(LOAD_METHODS)),
+    default="crm",
+    show_default=True,
+    help="The tool that loads the configuration.",
+)
+@click.option("--rollback-on-failure", is_flag=True, help="Restore the previous configuration if verification fails.")
+@TIMEOUT
 @LAB
 @JSON
 def apply_command(
-    file: str, how: str, rollback_on_failure: bool, deadline: float, lab: str | None, as_json: bool
+    file: str, method: str, rollback_on_failure: bool, timeout: float, lab: str | None, as_json: bool
 ) -> None:
-    """Carry out exactly PLAN, saved by `quorate cib plan --save`, wait for the cluster, and verify.
+    """Apply PLAN (from `quorate cib plan --save`), wait for the cluster to settle, and verify the result.
 
-    It is refused when the cluster's configuration changed since the plan was made. The former CIB is kept under
+    The plan is rejected if the configuration changed after it was made. The previous CIB is backed up in
     ~/.local/state/quorate/cib.
 
     \b
@@ -151,35 +163,38 @@ def apply_command(
       quorate cib apply change.plan --with cibadmin --lab quorate
 
     \b
-    Exit codes: 0 all is as planned; 1 loading failed or something differs; 2 bad input; 3 a tool or the cluster is
-    missing; 4 the configuration changed since the plan was made; 5 rolled back.
+    Exit codes: 0 success; 1 loading or verification failed; 2 invalid input; 3 tool or cluster unavailable;
+    4 the configuration changed after the plan was made; 5 rolled back.
     """
-    patience = SettleTimeout(deadline)
-    done = apply(load(file), _cluster(lab), how=how, rollback=rollback_on_failure, patience=patience)
-    _print_outcome(done, "applied: all is as planned" if done.copy else "nothing to do", as_json)
+    outcome = apply(
+        load(file), _cluster(lab), method=method, rollback=rollback_on_failure, timeout=SettleTimeout(timeout)
+    )
+    _print_outcome(outcome, "applied and verified" if outcome.backup else "nothing to do", as_json)
 
 
 @click.command("rollback")
-@click.argument("copy", metavar="COPY")
-@DEADLINE
+@click.argument("backup")
+@TIMEOUT
 @LAB
 @JSON
-def rollback_command(copy: str, deadline: float, lab: str | None, as_json: bool) -> None:
-    """Load the configuration of COPY, a CIB that `quorate cib apply` kept, again; wait, and verify.
+def rollback_command(backup: str, timeout: float, lab: str | None, as_json: bool) -> None:
+    """Restore the configuration from BACKUP (written by `quorate cib apply`) and verify the result.
 
-    What is there now is kept first. Failures that came since are forgotten.
+    The current CIB is backed up first. Resources that have failed since BACKUP was written are cleaned up.
 
     \b
     Examples:
       quorate cib rollback ~/.local/state/quorate/cib/20250101T120000Z.xml
 
     \b
-    Exit codes: 0 all is as it was; 1 loading failed or something differs; 2 bad input; 3 a tool or the cluster is
-    missing; 4 the configuration changed at the last moment.
+    Exit codes: 0 success; 1 loading or verification failed; 2 invalid input; 3 tool or cluster unavailable;
+    4 the configuration changed concurrently.
     """
-    document = parse_document(read_text(copy), copy)
-    done = roll_back(document.xml(), _cluster(lab), patience=SettleTimeout(deadline), where=backups.folder())
-    _print_outcome(done, "rolled back: all is as it was", as_json)
+    document = parse_document(read_text(backup), backup)
+    outcome = roll_back(
+        document.xml(), _cluster(lab), timeout=SettleTimeout(timeout), backup_dir=backups.default_directory()
+    )
+    _print_outcome(outcome, "rolled back and verified", as_json)
 
 
 def _cluster(lab: str | None) -> Cluster:
@@ -195,7 +210,7 @@ def _document(source: str, lab: str | None) -> Document:
 
 def _differences(old: str, new: str, lab: str | None) -> tuple[Change, ...]:
     if lab is not None and LIVE not in (old, new):
-        raise Problem("--lab says which cluster 'live' is, and neither of both is 'live'")
+        raise Problem("--lab requires one of the two configurations to be 'live'")
     return differences(*(normalize(_document(source, lab).root) for source in (old, new)))
 
 
@@ -207,23 +222,23 @@ def _print_changes(changes: tuple[Change, ...], as_json: bool) -> None:
         click.echo(line)
 
 
-def _print_outcome(done: Outcome, success: str, as_json: bool) -> None:
-    copy = None if done.copy is None else str(Path(done.copy))
+def _print_outcome(outcome: Outcome, success: str, as_json: bool) -> None:
+    backup = None if outcome.backup is None else str(outcome.backup)
     if as_json:
-        told = {
-            "differences": list(done.differences),
-            "copy": copy,
-            "seconds": round(done.seconds, 1),
-            "remarks": list(done.remarks),
+        data = {
+            "differences": list(outcome.differences),
+            "backup": backup,
+            "seconds": round(outcome.seconds, 1),
+            "warnings": list(outcome.warnings),
         }
-        click.echo(json.dumps(told, indent=2))
+        click.echo(json.dumps(data, indent=2))
     else:
-        for line in done.differences:
-            click.echo(click.style(f"differs: {line}", fg="red"))
-        for line in done.remarks:
-            click.echo(f"remark: {line}")
-        if not done.differences:
-            click.echo(f"{success}{f' ({done.seconds:.0f} s)' if done.copy else ''}")
-        if copy is not None:
-            click.echo(f"the former CIB: {copy}")
-    sys.exit(1 if done.differences else 0)
+        for line in outcome.differences:
+            click.echo(click.style(f"verification failed: {line}", fg="red"))
+        for line in outcome.warnings:
+            click.echo(f"warning: {line}")
+        if not outcome.differences:
+            click.echo(f"{success}{f' ({outcome.seconds:.0f} s)' if done.copy else ''}")
+        if backup is not None:
+            click.echo(f"CIB backup: {backup}")
+    sys.exit(1 if outcome.differences else 0)

@@ -1,4 +1,4 @@
-"""A cluster for the tests of plan and apply: Pacemaker's own scheduler and cibadmin on a file, and a crm that obeys."""
+"""A fake cluster for plan and apply tests: the real scheduler and cibadmin on a CIB file, with a stub for crmsh."""
 
 from __future__ import annotations
 
@@ -46,49 +46,52 @@ SMALL = """\
 
 
 def changed(*pairs: tuple[str, str], cib: str = SMALL) -> str:
-    """*cib* with each first text replaced by the second."""
+    """Return *cib* after applying each (old, new) text replacement, which must match exactly once."""
     for old, new in pairs:
-        assert cib.count(old) == 1, f"{old!r} is there {cib.count(old)} times"
+        assert cib.count(old) == 1, f"{old!r} occurs {cib.count(old)} times"
         cib = cib.replace(old, new)
     return cib
 
 
-def at_rest(cib: str) -> str:
-    """*cib* with the status of a cluster in which all of it runs."""
+def settled(cib: str) -> str:
+    """Return *cib* with the status section of a settled cluster."""
     return steady_state(cib).after
 
 
 class FakeCluster:
-    """Holds *cib* in a file of *folder*. When it is waited for, it does what the scheduler says; *failing* operations
-    fail then. *before_load* is called when a load begins, to come in between. *commands* are those that ran."""
+    """A cluster whose CIB is a file in *directory*.
+
+    ``crm_resource --wait`` simulates the pending transitions, with the *failing* operations injected. Tests can set
+    ``before_load`` to act just before a load, and ``load_error`` to reject it. ``commands`` records every call.
+    """
 
     name = "fake"
 
-    def __init__(self, cib: str, folder: Path, failing: Iterable[Injection] = ()) -> None:
-        self.file = folder / "cluster.xml"
+    def __init__(self, cib: str, directory: Path, failing: Iterable[Injection] = ()) -> None:
+        self.file = directory / "cluster.xml"
         self.file.write_text(cib)
         self.failing = tuple(failing)
         self.before_load: Callable[[], None] = lambda: None
-        self.waits_in_vain = False
+        self.never_settles = False
         self.idle = True
         self.commands: list[tuple[str, ...]] = []
         self.files: dict[str, str] = {}
         self.shadows: dict[str, str] = {}
-        self.refusal: CommandResult | None = None
+        self.load_error: CommandResult | None = None
 
     @property
     def root(self) -> etree._Element:
-        """The CIB it holds."""
+        """The current CIB."""
         return parse(self.file.read_text())
 
-    def another_hand(self) -> None:
-        """Somebody changes the configuration."""
+    def bump_epoch(self) -> None:
+        """Simulate a configuration change by another client."""
         root = self.root
         root.set("epoch", str(int(root.get("epoch", "0")) + 1))
         self.file.write_text(etree.tostring(root, encoding="unicode"))
 
     def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
-        """Do what the command would."""
+        """Record and emulate a command."""
         assert timeout > 0
         self.commands.append(tuple(argv))
         match tuple(argv):
@@ -97,11 +100,11 @@ class FakeCluster:
             case ("cibadmin", "--patch", *_):
                 self.idle = False
                 self.before_load()
-                return self.refusal or self._patch(stdin)
+                return self.load_error or self._patch(stdin)
             case ("cibadmin", "--force", "--delete-all", "--xpath", records):
                 return self._delete(records)
             case ("crm_resource", "--wait", _):
-                return self._act()
+                return self._run_transitions()
             case ("crm_resource", "--cleanup", "--resource", name):
                 return self._cleanup(name)
             case ("sh", "-c", _, "sh", path):
@@ -110,8 +113,8 @@ class FakeCluster:
                 self.shadows[shadow] = self.files[path]
                 self.before_load()
             case ("crm", "-F", "cib", "commit", shadow):
-                if self.refusal:
-                    return self.refusal
+                if self.load_error:
+                    return self.load_error
                 self.idle = False
                 self._commit(parse(self.shadows[shadow]))
             case ("crm_shadow", "--delete", shadow, *_):
@@ -124,7 +127,7 @@ class FakeCluster:
 
     def _patch(self, patch: str) -> CommandResult:
         environment = {**os.environ, "CIB_file": str(self.file), "PCMK_logfile": "none"}
-        done = subprocess.run(
+        outcome = subprocess.run(
             ["cibadmin", "--patch", "--xml-pipe"],
             input=patch,
             capture_output=True,
@@ -132,7 +135,7 @@ class FakeCluster:
             env=environment,
             check=False,
         )
-        return CommandResult(done.returncode, done.stdout, done.stderr)
+        return CommandResult(outcome.returncode, outcome.stdout, outcome.stderr)
 
     def _delete(self, xpath: str) -> CommandResult:
         root = self.root
@@ -147,8 +150,8 @@ class FakeCluster:
         root.set("epoch", str(int(root.get("epoch", "0")) + 1))
         self.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    def _act(self) -> CommandResult:
-        if self.waits_in_vain:
+    def _run_transitions(self) -> CommandResult:
+        if self.never_settles:
             return CommandResult(124, "", "Pending actions: start of d")
         if self.idle:
             return CommandResult(0, "", "")
@@ -178,21 +181,19 @@ class FakeCluster:
 
 
 class Clock:
-    """Time that passes only when somebody sleeps."""
+    """A fake clock that advances only in :meth:`sleep`."""
 
     def __init__(self) -> None:
         self.time = 0.0
 
     def now(self) -> float:
-        """Seconds."""
         return self.time
 
     def sleep(self, seconds: float) -> None:
-        """They pass."""
         self.time += seconds
 
 
-def patient(deadline: float = 30.0) -> SettleTimeout:
-    """A patience that costs no time."""
+def fake_timeout(seconds: float = 30.0) -> SettleTimeout:
+    """Return a timeout that uses a fake clock."""
     clock = Clock()
-    return SettleTimeout(deadline, clock.now, clock.sleep)
+    return SettleTimeout(seconds, clock.now, clock.sleep)

@@ -1,4 +1,4 @@
-"""The canonical form: blind to what Pacemaker writes itself, and to nothing else."""
+"""The literal comparison ignores only what Pacemaker maintains."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ GENERATED = render_cib(build(parse_topology(LAB)))
         ("</rsc_defaults>", "</rsc_defaults><op_defaults/><tags/>"),
     ],
 )
-def test_what_pacemaker_writes_itself_is_no_difference(old: str, new: str) -> None:
+def test_values_maintained_by_pacemaker_are_ignored(old: str, new: str) -> None:
     assert GENERATED.count(old) >= 1
     assert difference(GENERATED, GENERATED.replace(old, new, 1)) == ""
 
@@ -50,12 +50,12 @@ def test_what_pacemaker_writes_itself_is_no_difference(old: str, new: str) -> No
         ('timeout="60s"', 'timeout="61s"'),
     ],
 )
-def test_anything_else_is_a_difference_that_is_shown(old: str, new: str) -> None:
+def test_other_changes_appear_in_the_diff(old: str, new: str) -> None:
     changed = GENERATED.replace(old, new, 1)
     assert changed != GENERATED
-    shown = difference(GENERATED, changed)
-    assert shown.startswith("--- generated\n+++ held by the cluster\n")
-    assert new.split('"')[1] in shown
+    diff = difference(GENERATED, changed)
+    assert diff.startswith("--- generated\n+++ live\n")
+    assert new.split('"')[1] in diff
 
 
 def test_the_order_inside_a_group_is_a_difference() -> None:

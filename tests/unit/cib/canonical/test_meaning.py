@@ -1,4 +1,4 @@
-"""What two configurations must be alike in, and what they need not be alike in."""
+"""Which configurations have the same canonical form."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def pair(name: str, value: str, more: str = "") -> str:
     return f'<nvpair id="{name}-{value}{more}" name="{name}" value="{value}"/>'
 
 
-ALIKE = [
+EQUIVALENT = [
     pytest.param(
         primitive(f'<instance_attributes id="x">{pair("a", "1")}{pair("b", "2")}</instance_attributes>'),
         primitive(
@@ -72,7 +72,7 @@ ALIKE = [
     pytest.param(
         primitive('<operations><op id="m" name="start" interval="0"/></operations>'),
         primitive("<operations/>"),
-        id="an operation that says nothing",
+        id="an operation without settings",
     ),
     pytest.param(
         config(
@@ -118,7 +118,7 @@ ALIKE = [
     pytest.param(
         constraints('<rsc_order id="o" first="a" then="b" kind="Mandatory" symmetrical="true" then-action="start"/>'),
         constraints('<rsc_order id="other" first="a" first-action="start" then="b" score="INFINITY"/>'),
-        id="an order under another id, its defaults, and the older score",
+        id="order id, defaults and legacy score",
     ),
     pytest.param(
         constraints('<rsc_colocation id="c" rsc="a" with-rsc="b" score="+INFINITY" with-rsc-role="Master"/>'),
@@ -151,12 +151,12 @@ ALIKE = [
             '<rsc_order id="o"><resource_set id="t" sequential="no"><resource_ref id="b"/><resource_ref id="a"/>'
             "</resource_set></rsc_order>"
         ),
-        id="a set without a sequence",
+        id="a non-sequential set",
     ),
     pytest.param(
         config(crm_config=f'<cluster_property_set id="x">{pair("no-quorum-policy", "stop")}</cluster_property_set>'),
         config(crm_config=f'<cluster_property_set id="y">{pair("dc-version", "2.1.5")}</cluster_property_set>'),
-        id="a property's default, and Pacemaker's own",
+        id="default and Pacemaker-managed properties",
     ),
     pytest.param(
         config(crm_config=f'<cluster_property_set id="y">{pair("priority-x", "#default")}</cluster_property_set>'),
@@ -206,7 +206,7 @@ DIFFERENT = [
     pytest.param(
         primitive(f'<instance_attributes id="x">{pair("a", "true")}</instance_attributes>'),
         primitive(f'<instance_attributes id="x">{pair("a", "yes")}</instance_attributes>'),
-        id="an agent's parameter, letter by letter",
+        id="agent parameters are compared literally",
     ),
     pytest.param(
         config(
@@ -218,7 +218,7 @@ DIFFERENT = [
             "</meta_attributes></primitive>",
             rsc_defaults=f'<meta_attributes id="d">{pair("is-managed", "false", "d")}</meta_attributes>',
         ),
-        id="a default written out against another default",
+        id="an explicit default overrides rsc_defaults",
     ),
     pytest.param(
         config(
@@ -230,22 +230,22 @@ DIFFERENT = [
             f'<primitive id="a" class="c" type="t"><meta_attributes id="m">{pair("target-role", "Started")}'
             "</meta_attributes></primitive></group>"
         ),
-        id="a default written out against the group's",
+        id="an explicit default overrides the group",
     ),
     pytest.param(
         config(resources=f'<master id="m">{STATEFUL.format("")}</master>'),
         config(resources=f'<master id="m">{STATEFUL.format("role=" + repr("Started"))}</master>'),
-        id="a monitor that is never run on instances with roles",
+        id="a Started monitor in a promotable clone",
     ),
     pytest.param(
         constraints('<rsc_order id="o" first="a" then="b"/>'),
         constraints('<rsc_order id="o" first="b" then="a"/>'),
-        id="what comes first",
+        id="order direction",
     ),
     pytest.param(
         constraints('<rsc_order id="o" first="a" then="b"/>'),
         constraints('<rsc_order id="o" first="a" then="b"/><rsc_order id="p" first="a" then="b"/>'),
-        id="twice",
+        id="a duplicate constraint",
     ),
     pytest.param(
         primitive(f'<instance_attributes id="x">{pair("a", "1")}</instance_attributes>'),
@@ -286,33 +286,33 @@ DIFFERENT = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("one", "other"), ALIKE)
-def test_what_means_nothing_is_left_out(one: str, other: str) -> None:
+@pytest.mark.parametrize(("one", "other"), EQUIVALENT)
+def test_equivalent_configurations_are_equal(one: str, other: str) -> None:
     assert normalize(one) == normalize(other)
 
 
 @pytest.mark.parametrize(("one", "other"), DIFFERENT)
-def test_what_means_something_is_kept(one: str, other: str) -> None:
+def test_different_configurations_are_not_equal(one: str, other: str) -> None:
     assert normalize(one) != normalize(other)
     assert normalize(one) == normalize(one)
 
 
-def test_xml_and_crmsh_text_of_one_topology_mean_the_same() -> None:
+def test_xml_and_crmsh_text_of_a_topology_are_equivalent() -> None:
     text = parse_document(render_crm(build(TOPOLOGY)), "x.crm")
     assert normalize(text.root) == normalize(GENERATED)
-    assert len(normalize(GENERATED).facts) > 100
+    assert len(normalize(GENERATED).settings) > 100
 
 
-def test_every_resource_parameter_and_constraint_of_a_topology_is_a_fact() -> None:
-    facts = normalize(GENERATED).facts
-    assert facts["resource", "vip", "parameter", "ip"] == "172.30.77.10"
-    assert facts["resource", "galera-clone", "of"] == "galera"
-    assert facts["constraint", "colocation vip with keystone-clone (score=INFINITY)"] == ""
-    assert facts["constraint", "location vip on n1 (score=10)"] == ""
-    assert normalize(GENERATED).names["constraint", "location vip on n1 (score=10)"] == "vip-prefers-n1"
+def test_settings_include_resources_parameters_and_constraints() -> None:
+    settings = normalize(GENERATED).settings
+    assert settings["resource", "vip", "parameter", "ip"] == "172.30.77.10"
+    assert settings["resource", "galera-clone", "of"] == "galera"
+    assert settings["constraint", "colocation vip with keystone-clone (score=INFINITY)"] == ""
+    assert settings["constraint", "location vip on n1 (score=10)"] == ""
+    assert normalize(GENERATED).constraint_ids["constraint", "location vip on n1 (score=10)"] == "vip-prefers-n1"
 
 
-@pytest.mark.parametrize(("text", "words"), [("<cib>", "not well-formed"), ("<x/>", "is not a CIB")])
-def test_what_is_no_cib_is_refused(text: str, words: str) -> None:
-    with pytest.raises(Problem, match=words):
+@pytest.mark.parametrize(("text", "message"), [("<cib>", "not well-formed"), ("<x/>", "is not a CIB")])
+def test_invalid_input_is_rejected(text: str, message: str) -> None:
+    with pytest.raises(Problem, match=message):
         normalize(text)

@@ -1,4 +1,4 @@
-"""Prediction, plan, loading, verification and rollback, on a cluster that is a file and Pacemaker's own scheduler."""
+"""Prediction, plan files, loading, verification and rollback, against a fake cluster with the real scheduler."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from quorate.cib.plan.apply import apply, roll_back
 from quorate.cib.plan.cluster import CommandResult
 from quorate.cib.plan.errors import RolledBack, StalePlan
 from quorate.cib.plan.history_workarounds import resources_with_probe_records
-from quorate.cib.plan.merge import digest, merged, newer_schema, version
+from quorate.cib.plan.merge import digest, merge_configuration, newer_schema, version
 from quorate.cib.plan.plan import Plan, load, make_plan, save
 from quorate.cib.plan.predict import Instance, predict
 from quorate.cib.plan.push import patch
 from quorate.cib.scheduler.runner import op_will_fail, parse, simulate
 from quorate.lib.errors import Failed, Problem
-from tests.support.cib.fakecluster import SMALL, FakeCluster, at_rest, changed, patient
+from tests.support.cib.fakecluster import SMALL, FakeCluster, settled, changed, fake_timeout
 
 PARAMETER = ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"')
 BAN = ("<constraints/>", '<constraints><rsc_location id="x" rsc="d" node="n1" score="-INFINITY"/></constraints>')
@@ -34,51 +34,51 @@ NEW = (
 
 
 @pytest.fixture(scope="module")
-def rest() -> str:
-    """SMALL, with all of it running."""
-    return at_rest(SMALL)
+def settled_cib() -> str:
+    """The SMALL CIB with all resources running."""
+    return settled(SMALL)
 
 
 @pytest.fixture(scope="module")
-def held(rest: str) -> etree._Element:
-    return parse(rest)
+def current(settled_cib: str) -> etree._Element:
+    return parse(settled_cib)
 
 
 @pytest.fixture(scope="module")
-def move(held: etree._Element) -> Plan:
-    """A plan that bans d from where it runs, and changes its parameter."""
-    return make_plan(held, parse(changed(BAN, PARAMETER)))
+def move(current: etree._Element) -> Plan:
+    """A plan that bans d from its current node and changes its parameter."""
+    return make_plan(current, parse(changed(BAN, PARAMETER)))
 
 
 @pytest.fixture
-def cluster(rest: str, tmp_path: Path) -> FakeCluster:
-    return FakeCluster(rest, tmp_path)
+def cluster(settled_cib: str, tmp_path: Path) -> FakeCluster:
+    return FakeCluster(settled_cib, tmp_path)
 
 
-def told(plan: Plan) -> list[str]:
+def actions(plan: Plan) -> list[str]:
     return [str(effect) for effect in plan.prediction.effects]
 
 
-# -- the new configuration in the cluster's CIB ------------------------------------------------------------------
+# -- merging -----------------------------------------------------------------------------------------------------
 
 
-def test_what_nobody_configures_is_carried_over() -> None:
-    held = parse(changed(('uname="n3"/>', 'uname="n3"/><node id="far" uname="far" type="remote"/>')))
+def test_merge_preserves_what_pacemaker_maintains() -> None:
+    current = parse(changed(('uname="n3"/>', 'uname="n3"/><node id="far" uname="far" type="remote"/>')))
     new = parse(
         '<cib validate-with="pacemaker-3.9"><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes>'
         "<resources/><constraints/></configuration><status/></cib>"
     )
-    result = merged(held, new)
+    result = merge_configuration(current, new)
     assert [(each.get("id"), each.get("uname")) for each in result.iter("node")] == [("11", "n1"), ("far", "far")]
     assert {each.get("name") for each in result.iter("nvpair")} == {"cluster-name", "dc-version"}
     assert result.get("validate-with") == "pacemaker-3.9"
     assert result.get("epoch") == "7"
-    assert len(held.findall(".//primitive")) == 2
+    assert len(current.findall(".//primitive")) == 2
 
 
-def test_a_given_dc_version_does_not_win_and_a_given_name_does() -> None:
+def test_merge_overrides_cluster_name_but_not_dc_version() -> None:
     new = parse(changed(('value="small"', 'value="other"'), ('value="2.1.5-abc"', 'value="9"')))
-    values = {each.get("name"): each.get("value") for each in merged(parse(SMALL), new).iter("nvpair")}
+    values = {each.get("name"): each.get("value") for each in merge_configuration(parse(SMALL), new).iter("nvpair")}
     assert (values["cluster-name"], values["dc-version"]) == ("other", "2.1.5-abc")
 
 
@@ -91,193 +91,200 @@ def test_a_given_dc_version_does_not_win_and_a_given_name_does() -> None:
         ("", "pacemaker-3.7", "pacemaker-3.7"),
     ],
 )
-def test_the_newer_schema(one: str, other: str, newer: str) -> None:
+def test_newer_schema(one: str, other: str, newer: str) -> None:
     assert newer_schema(one, other) == newer
 
 
-def test_the_digest_is_of_the_content_alone(held: etree._Element) -> None:
-    assert digest(held) == digest(parse(SMALL)) == digest(parse(SMALL.replace("\n", " ").replace("  ", "")))
-    assert digest(parse(changed(PARAMETER))) != digest(held)
-    assert version(held).cluster == "small"
+def test_digest_ignores_status_and_whitespace(current: etree._Element) -> None:
+    assert digest(current) == digest(parse(SMALL)) == digest(parse(SMALL.replace("\n", " ").replace("  ", "")))
+    assert digest(parse(changed(PARAMETER))) != digest(current)
+    assert version(current).cluster == "small"
 
 
 # -- prediction --------------------------------------------------------------------------------------------------
 
 
-def test_a_move_is_foreseen_once(move: Plan) -> None:
-    assert told(move) == ["move d from n1 to n2"]
+def test_move_is_predicted_once(move: Plan) -> None:
+    assert actions(move) == ["move d from n1 to n2"]
     assert [risk.code for risk in move.prediction.effects and move.risks] == ["restart-only"]
     assert Instance("d", "n2", "Started") in move.prediction.after
     assert Instance("d", "n1", "Started") in move.prediction.before
 
 
-def test_a_changed_interval_begins_the_monitor_anew_and_touches_nothing(held: etree._Element) -> None:
-    plan = make_plan(held, parse(changed(('interval="10s"', 'interval="11s"'))))
-    assert told(plan) == []
-    assert plan.prediction.reruns == ("d: end monitor every 10s on n1", "d: monitor every 11s on n1")
+def test_interval_change_only_reschedules_the_monitor(current: etree._Element) -> None:
+    plan = make_plan(current, parse(changed(('interval="10s"', 'interval="11s"'))))
+    assert actions(plan) == []
+    assert plan.prediction.recurring_changes == (
+        "d: cancel monitor every 10s on n1",
+        "d: schedule monitor every 11s on n1",
+    )
     assert plan.risks == ()
 
 
-def test_an_interval_and_a_move_together_are_foreseen_once(held: etree._Element) -> None:
-    assert told(make_plan(held, parse(changed(BAN, ('interval="10s"', 'interval="11s"'))))) == ["move d from n1 to n2"]
+def test_move_with_interval_change_is_predicted_once(current: etree._Element) -> None:
+    assert actions(make_plan(current, parse(changed(BAN, ('interval="10s"', 'interval="11s"'))))) == [
+        "move d from n1 to n2"
+    ]
 
 
-def test_a_restart_is_foreseen_once(held: etree._Element) -> None:
-    """In a cluster a start's record says which parameters need a restart; in a simulation's it does not."""
-    real = copy.deepcopy(held)
+def test_restart_is_predicted_once(current: etree._Element) -> None:
+    """Start entries have op-force-restart in a real cluster, but not in a simulation."""
+    real = copy.deepcopy(current)
     (start,) = real.xpath(".//lrm_resource[@id='d']/lrm_rsc_op[@operation='start']")
     start.set("op-force-restart", " fake ")
     start.set("op-restart-digest", "0" * 32)
     start.set("op-digest", "0" * 32)
-    assert told(make_plan(real, parse(changed(PARAMETER)))) == ["restart d on n1"]
+    assert actions(make_plan(real, parse(changed(PARAMETER)))) == ["restart d on n1"]
 
 
-def refreshed(held: etree._Element) -> etree._Element:
-    """*held* after ``crm_resource --refresh``: what it knows of d are a probe and a monitor (from a real cluster)."""
-    real = copy.deepcopy(held)
+def refreshed(current: etree._Element) -> etree._Element:
+    """Return the CIB as after ``crm_resource --refresh`` on a real cluster: d's history is a probe and a monitor."""
+    real = copy.deepcopy(current)
     (start,) = real.xpath(".//lrm_resource[@id='d']/lrm_rsc_op[@operation='start']")
     start.set("operation", "monitor")
     start.set("operation_key", "d_monitor_0")
-    twice = copy.deepcopy(start)
-    twice.set("id", "d_last_failure_0")
-    start.addnext(twice)
-    # Which parameters need a restart: not the one that is changed here.
+    duplicate = copy.deepcopy(start)
+    duplicate.set("id", "d_last_failure_0")
+    start.addnext(duplicate)
+    # Only "state" forces a restart. The tests change "fake".
     start.set("op-force-restart", " state ")
     start.set("op-restart-digest", "f2317cad3d54cec5d7d7aa7d0bf35cf8")
     return real
 
 
-def test_what_was_probed_since_its_start_is_reloaded_all_the_same(held: etree._Element, tmp_path: Path) -> None:
-    real = refreshed(held)
-    assert [each.kind for each in simulate(merged(real, parse(changed(PARAMETER)))).actions] == ["restart"]
+def test_resource_probed_after_start_is_reloaded(current: etree._Element, tmp_path: Path) -> None:
+    real = refreshed(current)
+    assert [each.kind for each in simulate(merge_configuration(real, parse(changed(PARAMETER)))).actions] == ["restart"]
     plan = make_plan(real, parse(changed(PARAMETER)))
-    assert told(plan) == ["reload d on n1"]
+    assert actions(plan) == ["reload d on n1"]
     assert [risk.code for risk in plan.risks] == ["reload-by-apply"]
     cluster = FakeCluster(etree.tostring(real, encoding="unicode"), tmp_path)
-    seen: list[int] = []
-    cluster.before_load = lambda: seen.append(len(resources_with_probe_records(cluster.root)))
-    assert apply(plan, cluster, patience=patient(), where=tmp_path).differences == ()
-    assert seen == [0]
-    assert make_plan(held, parse(changed(PARAMETER))).risks[0].code == "restart-only"
+    record_counts: list[int] = []
+    cluster.before_load = lambda: record_counts.append(len(resources_with_probe_records(cluster.root)))
+    assert apply(plan, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
+    assert record_counts == [0]
+    assert make_plan(current, parse(changed(PARAMETER))).risks[0].code == "restart-only"
 
 
-def test_a_newer_pacemaker_restarts_what_was_probed_since_its_start(held: etree._Element, tmp_path: Path) -> None:
-    """It writes the probe's record again, whoever takes it away."""
-    real = refreshed(held)
+def test_newer_pacemaker_restarts_resource_probed_after_start(current: etree._Element, tmp_path: Path) -> None:
+    """Pacemaker 2.1.7 and later recreate a deleted probe record."""
+    real = refreshed(current)
     real.set("crm_feature_set", "3.20.0")
     plan = make_plan(real, parse(changed(PARAMETER)), lambda agent: frozenset({"fake"}))
-    assert told(plan) == ["restart d on n1"]
+    assert actions(plan) == ["restart d on n1"]
     assert [risk.code for risk in plan.risks] == ["restart-only", "restart-probed"]
     cluster = FakeCluster(etree.tostring(real, encoding="unicode"), tmp_path)
-    assert apply(plan, cluster, patience=patient(), where=tmp_path).differences == ()
+    assert apply(plan, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
     assert not [command for command in cluster.commands if "--delete-all" in command]
 
 
-def fail(cib: etree._Element, interval: str, result: str) -> None:
-    """d has failed on n1, with other parameters than today's."""
-    (former,) = cib.xpath(f"//node_state[@uname='n1']//lrm_resource[@id='d']/lrm_rsc_op[@interval='{interval}']")
-    failure = copy.deepcopy(former)
+def record_failure(cib: etree._Element, interval: str, result: str) -> None:
+    """Add a last-failure entry for d on n1, with an outdated parameter digest."""
+    (entry,) = cib.xpath(f"//node_state[@uname='n1']//lrm_resource[@id='d']/lrm_rsc_op[@interval='{interval}']")
+    failure = copy.deepcopy(entry)
     failure.attrib.update({"id": "d_last_failure_0", "rc-code": result, "op-digest": "0" * 32})
-    former.addnext(failure)
+    entry.addnext(failure)
 
 
-def test_what_is_degraded_and_unmanaged_can_be_planned(held: etree._Element) -> None:
-    """Pacemaker clears no failure of it, and begins its monitor anew in every transition."""
+def test_prediction_settles_with_degraded_unmanaged_resource(current: etree._Element) -> None:
+    """Pacemaker never clears its failure, and reschedules its monitor in every transition."""
     meta = '<meta_attributes id="m"><nvpair id="m-1" name="is-managed" value="false"/></meta_attributes>'
-    real, new = copy.deepcopy(held), parse(changed(PARAMETER))
+    real, new = copy.deepcopy(current), parse(changed(PARAMETER))
     for cib in (real, new):
         (d,) = cib.xpath("configuration//primitive[@id='d']")
         d.append(etree.fromstring(meta))
-    fail(real, "10000", "190")
-    assert told(make_plan(real, new)) == []
+    record_failure(real, "10000", "190")
+    assert actions(make_plan(real, new)) == []
 
 
 @pytest.mark.parametrize(("interval", "result"), [("10000", "190"), ("0", "1")])
-def test_what_failed_once_can_be_planned(held: etree._Element, interval: str, result: str) -> None:
-    """Degraded from its start on, or started at the second attempt: the failure keeps the parameters of that time."""
-    real = copy.deepcopy(held)
-    fail(real, interval, result)
+def test_prediction_settles_with_old_failure(current: etree._Element, interval: str, result: str) -> None:
+    """A degraded monitor or a failed first start leaves an entry with the old parameter digest."""
+    real = copy.deepcopy(current)
+    record_failure(real, interval, result)
     (node,) = real.xpath("//node_state[@uname='n1']")
     counts = etree.SubElement(etree.SubElement(node, "transient_attributes", id="1"), "instance_attributes", id="s")
     etree.SubElement(counts, "nvpair", id="s-1", name="fail-count-d#start_0", value="1")
-    assert told(make_plan(real, parse(changed(PARAMETER)))) == ["restart d on n1"]
+    assert actions(make_plan(real, parse(changed(PARAMETER)))) == ["restart d on n1"]
 
 
 @pytest.mark.parametrize("result", ["190", ""])
 def test_a_degraded_first_monitor_is_not_waited_for(
     move: Plan, cluster: FakeCluster, tmp_path: Path, result: str
 ) -> None:
-    """Its entry looks under way for ever (from a real cluster): only the last failure says what became of it."""
+    """As observed on a real cluster, the monitor stays pending and only the last-failure entry has its result."""
 
-    def seems_under_way() -> None:
+    def mark_monitor_pending() -> None:
         root = cluster.root
-        (began,) = root.xpath("//node_state[@uname='n2']//lrm_resource[@id='d']/lrm_rsc_op[@interval='10000']")
-        began.set("transition-key", "9:9:0:x")
+        (monitor,) = root.xpath("//node_state[@uname='n2']//lrm_resource[@id='d']/lrm_rsc_op[@interval='10000']")
+        monitor.set("transition-key", "9:9:0:x")
         if result:
-            known = copy.deepcopy(began)
-            known.set("id", "d_last_failure_0")
-            known.set("rc-code", result)
-            began.addnext(known)
-        began.attrib.update({"rc-code": "193", "op-status": "-1", "call-id": "-1"})
-        began.set("transition-magic", f"-1:193;{began.get('transition-key')}")
+            failure = copy.deepcopy(monitor)
+            failure.set("id", "d_last_failure_0")
+            failure.set("rc-code", result)
+            monitor.addnext(failure)
+        monitor.attrib.update({"rc-code": "193", "op-status": "-1", "call-id": "-1"})
+        monitor.set("transition-magic", f"-1:193;{monitor.get('transition-key')}")
         cluster.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    waited = cluster.run
+    original_run = cluster.run
 
     def run(argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
-        done = waited(argv, timeout=timeout, stdin=stdin)
-        if argv[1] == "--wait" and done.rc == 0:
+        outcome = original_run(argv, timeout=timeout, stdin=stdin)
+        if argv[1] == "--wait" and outcome.rc == 0:
             if 'rc-code="193"' not in cluster.file.read_text():
-                seems_under_way()
+                mark_monitor_pending()
             return CommandResult(124, "", "Timeout occurred")
-        return done
+        return outcome
 
     cluster.run = run  # type: ignore[method-assign]
-    differences = apply(move, cluster, patience=patient(), where=tmp_path).differences
+    differences = apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences
     assert bool(differences) is not bool(result), differences
 
 
-def test_a_removed_resource_stops_and_is_gone(held: etree._Element, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_removed_resource_is_stopped_and_its_history_deleted(
+    current: etree._Element, cluster: FakeCluster, tmp_path: Path
+) -> None:
     start, end = SMALL.index('<primitive id="d"'), SMALL.index("</primitive>") + len("</primitive>")
-    plan = make_plan(held, parse(SMALL[:start] + SMALL[end:]))
-    assert told(plan) == ["stop d on n1"]
-    assert [risk.words for risk in plan.risks] == ["d is removed while it runs: its last active instance stops"]
-    assert apply(plan, cluster, how="cibadmin", patience=patient(), where=tmp_path).differences == ()
+    plan = make_plan(current, parse(SMALL[:start] + SMALL[end:]))
+    assert actions(plan) == ["stop d on n1"]
+    assert [risk.message for risk in plan.risks] == ["d is removed while running: its last active instance stops"]
+    assert apply(plan, cluster, method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
     assert cluster.root.find(".//lrm_resource[@id='d']") is None
 
 
-def test_all_instances_restart_at_once(held: etree._Element) -> None:
+def test_all_instances_restart_at_once(current: etree._Element) -> None:
     plan = make_plan(
-        held, parse(changed(('id="web-fake" name="fake" value="one"', 'id="web-fake" name="fake" value="2"')))
+        current, parse(changed(('id="web-fake" name="fake" value="one"', 'id="web-fake" name="fake" value="2"')))
     )
-    assert told(plan) == [f"restart web on {node}" for node in ("n1", "n2", "n3")]
+    assert actions(plan) == [f"restart web on {node}" for node in ("n1", "n2", "n3")]
     assert [risk.code for risk in plan.risks] == ["restart-all"]
 
 
-def test_what_would_happen_anyway_is_told_apart(rest: str) -> None:
-    stopped = parse(rest)
+def test_already_pending_actions_are_marked(settled_cib: str) -> None:
+    stopped = parse(settled_cib)
     for resource in stopped.xpath("status/node_state[@uname='n1']//lrm_resource[@id='d']"):
         resource.getparent().remove(resource)
     plan = make_plan(stopped, parse(changed(NEW)))
-    assert {effect.resource: effect.already for effect in plan.prediction.effects} == {"d": True, "e": False}
+    assert {effect.resource: effect.already_pending for effect in plan.prediction.effects} == {"d": True, "e": False}
     assert [effect.resource for effect in plan.prediction.caused] == ["e"]
 
 
-def test_who_is_promoted_after_a_start_is_a_guess(held: etree._Element) -> None:
-    fresh = (
+def test_promotion_of_new_instances_is_marked_as_assumed(current: etree._Element) -> None:
+    promotable = (
         '<clone id="s-clone"><meta_attributes id="s-meta"><nvpair id="s-p" name="promotable" value="true"/>'
         '</meta_attributes><primitive id="s" class="ocf" provider="pacemaker" type="Stateful"/></clone>'
         '<clone id="web-clone">'
     )
-    prediction = predict(held, merged(held, parse(changed((NEW[0], fresh)))))
-    assert prediction.guessed == ("s",)
+    prediction = predict(current, merge_configuration(current, parse(changed((NEW[0], promotable)))))
+    assert prediction.assumed_promotions == ("s",)
     assert sorted(each.role for each in prediction.after if each.resource == "s") == ["Promoted", *["Unpromoted"] * 2]
 
 
-# -- the file ----------------------------------------------------------------------------------------------------
+# -- plan files --------------------------------------------------------------------------------------------------
 
 
-def test_a_plan_survives_its_file(move: Plan, tmp_path: Path) -> None:
+def test_plan_file_round_trips_with_mode_0600(move: Plan, tmp_path: Path) -> None:
     file = tmp_path / "x.plan"
     save(move, str(file))
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
@@ -288,19 +295,19 @@ def test_a_plan_survives_its_file(move: Plan, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "words"),
+    ("text", "message"),
     [
         ("{", "not JSON"),
         ("[]", "is not a plan"),
         ('{"format": 1}', "is not a plan"),
-        ('{"format": 99, "configuration": "x"}', "form 99"),
-        ('{"format": 1, "configuration": "<configuration/>"}', "no whole plan"),
+        ('{"format": 99, "configuration": "x"}', "format 99"),
+        ('{"format": 1, "configuration": "<configuration/>"}', "invalid plan"),
     ],
 )
-def test_what_is_no_plan_is_refused_in_one_sentence(text: str, words: str, tmp_path: Path) -> None:
+def test_invalid_plan_file_is_rejected(text: str, message: str, tmp_path: Path) -> None:
     file = tmp_path / "x.plan"
     file.write_text(text)
-    with pytest.raises(Problem, match=words):
+    with pytest.raises(Problem, match=message):
         load(str(file))
     with pytest.raises(Problem, match="cannot be read"):
         load(str(tmp_path / "none"))
@@ -309,248 +316,221 @@ def test_what_is_no_plan_is_refused_in_one_sentence(text: str, words: str, tmp_p
 # -- apply -------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("how", ["crm", "cibadmin"])
-def test_it_does_what_was_planned(how: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+@pytest.mark.parametrize("method", ["crm", "cibadmin"])
+def test_apply_loads_the_plan_and_writes_a_backup(
+    method: str, move: Plan, cluster: FakeCluster, tmp_path: Path
+) -> None:
     before = cluster.file.read_text()
-    done = apply(move, cluster, how=how, patience=patient(), where=tmp_path / "copies")
-    assert done.differences == ()
+    outcome = apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+    assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
-    assert done.copy is not None
-    assert done.copy.read_text() == before
-    assert [stat.S_IMODE(path.stat().st_mode) for path in (done.copy, done.copy.parent)] == [0o600, 0o700]
+    assert outcome.backup is not None
+    assert outcome.backup.read_text() == before
+    assert [stat.S_IMODE(path.stat().st_mode) for path in (outcome.backup, outcome.backup.parent)] == [0o600, 0o700]
     assert (cluster.files, cluster.shadows) == ({}, {})
 
 
-def test_nothing_to_do_touches_nothing(held: etree._Element, cluster: FakeCluster, tmp_path: Path) -> None:
-    done = apply(make_plan(held, parse(SMALL)), cluster, patience=patient(), where=tmp_path / "copies")
-    assert (done.differences, done.copy) == ((), None)
+def test_empty_plan_changes_nothing(current: etree._Element, cluster: FakeCluster, tmp_path: Path) -> None:
+    outcome = apply(make_plan(current, parse(SMALL)), cluster, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+    assert (outcome.differences, outcome.backup) == ((), None)
     assert cluster.commands == [("cibadmin", "--query")]
 
 
-@pytest.mark.parametrize("how", ["crm", "cibadmin"])
-@pytest.mark.parametrize("when", ["before", "at the last moment"])
-def test_a_cluster_that_changed_since_is_refused(
-    how: str, when: str, move: Plan, cluster: FakeCluster, tmp_path: Path
-) -> None:
+@pytest.mark.parametrize("method", ["crm", "cibadmin"])
+@pytest.mark.parametrize("when", ["before", "during load"])
+def test_stale_plan_is_rejected(method: str, when: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     if when == "before":
-        cluster.another_hand()
+        cluster.bump_epoch()
     else:
-        cluster.before_load = cluster.another_hand
-    with pytest.raises(StalePlan, match="changed") as refusal:
-        apply(move, cluster, how=how, patience=patient(), where=tmp_path / "copies")
-    assert refusal.value.exit_code == 4
+        cluster.before_load = cluster.bump_epoch
+    with pytest.raises(StalePlan, match="changed") as raised:
+        apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+    assert raised.value.exit_code == 4
     assert normalize(cluster.root) == normalize(SMALL)
     assert (cluster.files, cluster.shadows) == ({}, {})
 
 
-def test_the_state_may_have_moved_on(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_status_updates_do_not_invalidate_the_plan(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     root = cluster.root
     root.set("num_updates", "99")
     cluster.file.write_text(etree.tostring(root, encoding="unicode"))
-    assert apply(move, cluster, how="cibadmin", patience=patient(), where=tmp_path).differences == ()
+    assert apply(move, cluster, method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
 
 
-def test_another_content_under_the_same_epoch_and_another_cluster_are_refused(
-    move: Plan, rest: str, tmp_path: Path
-) -> None:
-    other = FakeCluster(rest.replace('value="one"', 'value="else"', 1), tmp_path)
-    with pytest.raises(StalePlan, match="is not the one"):
-        apply(move, other, patience=patient(), where=tmp_path)
-    stranger = FakeCluster(rest.replace('value="small"', 'value="big"'), tmp_path)
-    with pytest.raises(Problem, match="'big', and the plan was made for 'small'") as refusal:
-        apply(move, stranger, patience=patient(), where=tmp_path)
-    assert refusal.value.exit_code == 2
+def test_different_digest_or_cluster_name_is_rejected(move: Plan, settled_cib: str, tmp_path: Path) -> None:
+    other = FakeCluster(settled_cib.replace('value="one"', 'value="else"', 1), tmp_path)
+    with pytest.raises(StalePlan, match="the epoch is the same"):
+        apply(move, other, timeout=fake_timeout(), backup_dir=tmp_path)
+    other_cluster = FakeCluster(settled_cib.replace('value="small"', 'value="big"'), tmp_path)
+    with pytest.raises(Problem, match="'big', but the plan was made for 'small'") as raised:
+        apply(move, other_cluster, timeout=fake_timeout(), backup_dir=tmp_path)
+    assert raised.value.exit_code == 2
 
 
-@pytest.mark.parametrize("how", ["crm", "cibadmin"])
-def test_a_refused_load_changes_nothing(how: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
-    cluster.refusal = CommandResult(78, "", "Update does not conform to the configured schema")
+@pytest.mark.parametrize("method", ["crm", "cibadmin"])
+def test_a_refused_load_changes_nothing(method: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+    cluster.load_error = CommandResult(78, "", "Update does not conform to the configured schema")
     with pytest.raises(Failed, match=r"nothing was changed: .* Update does not conform"):
-        apply(move, cluster, how=how, rollback=True, patience=patient(), where=tmp_path)
+        apply(move, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path)
     assert normalize(cluster.root) == normalize(SMALL)
 
 
-class Mute(FakeCluster):
-    """Its answer to a load is lost; or, with *later*, that to the first question after it."""
+class LostReplyCluster(FakeCluster):
+    """Loses the reply to the load command or, with *fail_query*, to the first query after waiting."""
 
-    later = False
+    fail_query = False
 
     def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         loaded = ("crm_resource", "--wait") in {command[:2] for command in self.commands}
-        ran = super().run(argv, timeout=timeout, stdin=stdin)
-        if not self.later and (argv[:2] == ["cibadmin", "--patch"] or argv[:4] == ["crm", "-F", "cib", "commit"]):
+        result = super().run(argv, timeout=timeout, stdin=stdin)
+        if not self.fail_query and (argv[:2] == ["cibadmin", "--patch"] or argv[:4] == ["crm", "-F", "cib", "commit"]):
             return CommandResult(124, "", "Call cib_apply_diff failed (-62): Timer expired")
-        if self.later and loaded and argv == ["cibadmin", "--query"]:
-            self.later = False
+        if self.fail_query and loaded and argv == ["cibadmin", "--query"]:
+            self.fail_query = False
             return CommandResult(102, "", "Could not connect to the CIB API: Transport endpoint is not connected")
-        return ran
+        return result
 
 
-@pytest.mark.parametrize("how", ["crm", "cibadmin"])
-@pytest.mark.parametrize("later", [False, True])
-def test_a_lost_answer_ends_nothing(how: str, later: bool, move: Plan, rest: str, tmp_path: Path) -> None:
-    cluster = Mute(rest, tmp_path)
-    cluster.later = later
-    done = apply(move, cluster, how=how, rollback=True, patience=patient(), where=tmp_path / "copies")
-    assert done.differences == ()
+@pytest.mark.parametrize("method", ["crm", "cibadmin"])
+@pytest.mark.parametrize("fail_query", [False, True])
+def test_apply_tolerates_a_lost_reply(
+    method: str, fail_query: bool, move: Plan, settled_cib: str, tmp_path: Path
+) -> None:
+    cluster = LostReplyCluster(settled_cib, tmp_path)
+    cluster.fail_query = fail_query
+    outcome = apply(
+        move, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups"
+    )
+    assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
 
 
-def test_crm_cannot_raise_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_crmsh_method_cannot_upgrade_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     with pytest.raises(Problem, match=r"needs the schema pacemaker-3\.9, the cluster has pacemaker-3\.7"):
-        apply(replace(move, schema="pacemaker-3.9"), cluster, patience=patient(), where=tmp_path)
+        apply(replace(move, schema="pacemaker-3.9"), cluster, timeout=fake_timeout(), backup_dir=tmp_path)
 
 
-def failing(rest: str, folder: Path) -> FakeCluster:
-    return FakeCluster(rest, folder, [op_will_fail("e", "start", node) for node in ("n1", "n2", "n3")])
+def failing(settled_cib: str, directory: Path) -> FakeCluster:
+    return FakeCluster(settled_cib, directory, [op_will_fail("e", "start", node) for node in ("n1", "n2", "n3")])
 
 
 @pytest.fixture(scope="module")
-def addition(held: etree._Element) -> Plan:
-    return make_plan(held, parse(changed(NEW)))
+def addition(current: etree._Element) -> Plan:
+    return make_plan(current, parse(changed(NEW)))
 
 
-def test_what_differs_from_the_plan_is_named(addition: Plan, rest: str, tmp_path: Path) -> None:
+def test_deviation_from_the_plan_is_reported(addition: Plan, settled_cib: str, tmp_path: Path) -> None:
     node = addition.prediction.effects[0].node
-    done = apply(addition, failing(rest, tmp_path), how="cibadmin", patience=patient(), where=tmp_path)
-    assert done.differences == (f"e on {node} has failed",)
-    assert done.copy is not None
+    outcome = apply(
+        addition, failing(settled_cib, tmp_path), method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path
+    )
+    assert outcome.differences == (f"e on {node} has failed",)
+    assert outcome.backup is not None
 
 
-@pytest.mark.parametrize("how", ["crm", "cibadmin"])
-def test_a_failure_is_taken_back_on_demand(how: str, addition: Plan, rest: str, tmp_path: Path) -> None:
-    cluster = failing(rest, tmp_path)
-    with pytest.raises(RolledBack, match=r"e on n\d has failed; .*is in force again") as end:
-        apply(addition, cluster, how=how, rollback=True, patience=patient(), where=tmp_path / "copies")
-    assert end.value.exit_code == 5
+@pytest.mark.parametrize("method", ["crm", "cibadmin"])
+def test_failure_is_rolled_back_on_request(method: str, addition: Plan, settled_cib: str, tmp_path: Path) -> None:
+    cluster = failing(settled_cib, tmp_path)
+    with pytest.raises(RolledBack, match=r"e on n\d has failed; rolled back") as raised:
+        apply(addition, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+    assert raised.value.exit_code == 5
     assert normalize(cluster.root) == normalize(SMALL)
 
 
-class Busy(FakeCluster):
-    """While it is waited for, somebody else puts *addition* into the section *section*."""
+class ConcurrentlyEditedCluster(FakeCluster):
+    """Another client adds a constraint during the first wait."""
 
-    section, addition = "constraints", '<rsc_location id="cli-ban" rsc="web-clone" node="n2" score="-INFINITY"/>'
+    addition = '<rsc_location id="cli-ban" rsc="web-clone" node="n2" score="-INFINITY"/>'
 
     def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
         if argv[:2] == ["crm_resource", "--wait"] and self.addition:
-            self.another_hand()
+            self.bump_epoch()
             root = self.root
-            place = root.find(f"configuration/{self.section}")
-            assert place is not None
-            place.append(etree.fromstring(self.addition))
+            section = root.find("configuration/constraints")
+            assert section is not None
+            section.append(etree.fromstring(self.addition))
             self.file.write_text(etree.tostring(root, encoding="unicode"))
             self.addition = ""
             self.idle = False
         return super().run(argv, timeout=timeout, stdin=stdin)
 
 
-MARK = (
-    '<instance_attributes id="nodes-13"><nvpair id="q" name="quorate-galera-left-behind" value="u:1"/>'
-    "</instance_attributes>"
-)
-
-
-def test_what_somebody_else_did_meanwhile_is_not_taken_back(move: Plan, rest: str, tmp_path: Path) -> None:
-    cluster = Busy(rest, tmp_path)
-    with pytest.raises(Failed, match=r"not taken back, for somebody else .* the former CIB is .*Z\.xml"):
-        apply(move, cluster, how="cibadmin", rollback=True, patience=patient(), where=tmp_path / "copies")
+def test_concurrent_change_prevents_rollback(move: Plan, settled_cib: str, tmp_path: Path) -> None:
+    cluster = ConcurrentlyEditedCluster(settled_cib, tmp_path)
+    with pytest.raises(Failed, match=r"not rolled back, because another client .*CIB backup: .*Z\.xml"):
+        apply(move, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert cluster.root.find(".//rsc_location[@id='cli-ban']") is not None
     assert cluster.root.find(".//nvpair[@id='d-fake']").get("value") == "two"
 
 
-def test_the_marks_of_our_agents_are_theirs_alone(move: Plan, rest: str, held: etree._Element, tmp_path: Path) -> None:
-    """They say that a node's data are no longer the cluster's, which no configuration changes."""
-    cluster = Busy(rest, tmp_path)
-    cluster.section, cluster.addition = "nodes/node[@uname='n3']", MARK
-    done = apply(move, cluster, how="cibadmin", rollback=True, patience=patient(), where=tmp_path / "copies")
-    assert done.differences == ()
-    marked = parse(cluster.file.read_text())
-    assert make_plan(marked, parse(changed(BAN, PARAMETER))).changes == ()
-    # Neither a plan without the mark nor an older copy takes it away, and no copy brings one back.
-    back = make_plan(marked, parse(SMALL))
-    assert apply(back, cluster, how="cibadmin", patience=patient(), where=tmp_path / "copies").differences == ()
-    assert roll_back(rest, cluster, patience=patient(), where=tmp_path / "copies").differences == ()
-    assert [each.get("value") for each in cluster.root.iterfind("configuration/nodes//nvpair")] == ["u:1"]
-    fresh = FakeCluster(rest, tmp_path)
-    old = etree.tostring(marked, encoding="unicode")
-    assert roll_back(old, fresh, patience=patient(), where=tmp_path / "copies").differences == ()
-    assert fresh.root.find("configuration/nodes//nvpair") is None
-
-
-def test_failures_that_the_change_brought_are_forgotten_with_it(
-    rest: str, held: etree._Element, tmp_path: Path
-) -> None:
-    """Otherwise d would stay banned from where it failed to start with the new parameter."""
-    plan = make_plan(held, parse(changed(PARAMETER)))
-    assert told(plan) == ["restart d on n1"]
-    cluster = FakeCluster(rest, tmp_path, [op_will_fail("d", "start", node) for node in ("n1", "n2", "n3")])
+def test_rollback_cleans_up_new_failures(settled_cib: str, current: etree._Element, tmp_path: Path) -> None:
+    """Otherwise d would stay banned from the nodes where it failed to start with the new parameter."""
+    plan = make_plan(current, parse(changed(PARAMETER)))
+    assert actions(plan) == ["restart d on n1"]
+    cluster = FakeCluster(settled_cib, tmp_path, [op_will_fail("d", "start", node) for node in ("n1", "n2", "n3")])
     with pytest.raises(RolledBack):
-        apply(plan, cluster, how="cibadmin", rollback=True, patience=patient(), where=tmp_path / "copies")
+        apply(plan, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert ("crm_resource", "--cleanup", "--resource", "d") in cluster.commands
     assert not [command for command in cluster.commands if "--cleanup" in command and "web" in command]
     assert normalize(cluster.root) == normalize(SMALL)
 
 
-def test_a_probe_that_found_it_running_is_no_failure_that_was_there_before(
-    held: etree._Element, tmp_path: Path
-) -> None:
-    real = refreshed(held)
+def test_probe_record_does_not_count_as_an_earlier_failure(current: etree._Element, tmp_path: Path) -> None:
+    real = refreshed(current)
     plan = make_plan(real, parse(changed(BAN)))
     cluster = FakeCluster(etree.tostring(real, encoding="unicode"), tmp_path, [op_will_fail("d", "start", "n2")])
     with pytest.raises(RolledBack):
-        apply(plan, cluster, how="cibadmin", rollback=True, patience=patient(), where=tmp_path / "copies")
+        apply(plan, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert ("crm_resource", "--cleanup", "--resource", "d") in cluster.commands
 
 
-def test_a_cluster_that_does_not_come_to_rest_ends_at_the_deadline(
-    move: Plan, cluster: FakeCluster, tmp_path: Path
-) -> None:
-    cluster.waits_in_vain = True
-    done = apply(move, cluster, how="cibadmin", patience=patient(7), where=tmp_path)
-    assert done.differences[0] == "the cluster has not come to rest after 7 s (Pending actions: start of d)"
-    assert done.seconds == pytest.approx(7)
+def test_apply_times_out_if_the_cluster_does_not_settle(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+    cluster.never_settles = True
+    outcome = apply(move, cluster, method="cibadmin", timeout=fake_timeout(7), backup_dir=tmp_path)
+    assert outcome.differences[0] == "the cluster did not settle within 7 s (Pending actions: start of d)"
+    assert outcome.seconds == pytest.approx(7)
 
 
-def test_a_rollback_that_fails_names_the_copy(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
-    cluster.waits_in_vain = True
+def test_failed_rollback_names_the_backup(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+    cluster.never_settles = True
     with pytest.raises(
-        Failed, match=r"the former configuration \(.*Z\.xml\) was loaded again, but: the cluster has not"
+        Failed, match=r"restored the configuration from .*Z\.xml, but verification failed: the cluster did not settle"
     ):
-        apply(move, cluster, how="cibadmin", rollback=True, patience=patient(7), where=tmp_path)
+        apply(move, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(7), backup_dir=tmp_path)
 
 
-def test_a_copy_is_rolled_back_to(move: Plan, cluster: FakeCluster, rest: str, tmp_path: Path) -> None:
-    apply(move, cluster, how="cibadmin", patience=patient(), where=tmp_path)
-    done = roll_back(rest, cluster, patience=patient(), where=tmp_path / "again")
-    assert done.differences == ()
+def test_rollback_restores_a_backup(move: Plan, cluster: FakeCluster, settled_cib: str, tmp_path: Path) -> None:
+    apply(move, cluster, method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path)
+    outcome = roll_back(settled_cib, cluster, timeout=fake_timeout(), backup_dir=tmp_path / "again")
+    assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(SMALL)
-    assert done.copy is not None
-    assert normalize(done.copy.read_text()) == normalize(changed(BAN, PARAMETER))
-    with pytest.raises(Problem, match="the copy is of 'big'"):
-        roll_back(rest.replace('value="small"', 'value="big"'), cluster)
+    assert outcome.backup is not None
+    assert normalize(outcome.backup.read_text()) == normalize(changed(BAN, PARAMETER))
+    with pytest.raises(Problem, match="the backup is of 'big'"):
+        roll_back(settled_cib.replace('value="small"', 'value="big"'), cluster)
 
 
-def test_the_patch_is_for_one_epoch_and_any_number_of_updates(held: etree._Element) -> None:
-    root = etree.fromstring(patch(held, merged(held, parse(changed(PARAMETER)))))
+def test_patch_requires_the_epoch_but_not_num_updates(current: etree._Element) -> None:
+    root = etree.fromstring(patch(current, merge_configuration(current, parse(changed(PARAMETER)))))
     source = root.find("version/source")
     assert source is not None
-    assert dict(source.attrib) == {"admin_epoch": "0", "epoch": held.get("epoch")}
+    assert dict(source.attrib) == {"admin_epoch": "0", "epoch": current.get("epoch")}
     assert [each.get("path", "").rpartition("/")[2] for each in root.iterfind("change")] == [
         "cib",
         "nvpair[@id='d-fake']",
     ]
 
 
-def test_a_cib_of_the_stone_age_has_no_such_patch(held: etree._Element) -> None:
-    old = parse(etree.tostring(held, encoding="unicode"))
+def test_v1_patch_format_is_rejected(current: etree._Element) -> None:
+    old = parse(etree.tostring(current, encoding="unicode"))
     old.attrib.pop("crm_feature_set")
-    with pytest.raises(Failed, match="old form"):
-        patch(old, merged(old, parse(changed(PARAMETER))))
+    with pytest.raises(Failed, match="v1 patch"):
+        patch(old, merge_configuration(old, parse(changed(PARAMETER))))
 
 
-def test_a_plan_tells_all_of_it_as_json_but_no_configuration(move: Plan) -> None:
-    whole = json.loads(json.dumps(move.as_json(whole=True)))
-    assert whole.pop("configuration") == move.configuration
-    assert whole.pop("schema") == "pacemaker-3.7"
-    assert whole == json.loads(json.dumps(move.as_json()))
-    assert set(whole) == {"format", "base", "changes", "prediction", "risks"}
+def test_json_omits_the_configuration_by_default(move: Plan) -> None:
+    data = json.loads(json.dumps(move.as_json(include_configuration=True)))
+    assert data.pop("configuration") == move.configuration
+    assert data.pop("schema") == "pacemaker-3.7"
+    assert data == json.loads(json.dumps(move.as_json()))
+    assert set(data) == {"format", "base", "changes", "prediction", "risks"}

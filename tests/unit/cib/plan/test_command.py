@@ -15,7 +15,7 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib import plan
 from quorate.cli.cib.generate import cib
-from tests.support.cib.fakecluster import SMALL, FakeCluster, at_rest, changed, patient
+from tests.support.cib.fakecluster import SMALL, FakeCluster, settled, changed, fake_timeout
 from tests.support.cib.topologies import LAB
 
 PARAMETER = ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"')
@@ -30,25 +30,25 @@ def run(*arguments: str) -> Result:
 
 
 @pytest.fixture(scope="module")
-def rest() -> str:
-    return at_rest(SMALL)
+def settled_cib() -> str:
+    return settled(SMALL)
 
 
 @pytest.fixture
-def files(tmp_path: Path, rest: str) -> dict[str, str]:
-    """old.xml (at rest), new.xml (two changes), and a plan between them to be written."""
-    texts = {"old": rest, "new": changed(BAN, PARAMETER)}
+def files(tmp_path: Path, settled_cib: str) -> dict[str, str]:
+    """Paths of old.xml (a settled cluster), new.xml (two changes) and a plan file that does not exist yet."""
+    texts = {"old": settled_cib, "new": changed(BAN, PARAMETER)}
     for name, text in texts.items():
         (tmp_path / f"{name}.xml").write_text(text)
     return {**{name: str(tmp_path / f"{name}.xml") for name in texts}, "plan": str(tmp_path / "change.plan")}
 
 
 @pytest.fixture
-def live(monkeypatch: pytest.MonkeyPatch, rest: str, tmp_path: Path) -> FakeCluster:
-    """The cluster that 'live' is; copies go to the test's folder, and waiting costs no time."""
-    cluster = FakeCluster(rest, tmp_path)
+def live(monkeypatch: pytest.MonkeyPatch, settled_cib: str, tmp_path: Path) -> FakeCluster:
+    """A fake live cluster, with a fake clock and backups under tmp_path."""
+    cluster = FakeCluster(settled_cib, tmp_path)
     monkeypatch.setattr(plan, "LocalCluster", lambda: cluster)
-    monkeypatch.setattr(plan, "Patience", patient)
+    monkeypatch.setattr(plan, "SettleTimeout", fake_timeout)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     return cluster
 
@@ -61,11 +61,11 @@ def test_diff_of_two_files(files: dict[str, str]) -> None:
         "~ d: parameter fake: one → two",
     ]
     assert run("diff", files["old"], files["old"]).output == "no difference\n"
-    told = json.loads(run("diff", files["old"], files["new"], "--json").output)
-    assert [(each["kind"], each["action"]) for each in told] == [("constraint", "added"), ("parameter", "changed")]
+    data = json.loads(run("diff", files["old"], files["new"], "--json").output)
+    assert [(each["kind"], each["action"]) for each in data] == [("constraint", "added"), ("parameter", "changed")]
 
 
-def test_topology_xml_and_crmsh_text_are_alike(tmp_path: Path) -> None:
+def test_topology_xml_and_crmsh_text_are_equivalent(tmp_path: Path) -> None:
     model = build(parse_topology(LAB))
     texts = {"t.yaml": LAB, "t.xml": render_cib(model), "t.crm": render_crm(model)}
     for name, text in texts.items():
@@ -80,7 +80,7 @@ def test_drift_names_leftovers(files: dict[str, str], live: FakeCluster) -> None
     result = run("drift", files["old"])
     assert result.exit_code == 1
     assert "left over from `crm resource ban`" in result.output
-    assert result.output.endswith("drifted in 2 places, 1 of them like a command's leftover\n")
+    assert result.output.endswith("drift: 2 differences, 1 probably left by a manual command\n")
     live.file.write_text(Path(files["old"]).read_text())
     result = run("drift", files["old"], "live")
     assert (result.exit_code, result.output) == (0, "no drift\n")
@@ -94,43 +94,43 @@ def test_plan_apply_and_rollback(files: dict[str, str], live: FakeCluster) -> No
         "2 changes:",
         "  move d from n1 to n2",
         "  d: n1 → n2",
-        "  ! the only instance of d moves from n1 to n2: nobody serves meanwhile",
+        "  ! the only instance of d moves from n1 to n2, causing an outage",
         f"saved: {files['plan']}",
     ):
         assert line in planned.output.splitlines()
     applied = run("apply", files["plan"], "--with", "cibadmin")
     assert applied.exit_code == 0, applied.output
-    assert applied.output.startswith("applied: all is as planned (0 s)\nthe former CIB: ")
-    copy = applied.output.rpartition("the former CIB: ")[2].strip()
+    assert applied.output.startswith("applied and verified (0 s)\nCIB backup: ")
+    backup = applied.output.rpartition("CIB backup: ")[2].strip()
     assert isinstance(run("apply", files["plan"]).exception, StalePlan)
-    back = run("rollback", copy, "--json")
-    assert back.exit_code == 0, back.output
-    assert json.loads(back.output)["differences"] == []
+    rolled_back = run("rollback", backup, "--json")
+    assert rolled_back.exit_code == 0, rolled_back.output
+    assert json.loads(rolled_back.output)["differences"] == []
     assert run("diff", files["old"]).exit_code == 0
 
 
 def test_a_plan_against_a_saved_cib(files: dict[str, str]) -> None:
-    told = json.loads(run("plan", files["new"], "--against", files["old"], "--json").output)
-    assert [each["kind"] for each in told["prediction"]["effects"]] == ["move"]
-    assert "configuration" not in told
+    data = json.loads(run("plan", files["new"], "--against", files["old"], "--json").output)
+    assert [each["kind"] for each in data["prediction"]["effects"]] == ["move"]
+    assert "configuration" not in data
 
 
-def test_what_differs_ends_with_1(files: dict[str, str], live: FakeCluster) -> None:
+def test_failed_verification_exits_with_1(files: dict[str, str], live: FakeCluster) -> None:
     run("plan", files["new"], "--save", files["plan"])
-    live.waits_in_vain = True
-    result = run("apply", files["plan"], "--deadline", "9", "--with", "cibadmin")
+    live.never_settles = True
+    result = run("apply", files["plan"], "--timeout", "9", "--with", "cibadmin")
     assert result.exit_code == 1
-    assert result.output.startswith("differs: the cluster has not come to rest after 9 s")
+    assert result.output.startswith("verification failed: the cluster did not settle within 9 s")
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "message"),
     [
-        (("diff", "{old}", "{new}", "--lab", "x"), "neither of both is 'live'"),
-        (("plan", "{new}", "--against", "{old}", "--lab", "x"), "exclude each other"),
+        (("diff", "{old}", "{new}", "--lab", "x"), "one of the two configurations to be 'live'"),
+        (("plan", "{new}", "--against", "{old}", "--lab", "x"), "mutually exclusive"),
         (("apply", "{old}"), "is not a plan"),
     ],
 )
-def test_bad_input_is_one_sentence(arguments: tuple[str, ...], words: str, files: dict[str, str]) -> None:
+def test_invalid_arguments_are_rejected(arguments: tuple[str, ...], message: str, files: dict[str, str]) -> None:
     result = run(*(argument.format(**files) for argument in arguments))
-    assert words in str(result.exception)
+    assert message in str(result.exception)

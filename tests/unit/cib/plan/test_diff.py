@@ -1,29 +1,31 @@
-"""Differences as changes that a person would name; and no secret in them."""
+"""Configuration differences, secret redaction, reloadable parameters and risks."""
 
 from __future__ import annotations
+
+from unittest.mock import Mock
 
 import json
 
 import pytest
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, differences, leftovers
+from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, differences, annotate_leftovers
 from quorate.cib.plan.predict import Effect, Instance, Prediction
-from quorate.cib.plan.reloading import annotated, declared, parse_metadata
+from quorate.cib.plan.cluster import CommandResult
+from quorate.cib.plan.reloading import annotate_reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.risk import risks
-from quorate.lib.errors import Problem
 from quorate.lib.redact import REDACTED
 from tests.support.cib.fakecluster import SMALL, changed
 
-NONE = "<constraints/>"
+NO_CONSTRAINTS = "<constraints/>"
 BAN = '<constraints><rsc_location id="{name}" rsc="d" node="n1" score="-INFINITY"/></constraints>'
 MONITOR = '<op id="d-monitor" name="monitor" interval="10s" timeout="20s"/>'
 N2 = '<node id="12" uname="n2"/>'
 
 
-def after(extra: str) -> tuple[str, str]:
-    """Sections behind the constraints."""
-    return NONE, NONE + extra
+def add_section(extra: str) -> tuple[str, str]:
+    """Return a replacement that inserts *extra* after the constraints section."""
+    return NO_CONSTRAINTS, NO_CONSTRAINTS + extra
 
 
 def diff(*pairs: tuple[str, str]) -> tuple[Change, ...]:
@@ -54,7 +56,7 @@ CASES = {
     ),
     "operation gone": ((MONITOR, ""), Change("operation", REMOVED, "d", "monitor 10s", "timeout=20s")),
     "constraint": (
-        (NONE, '<constraints><rsc_order id="o" first="d" then="web-clone"/></constraints>'),
+        (NO_CONSTRAINTS, '<constraints><rsc_order id="o" first="d" then="web-clone"/></constraints>'),
         Change("constraint", ADDED, "o", new="order d then web-clone (kind=Mandatory)"),
     ),
     "property": (
@@ -63,24 +65,26 @@ CASES = {
     ),
     "node": (('<node id="13" uname="n3"/>', ""), Change("node", REMOVED, "n3", old="member")),
     "node attribute": (standby("on"), Change("node attribute", ADDED, "n2", "standby", new="on")),
-    "tag": (after('<tags><tag id="t"><obj_ref id="d"/></tag></tags>'), Change("tag", ADDED, "t", new="d")),
+    "tag": (add_section('<tags><tag id="t"><obj_ref id="d"/></tag></tags>'), Change("tag", ADDED, "t", new="d")),
     "resource default": (
-        after(
+        add_section(
             '<rsc_defaults><meta_attributes id="m"><nvpair id="v" name="priority" value="7"/></meta_attributes>'
             "</rsc_defaults>"
         ),
         Change("resource default", ADDED, "", "priority", new="7"),
     ),
     "level": (
-        after('<fencing-topology><fencing-level id="l" target="n1" index="1" devices="a, b"/></fencing-topology>'),
+        add_section(
+            '<fencing-topology><fencing-level id="l" target="n1" index="1" devices="a, b"/></fencing-topology>'
+        ),
         Change("fencing level", ADDED, "n1 1", new="a,b"),
     ),
     "alert": (
-        after('<alerts><alert id="a" path="/x"><recipient id="r" value="me"/></alert></alerts>'),
+        add_section('<alerts><alert id="a" path="/x"><recipient id="r" value="me"/></alert></alerts>'),
         Change("alert", ADDED, "a", new="/x", details=("recipient me",)),
     ),
     "acl": (
-        after('<acls><acl_role id="r"><acl_permission id="p" kind="read" xpath="/cib"/></acl_role></acls>'),
+        add_section('<acls><acl_role id="r"><acl_permission id="p" kind="read" xpath="/cib"/></acl_role></acls>'),
         Change("acl", ADDED, "role r", new="acl_permission (kind=read, xpath=/cib)"),
     ),
     "type": (
@@ -93,16 +97,16 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize(("pair", "wanted"), CASES.values(), ids=CASES)
-def test_each_kind_of_change(pair: tuple[str, str], wanted: Change) -> None:
-    assert diff(pair) == (wanted,)
-    told = json.loads(json.dumps(wanted.as_json()))
-    assert told["place"] == wanted.place
-    back = differences(normalize(changed(pair)), normalize(SMALL))
-    assert [(each.subject, each.old, each.new) for each in back] == [(wanted.subject, wanted.new, wanted.old)]
+@pytest.mark.parametrize(("pair", "expected"), CASES.values(), ids=CASES)
+def test_each_kind_of_change(pair: tuple[str, str], expected: Change) -> None:
+    assert diff(pair) == (expected,)
+    data = json.loads(json.dumps(expected.as_json()))
+    assert data["label"] == expected.label
+    reverse = differences(normalize(changed(pair)), normalize(SMALL))
+    assert [(each.subject, each.old, each.new) for each in reverse] == [(expected.subject, expected.new, expected.old)]
 
 
-def test_a_resource_comes_and_goes_as_a_whole() -> None:
+def test_added_resource_is_one_change() -> None:
     more = '<primitive id="e" class="ocf" provider="p" type="T">'
     more += '<operations><op id="e1" name="stop" timeout="9"/></operations>'
     more += '<instance_attributes id="ei"><nvpair id="ep" name="a" value="b"/></instance_attributes></primitive>'
@@ -110,8 +114,8 @@ def test_a_resource_comes_and_goes_as_a_whole() -> None:
     assert diff(('<clone id="web-clone">', f'{more}<clone id="web-clone">')) == (change,)
 
 
-def test_a_constraint_with_another_score_is_one_change_and_a_renamed_one_is_none() -> None:
-    one, other = (changed((NONE, BAN.format(name=name))) for name in ("x", "y"))
+def test_constraint_score_change_is_one_change_and_id_change_is_ignored() -> None:
+    one, other = (changed((NO_CONSTRAINTS, BAN.format(name=name))) for name in ("x", "y"))
     assert differences(normalize(one), normalize(other)) == ()
     stronger = normalize(one.replace("-INFINITY", "-5"))
     change = Change(
@@ -120,13 +124,13 @@ def test_a_constraint_with_another_score_is_one_change_and_a_renamed_one_is_none
     assert differences(normalize(one), stronger) == (change,)
 
 
-def test_leftovers_are_named_on_the_cluster_s_side_only() -> None:
-    drifted = normalize(changed((NONE, BAN.format(name="cli-ban-d-on-n1")), standby("on")))
-    found = leftovers(differences(normalize(SMALL), drifted), "new")
+def test_leftovers_are_marked_only_on_the_live_side() -> None:
+    drifted = normalize(changed((NO_CONSTRAINTS, BAN.format(name="cli-ban-d-on-n1")), standby("on")))
+    found = annotate_leftovers(differences(normalize(SMALL), drifted), "new")
     assert ["crm resource ban" in found[0].note, "crm node standby" in found[1].note] == [True, True]
-    back = leftovers(differences(drifted, normalize(SMALL)), "old")
-    assert all(each.note for each in back)
-    assert not any(each.note for each in leftovers(differences(normalize(SMALL), drifted), "old"))
+    reverse = annotate_leftovers(differences(drifted, normalize(SMALL)), "old")
+    assert all(each.note for each in reverse)
+    assert not any(each.note for each in annotate_leftovers(differences(normalize(SMALL), drifted), "old"))
 
 
 @pytest.mark.parametrize(
@@ -134,7 +138,7 @@ def test_leftovers_are_named_on_the_cluster_s_side_only() -> None:
     [
         ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="passwd" value="hunter2"'),
         ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="url" value="http://me:hunter2@x/"'),
-        after(
+        add_section(
             '<alerts><alert id="a" path="/x"><instance_attributes id="ai"><nvpair id="t" name="token" value="hunter2"/>'
             "</instance_attributes></alert></alerts>"
         ),
@@ -153,10 +157,10 @@ def test_leftovers_are_named_on_the_cluster_s_side_only() -> None:
         ),
     ],
 )
-def test_a_secret_is_never_told(pair: tuple[str, str]) -> None:
-    told = json.dumps([change.as_json() for change in diff(pair)])
-    assert REDACTED in told
-    assert "hunter2" not in told
+def test_secrets_are_redacted(pair: tuple[str, str]) -> None:
+    data = json.dumps([change.as_json() for change in diff(pair)])
+    assert REDACTED in data
+    assert "hunter2" not in data
 
 
 def test_a_changed_secret_is_a_change() -> None:
@@ -167,7 +171,7 @@ def test_a_changed_secret_is_a_change() -> None:
     assert differences(one, other) == (Change("parameter", CHANGED, "d", "password", REDACTED, REDACTED),)
 
 
-# -- what can be reloaded --------------------------------------------------------------------------------------
+# -- reloadable parameters -------------------------------------------------------------------------------------
 
 METADATA = """<?xml version="1.0"?><resource-agent name="x"><parameters>
 <parameter name="a" reloadable="1"/><parameter name="b" reloadable="0"/></parameters>
@@ -175,25 +179,30 @@ METADATA = """<?xml version="1.0"?><resource-agent name="x"><parameters>
 
 
 def test_reloadable_parameters_come_from_the_metadata() -> None:
-    assert parse_metadata(METADATA.format(more='<action name="reload-agent"/>')) == {"a"}
-    assert parse_metadata(METADATA.format(more='<action name="reload"/>')) == frozenset()
-    with pytest.raises(Problem, match="metadata"):
-        parse_metadata("none")
+    def reloadable(metadata: str) -> frozenset[str] | None:
+        cluster = Mock(run=Mock(return_value=CommandResult(0, metadata, "")))
+        return read_reloadable_parameters(cluster)("ocf:test:x")
+
+    assert reloadable(METADATA.format(more='<action name="reload-agent"/>')) == {"a"}
+    assert reloadable(METADATA.format(more='<action name="reload"/>')) == frozenset()
+    assert reloadable("not XML") is None
 
 
-def test_ours_are_known_from_their_declarations() -> None:
-    assert "peers" not in (declared("ocf:quorate:dashboard") or ())
-    assert declared("ocf:quorate:dashboard")
-    assert declared("ocf:heartbeat:IPaddr2") is None
+def test_builtin_agents_need_no_cluster_query() -> None:
+    assert "peers" not in (builtin_reloadable_parameters("ocf:quorate:dashboard") or ())
+    assert builtin_reloadable_parameters("ocf:quorate:dashboard")
+    assert builtin_reloadable_parameters("ocf:heartbeat:IPaddr2") is None
 
 
-@pytest.mark.parametrize(("known", "words"), [({"fake"}, "can reload"), (set(), "needs a restart"), (None, "")])
-def test_a_changed_parameter_says_whether_it_is_reloadable(known: set[str] | None, words: str) -> None:
+@pytest.mark.parametrize(("parameters", "message"), [({"fake"}, "can reload"), (set(), "needs a restart"), (None, "")])
+def test_parameter_change_notes_whether_it_is_reloadable(parameters: set[str] | None, message: str) -> None:
     pair = CASES["parameter"][0]
     old, new = normalize(SMALL), normalize(changed(pair))
-    told = annotated(diff(pair), old, new, lambda agent: None if known is None else frozenset(known))
-    assert [words in change.note for change in told] == [True]
-    assert bool(told[0].note) is bool(words)
+    data = annotate_reloadable(
+        diff(pair), old, new, lambda agent: None if parameters is None else frozenset(parameters)
+    )
+    assert [message in change.note for change in data] == [True]
+    assert bool(data[0].note) is bool(message)
 
 
 # -- risks -----------------------------------------------------------------------------------------------------
@@ -203,28 +212,28 @@ WEB = tuple(Instance("web", node, "Started") for node in NODES)
 
 
 def codes(
-    old: str, new: str, *effects: Effect, before: tuple[Instance, ...] = WEB, left: tuple[Instance, ...] = WEB
+    old: str, new: str, *effects: Effect, before: tuple[Instance, ...] = WEB, after: tuple[Instance, ...] = WEB
 ) -> list[str]:
     first, then = normalize(old), normalize(new)
-    found = risks(differences(first, then), Prediction(effects, before, left), first, then)
+    found = risks(differences(first, then), Prediction(effects, before, after), first, then)
     return [risk.code for risk in found]
 
 
-def test_all_instances_at_once_are_a_risk_and_one_after_the_other_are_not() -> None:
+def test_outage_risk_requires_all_instances_to_be_interrupted() -> None:
     at_once = tuple(Effect("restart", "web", node) for node in NODES)
     assert codes(SMALL, SMALL, *at_once) == ["restart-all"]
     assert codes(SMALL, SMALL, *at_once[:2]) == []
-    assert codes(SMALL, SMALL, *at_once[:2], Effect("stop", "web", "n3"), left=WEB[:2]) == ["restart-all"]
-    assert codes(SMALL, SMALL, *(Effect("restart", "web", node, already=True) for node in NODES)) == []
+    assert codes(SMALL, SMALL, *at_once[:2], Effect("stop", "web", "n3"), after=WEB[:2]) == ["restart-all"]
+    assert codes(SMALL, SMALL, *(Effect("restart", "web", node, already_pending=True) for node in NODES)) == []
     alone = (Instance("d", "n1", "Started"),)
-    assert codes(SMALL, SMALL, Effect("move", "d", "n1", "n2"), before=alone, left=alone) == ["restart-only"]
+    assert codes(SMALL, SMALL, Effect("move", "d", "n1", "n2"), before=alone, after=alone) == ["restart-only"]
 
 
-def test_fencing_the_last_instance_and_what_is_blocked() -> None:
+def test_fencing_last_instance_and_blocked_risks() -> None:
     assert codes(SMALL, SMALL, Effect("fence", "", "n1")) == ["fencing"]
     stops = tuple(Effect("stop", "web", node) for node in NODES)
-    assert codes(SMALL, SMALL, *stops, left=()) == ["last-instance"]
-    assert codes(SMALL, SMALL, *stops[:2], left=WEB[2:]) == []
+    assert codes(SMALL, SMALL, *stops, after=()) == ["last-instance"]
+    assert codes(SMALL, SMALL, *stops[:2], after=WEB[2:]) == []
     assert codes(SMALL, SMALL, Effect("stop", "web", "n1", blocked=True)) == ["blocked"]
 
 
@@ -237,15 +246,15 @@ def test_fencing_the_last_instance_and_what_is_blocked() -> None:
         ("stop-all-resources", "true", "stop-all"),
     ],
 )
-def test_properties_that_take_the_net_away(name: str, value: str, code: str) -> None:
+def test_disabling_a_safeguard_is_a_risk(name: str, value: str, code: str) -> None:
     fence = changed(('name="stonith-enabled" value="false"', 'name="stonith-enabled" value="true"'))
-    spot = '<nvpair id="o-fencing" name="stonith-enabled" value="true"/>'
-    new = fence.replace(spot, f'<nvpair id="o-x" name="{name}" value="{value}"/>')
+    nvpair = '<nvpair id="o-fencing" name="stonith-enabled" value="true"/>'
+    new = fence.replace(nvpair, f'<nvpair id="o-x" name="{name}" value="{value}"/>')
     assert codes(fence, new) == [code]
     assert codes(new, new) == []
 
 
-def test_data_and_fencing_devices_that_go() -> None:
+def test_removing_a_stateful_service_or_fencing_device_is_a_risk() -> None:
     device = '<primitive id="f" class="stonith" type="fence_x"/><clone id="web-clone">'
     database = '<primitive id="g" class="ocf" provider="heartbeat" type="galera"/><clone id="web-clone">'
     with_device = changed(
@@ -258,5 +267,5 @@ def test_data_and_fencing_devices_that_go() -> None:
     promotable = changed(
         ('<nvpair id="web-interleave"', '<nvpair id="p" name="promotable" value="true"/><nvpair id="web-interleave"')
     )
-    gone = promotable[: promotable.index("<clone ")] + promotable[promotable.index("</clone>") + 8 :]
-    assert codes(promotable, gone) == ["removes-data-service"]
+    removed = promotable[: promotable.index("<clone ")] + promotable[promotable.index("</clone>") + 8 :]
+    assert codes(promotable, removed) == ["removes-data-service"]
