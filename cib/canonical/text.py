@@ -23,7 +23,7 @@ def children(element: etree._Element) -> list[etree._Element]:
 
 
 def attributes(element: etree._Element, exclude: tuple[str, ...] = ()) -> dict[str, str]:
-    """Return the XML attributes with canonical values, omitting id, description, defaults and the names in *exclude*."""
+    """Return the XML attributes with canonical values, omitting id, description, defaults and *exclude*."""
     defaults = CONSTRAINT_DEFAULTS.get(str(element.tag), {})
     found = {}
     for key, value in element.items():
@@ -41,7 +41,8 @@ def generic(element: etree._Element, resolve: Resolve, include_ids: bool = False
         options["id"] = element.get("id", "")
     inner = sorted(generic(child, resolve, include_ids) for child in children(element))
     text = (element.text or "").strip()
-    return f"{element.tag!s}{_format_options(options)}{' [' + '; '.join(inner) + ']' if inner else ''}{' ' + text if text else ''}"
+    body = f" [{'; '.join(inner)}]" if inner else ""
+    return f"{element.tag!s}{_format_options(options)}{body}{' ' + text if text else ''}"
 
 
 def rule(element: etree._Element, resolve: Resolve) -> str:
@@ -113,7 +114,8 @@ def _location(element: etree._Element, resolve: Resolve) -> str:
         tail = f"on {node}"
     else:
         tail = "where " + " or ".join(sorted(rule(each, resolve) for each in rules))
-    return f"location {subject} {tail}{_format_options(options)}{''.join(sorted(' ' + generic(each, resolve) for each in other))}"
+    extra = "".join(sorted(" " + generic(each, resolve) for each in other))
+    return f"location {subject} {tail}{_format_options(options)}{extra}"
 
 
 def _single_node_preference(element: etree._Element) -> tuple[str, str] | None:
@@ -146,7 +148,7 @@ def _set(element: etree._Element, ordered: bool) -> str:
 
 
 def _format_options(options: Mapping[str, str]) -> str:
-    return f" ({', '.join(f'{name}={value}' for name, value in sorted(shown.items()))})" if options else ""
+    return f" ({', '.join(f'{name}={value}' for name, value in sorted(options.items()))})" if options else ""
 
 
 _CONSTRAINTS: Mapping[str, Callable[[etree._Element, Resolve], str]] = {

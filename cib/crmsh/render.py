@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.cib.canonical.values import CONSTRAINT
+from quorate.cib.canonical.values import CONSTRAINT_DEFAULTS
 from quorate.cib.crmsh.parser import read_command
 from quorate.cib.crmsh.writer import RESOURCE_TAGS, command
 from quorate.cib.generate.model import Cib
@@ -111,7 +111,7 @@ def _xml_command(element: etree._Element) -> str:
 def _comparable(element: etree._Element) -> tuple[object, ...]:
     """Reduce *element* for comparison: drop comments, empty sets and generated ids; keep child resources as ids."""
     tag = str(element.tag)
-    default = CONSTRAINT.get(tag, {}) if tag in ("rule", "resource_set") else {}
+    default = CONSTRAINT_DEFAULTS.get(tag, {}) if tag in ("rule", "resource_set") else {}
     attributes = {name: value for name, value in element.items() if default.get(str(name)) != value}
     if tag in _AUTO_ID_TAGS:
         attributes.pop("id", None)

@@ -20,7 +20,7 @@ from quorate.cib.plan.history_workarounds import delete_probe_records
 from quorate.cib.plan.merge import digest, version
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.plan import Plan
-from quorate.cib.plan.predict import Instance, current_time, active_instances, read_state
+from quorate.cib.plan.predict import Instance, active_instances, current_time, read_state
 from quorate.cib.plan.push import load, require_unchanged
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.status import count_last_failure_records
@@ -120,7 +120,7 @@ def apply(
         reason = "; ".join(deviations)
         if now and loaded and normalize(now) != normalize(loaded):
             raise Failed(
-                f"{reason}; not rolled back, because another client has changed the configuration (CIB backup: {backup})"
+                f"{reason}; not rolled back, because another client changed the configuration (CIB backup: {backup})"
             )
         try:
             restored = roll_back(text, cluster, timeout=timeout)

@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.files import write_atomically
-from quorate.cib.plan.diff import Change, differences, annotate_leftovers
+from quorate.cib.plan.diff import Change, annotate_leftovers, differences
 from quorate.cib.plan.history_workarounds import (
     probe_records_recur,
     resources_with_probe_records,
@@ -90,7 +90,7 @@ def make_plan(
 
 
 def save(plan: Plan, file: str) -> None:
-    """Write *plan* to *file* with mode 0600, because the configuration can contain secrets. Raises Problem on failure."""
+    """Write *plan* to *file* with mode 0600, because it can contain secrets. Raises Problem on failure."""
     text = json.dumps(plan.as_json(include_configuration=True), indent=1) + "\n"
     path = Path(file)
     if not path.exists():

@@ -35,7 +35,7 @@ _CRM_EX_OLD = 103
 
 
 def require_unchanged(base: Version, live: Version, name: str) -> None:
-    """Raise StalePlan if *live* differs from *base*, or Problem if it is another cluster. *name* prefixes the message."""
+    """Raise StalePlan if *live* differs from *base*, or Problem if it is another cluster."""
     if base.cluster and live.cluster and base.cluster != live.cluster:
         raise Problem(f"{name}: the cluster is {live.cluster!r}, but the plan was made for {base.cluster!r}")
     if (base.admin_epoch, base.epoch) != (live.admin_epoch, live.epoch):

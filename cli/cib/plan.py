@@ -12,7 +12,7 @@ from quorate.cib.document import LIVE, Document, document_of, parse_document
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.cluster import Cluster, LocalCluster, query
-from quorate.cib.plan.diff import Change, differences, annotate_leftovers
+from quorate.cib.plan.diff import Change, annotate_leftovers, differences
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.push import LOAD_METHODS
 from quorate.cib.plan.reloading import Reloadable, builtin_reloadable_parameters, read_reloadable_parameters
@@ -238,7 +238,7 @@ def _print_outcome(outcome: Outcome, success: str, as_json: bool) -> None:
         for line in outcome.warnings:
             click.echo(f"warning: {line}")
         if not outcome.differences:
-            click.echo(f"{success}{f' ({outcome.seconds:.0f} s)' if done.copy else ''}")
+            click.echo(f"{success}{f' ({outcome.seconds:.0f} s)' if outcome.backup else ''}")
         if backup is not None:
             click.echo(f"CIB backup: {backup}")
     sys.exit(1 if outcome.differences else 0)

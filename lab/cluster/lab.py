@@ -12,10 +12,10 @@ import docker
 import docker.errors
 from lxml import etree
 
-from quorate.cib.plan.apply import WAIT
-from quorate.cib.plan.history_workarounds import FORGET, probe_records_recur
+from quorate.cib.plan.apply import SETTLE_POLL_INTERVAL
+from quorate.cib.plan.history_workarounds import DELETE_PROBE_RECORDS, probe_records_recur
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
-from quorate.cib.plan.predict import clock
+from quorate.cib.plan.predict import current_time
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
@@ -272,20 +272,20 @@ class Lab:
         with suppress(Failed):
             self.settle(_REPROBE_TIMEOUT)
         if not probe_records_recur(parse(self.cib())):
-            self.exec(self._any_node(), FORGET, timeout=20, check=False)
+            self.exec(self._any_node(), DELETE_PROBE_RECORDS, timeout=20, check=False)
 
     def settle(self, timeout: float = 60.0) -> None:
         """Wait until Pacemaker has no pending actions, including probes. Raises Failed after *timeout* seconds."""
         deadline = time.monotonic() + timeout
         while True:
-            seconds = max(1, min(WAIT, round(deadline - time.monotonic())))
+            seconds = max(1, min(SETTLE_POLL_INTERVAL, round(deadline - time.monotonic())))
             argv = ["crm_resource", "--wait", f"--timeout={seconds}"]
             node = self._any_node()
             result = self.exec(node, argv, timeout=timeout + 10, check=False)
             if result.rc == 0:
                 return
             with suppress(Problem):
-                if only_stale_operations_pending(self.cib(), clock()):
+                if only_stale_operations_pending(self.cib(), current_time()):
                     return
             if time.monotonic() > deadline:
                 output = (result.err.strip() or result.out.strip())[-600:]

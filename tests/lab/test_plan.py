@@ -224,7 +224,7 @@ def planned(plan: Plan) -> Counter[Act]:
 
 def without_guesses(found: Counter[Act], plan: Plan) -> Counter[Act]:
     """Who is promoted of those that have only started is their agents' choice."""
-    guessed = plan.prediction.guessed
+    guessed = plan.prediction.assumed_promotions
     return Counter({a: n for a, n in found.items() if not (a[0] in ("promote", "demote") and a[1] in guessed)})
 
 
@@ -245,7 +245,7 @@ class Site:
 
     def apply(self, plan: Plan, how: str = "crm", *, rollback: bool = False) -> Outcome:
         return apply(
-            plan, self.cluster, how=how, rollback=rollback, patience=SettleTimeout(DEADLINE), where=self.copies
+            plan, self.cluster, method=how, rollback=rollback, timeout=SettleTimeout(DEADLINE), backup_dir=self.copies
         )
 
     def back(self) -> None:
@@ -313,7 +313,7 @@ def test_a_change_at_the_last_moment_is_refused_by_the_cluster_itself(site: Site
     plan = site.plan(put("plan-d-params-fake", "four"))
     site.lab.exec("n2", ["cibadmin", "--bump"])
     before = normalize(site.lab.cib())
-    with pytest.raises(StalePlan, match="at the last moment; nothing was loaded"):
+    with pytest.raises(StalePlan, match="changed concurrently; nothing was loaded"):
         load(site.cluster, held, plan.configuration, plan.schema, "cibadmin")
     assert normalize(site.lab.cib()) == before
 
@@ -330,7 +330,7 @@ def test_a_failing_change_is_taken_back(site: Site) -> None:
 
     plan = site.plan(change)
     assert [(each.kind, each.resource, each.node) for each in plan.prediction.effects] == [("start", "plan-bad", "n1")]
-    with pytest.raises(RolledBack, match=r"plan-bad on n1.*is in force again"):
+    with pytest.raises(RolledBack, match=r"plan-bad on n1.*rolled back"):
         site.apply(plan, rollback=True)
     assert normalize(site.lab.cib()) == normalize(etree.tostring(site.configured))
     assert "plan-bad" not in {each.resource for each in site.lab.health().instances}
@@ -392,13 +392,13 @@ def test_the_commands_work_on_the_lab(site: Site, tmp_path: Path, monkeypatch: p
     assert (rc, "~ plan-d: parameter fake: one → six" in told) == (0, True), told
     assert "the agent can reload it" in told
     rc, told = run("apply", file)
-    assert (rc, told.startswith("applied: all is as planned")) == (0, True), told
+    assert (rc, told.startswith("applied and verified")) == (0, True), told
     rc, told = run("drift", str(record.topology_file(site.lab.name)))
     assert rc == 1
     assert "+ resource plan-d: ocf:pacemaker:Dummy" in told
     (kept,) = Path(tmp_path, "quorate", "cib").glob("*.xml")
     begun = time.monotonic()
     rc, told = run("rollback", str(kept))
-    assert (rc, told.startswith("rolled back: all is as it was")) == (0, True), told
+    assert (rc, told.startswith("rolled back and verified")) == (0, True), told
     assert time.monotonic() - begun < DEADLINE
     assert run("diff", str(kept))[0] == 0

@@ -74,7 +74,7 @@ def prepared(lab: Lab) -> Iterator[Lab]:
 def load(lab: Lab, new: etree._Element, copies: Path) -> list[str]:
     """Load the configuration of *new*: what the cluster did, as it was planned."""
     plan = make_plan(parse(lab.cib()), new)
-    assert apply(plan, LabCluster(lab), patience=SettleTimeout(60), where=copies).differences == ()
+    assert apply(plan, LabCluster(lab), timeout=SettleTimeout(60), backup_dir=copies).differences == ()
     return sorted(str(effect) for effect in plan.prediction.effects)
 
 

@@ -23,7 +23,7 @@ from quorate.cib.plan.predict import Instance, predict
 from quorate.cib.plan.push import patch
 from quorate.cib.scheduler.runner import op_will_fail, parse, simulate
 from quorate.lib.errors import Failed, Problem
-from tests.support.cib.fakecluster import SMALL, FakeCluster, settled, changed, fake_timeout
+from tests.support.cib.fakecluster import SMALL, FakeCluster, changed, fake_timeout, settled
 
 PARAMETER = ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"')
 BAN = ("<constraints/>", '<constraints><rsc_location id="x" rsc="d" node="n1" score="-INFINITY"/></constraints>')

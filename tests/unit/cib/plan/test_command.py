@@ -15,7 +15,7 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib import plan
 from quorate.cli.cib.generate import cib
-from tests.support.cib.fakecluster import SMALL, FakeCluster, settled, changed, fake_timeout
+from tests.support.cib.fakecluster import SMALL, FakeCluster, changed, fake_timeout, settled
 from tests.support.cib.topologies import LAB
 
 PARAMETER = ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"')

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from unittest.mock import Mock
-
 import json
+from unittest.mock import Mock
 
 import pytest
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, differences, annotate_leftovers
-from quorate.cib.plan.predict import Effect, Instance, Prediction
 from quorate.cib.plan.cluster import CommandResult
+from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, annotate_leftovers, differences
+from quorate.cib.plan.predict import Effect, Instance, Prediction
 from quorate.cib.plan.reloading import annotate_reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.risk import risks
 from quorate.lib.redact import REDACTED
