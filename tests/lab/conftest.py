@@ -1,6 +1,6 @@
-"""A lab, up and healthy, for every test of this folder.
+"""Fixtures that provide a running, healthy lab.
 
-It is the default one, unless QUORATE_LAB (its name), QUORATE_SUBNET (its /24) and QUORATE_RELEASE say otherwise.
+QUORATE_LAB (name), QUORATE_SUBNET (a /24) and QUORATE_RELEASE override the defaults.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from quorate.lab.cluster import bringup, health, sentinels
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
 from quorate.lab.images import layers
-from tests.support.lab.by_hand import maintained
+from tests.support.lab.by_hand import maintenance_mode
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
@@ -24,14 +24,14 @@ SUBNET = os.environ.get("QUORATE_SUBNET") or None
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Everything here needs the lab."""
+    """Add the ``lab`` marker to every test in this directory."""
     for item in items:
         if "tests/lab/" in str(item.path):
             item.add_marker(pytest.mark.lab)
 
 
 def bring_up() -> Lab:
-    """The lab, made if it is not there."""
+    """Return the lab, creating it if necessary."""
     opened = open_lab(NAME, engine.connect(), TOPOLOGY, SUBNET)
     bringup.up(opened, RELEASE, layout.topology_text(TOPOLOGY, SUBNET))
     return opened
@@ -39,15 +39,15 @@ def bring_up() -> Lab:
 
 @pytest.fixture(scope="session")
 def shared_lab() -> Lab:
-    """The lab; use ``lab``, which makes sure that it is still healthy."""
+    """The lab in its current state. Prefer ``lab``, which waits until it is healthy."""
     return bring_up()
 
 
 @pytest.fixture
 def lab(shared_lab: Lab) -> Lab:
-    """The lab, whole at the beginning of the test whatever the one before did.
+    """The lab, after it has recovered from the previous test.
 
-    Pacemaker alone would not say: of what was killed or frozen it knows only after its next monitor, 10 s later.
+    The services are also checked directly, because Pacemaker may not notice a failure until the next monitor.
     """
     shared_lab.wait_healthy(180)
     health.wait_serving(shared_lab)
@@ -64,8 +64,8 @@ def polling(shared_lab: Lab) -> Iterator[None]:
 
 @pytest.fixture
 def maintenance(lab: Lab) -> Iterator[Lab]:
-    """The lab in maintenance mode, with no monitor under way."""
-    with maintained(lab):
+    """The lab in maintenance mode, with no monitor in progress."""
+    with maintenance_mode(lab):
         yield lab
 
 

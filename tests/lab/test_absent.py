@@ -1,4 +1,4 @@
-"""Total outages of Galera and RabbitMQ that one node does not come back from, and one within a change of tables."""
+"""Total outages of Galera and RabbitMQ where one node stays absent, and a total outage during DDL."""
 
 from __future__ import annotations
 
@@ -17,28 +17,31 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.disks import Disk
 from quorate.lab.services import service
-from tests.support.lab.queues import add, await_leader, fill, left, members, one_broker_cluster
-from tests.support.lab.release import COPIED
-from tests.support.lab.tables import database, kill, one_primary_component, prepare_database, rows, write
+from tests.support.lab.queues import assert_one_broker_cluster, await_leader, fill, members, message_count, publish
+from tests.support.lab.release import REPLICATED_TYPE
+from tests.support.lab.tables import assert_one_primary_component, database, kill, prepare_database, rows, write
 
-LEFT = ("n1", "n2")
-GONE = "n3"
-ABSENCE = 30
+# The sentinel would start recovery before a simulated outage has reached every node.
+pytestmark = pytest.mark.usefixtures("polling")
+
+SURVIVORS = ("n1", "n2")
+ABSENT = "n3"
+ABSENT_NODE_TIMEOUT = 30
 MESSAGES = 50
 
 
 @pytest.fixture
 def password(lab: Lab) -> str:
-    """That of the table's user; the table has 50 rows from each node."""
-    given = prepare_database(lab)
+    """The test user's password. The test table holds 50 rows from each node."""
+    user_password = prepare_database(lab)
     for node in lab.nodes:
-        write(lab, node, given, 50)
-    return given
+        write(lab, node, user_password, 50)
+    return user_password
 
 
 @pytest.fixture
-def unpowered(lab: Lab) -> Iterator[Lab]:
-    """A lab whose fencing leaves nodes without power; afterwards all are on, and all is healthy."""
+def poweroff_lab(lab: Lab) -> Iterator[Lab]:
+    """The lab with stonith-action=off. Afterwards, all nodes are powered on and healthy."""
     lab.exec("n1", ["crm_attribute", "--name", "stonith-action", "--update", "off"])
     try:
         yield lab
@@ -51,56 +54,56 @@ def unpowered(lab: Lab) -> Iterator[Lab]:
         health.wait_serving(lab)
 
 
-def await_database(lab: Lab, nodes: tuple[str, ...], password: str, patience: float) -> tuple[int, float]:
-    """The rows that the last of *nodes* has, once all of them answer, and after how many seconds."""
-    begun = time.monotonic()
+def await_database(lab: Lab, nodes: tuple[str, ...], password: str, timeout: float) -> tuple[int, float]:
+    """Wait until all *nodes* answer queries. Return the last node's row count and the elapsed seconds."""
+    started_at = time.monotonic()
     while True:
         try:
-            return [rows(lab, node, password) for node in nodes][-1], time.monotonic() - begun
+            return [rows(lab, node, password) for node in nodes][-1], time.monotonic() - started_at
         except pymysql.err.Error as error:
-            if time.monotonic() - begun > patience:
-                pytest.fail(f"the database is not back after {patience:.0f} s: {error}")
+            if time.monotonic() - started_at > timeout:
+                pytest.fail(f"the database is not back after {timeout:.0f} s: {error}")
             time.sleep(0.5)
 
 
-def await_brokers(lab: Lab, nodes: tuple[str, ...], patience: float) -> float:
-    """After how many seconds a broker lets clients in on each of *nodes*."""
-    begun = time.monotonic()
+def await_brokers(lab: Lab, nodes: tuple[str, ...], timeout: float) -> float:
+    """Wait until the brokers on *nodes* accept clients, and return the elapsed seconds."""
+    started_at = time.monotonic()
     while missing := [node for node in nodes if service("rabbitmq").connection_problem(lab.address(node))]:
-        if time.monotonic() - begun > patience:
-            pytest.fail(f"the brokers of {', '.join(missing)} are not back after {patience:.0f} s")
+        if time.monotonic() - started_at > timeout:
+            pytest.fail(f"the brokers of {', '.join(missing)} are not back after {timeout:.0f} s")
         time.sleep(0.5)
-    return time.monotonic() - begun
+    return time.monotonic() - started_at
 
 
-def await_gone(lab: Lab, node: str) -> None:
-    """Until the others have fenced *node*, and Galera goes on without it."""
-    until = time.monotonic() + 60
+def await_fenced(lab: Lab, node: str) -> None:
+    """Wait until Pacemaker reports *node* as cleanly offline."""
+    deadline = time.monotonic() + 60
     while any(state.name == node and (state.online or state.unclean) for state in lab.health().nodes):
-        assert time.monotonic() < until, f"{node} is not seen to be gone"
+        assert time.monotonic() < deadline, f"{node} was not fenced"
         time.sleep(0.5)
 
 
 def await_members(lab: Lab, nodes: tuple[str, ...]) -> None:
-    """Until only the brokers of *nodes* run, as the first of them sees it: it takes one for dead after some silence."""
-    until = time.monotonic() + 90
-    wanted = [f"rabbit@{node}" for node in nodes]
-    question = ["rabbitmqctl", "-q", "cluster_status", "--formatter", "json"]
-    while sorted(json.loads(lab.exec(nodes[0], question).out)["running_nodes"]) != wanted:
-        assert time.monotonic() < until, f"{nodes[0]} does not see that only {', '.join(nodes)} have brokers"
+    """Wait until the first of *nodes* lists only *nodes* as running brokers. This can take one net_ticktime."""
+    deadline = time.monotonic() + 90
+    expected = [f"rabbit@{node}" for node in nodes]
+    command = ["rabbitmqctl", "-q", "cluster_status", "--formatter", "json"]
+    while sorted(json.loads(lab.exec(nodes[0], command).out)["running_nodes"]) != expected:
+        assert time.monotonic() < deadline, f"the running brokers on {nodes[0]} are not {', '.join(nodes)}"
         time.sleep(0.5)
 
 
-def remove_the_kept(lab: Lab) -> None:
-    """The data directory that the forgotten broker has set aside, which must be there."""
+def remove_set_aside_data(lab: Lab) -> None:
+    """Assert that the removed member moved its data directory aside, then delete that directory."""
     find = ["find", "/var/lib/rabbitmq/mnesia", "-maxdepth", "1", "-name", "*.set-aside-*"]
-    aside = lab.exec(GONE, find).out.split()
-    assert len(aside) == 1, "the forgotten node's data are kept"
-    lab.exec(GONE, ["rm", "-r", *aside])
+    aside = lab.exec(ABSENT, find).out.split()
+    assert len(aside) == 1, "the removed member must keep its old data"
+    lab.exec(ABSENT, ["rm", "-r", *aside])
 
 
-def lose_data(lab: Lab, node: str) -> None:
-    """All that the broker of *node*, which has no power, keeps on its disk, but for the cookie that all have."""
+def wipe_broker_disk(lab: Lab, node: str) -> None:
+    """Delete all RabbitMQ data of the powered-off *node*, except the Erlang cookie."""
     for path in Disk(lab.name, node, service("rabbitmq")).data.iterdir():
         if path.is_dir():
             shutil.rmtree(path)
@@ -108,70 +111,78 @@ def lose_data(lab: Lab, node: str) -> None:
             path.unlink()
 
 
-def history(lab: Lab, node: str) -> str:
+def cluster_uuid(lab: Lab, node: str) -> str:
     out = lab.exec(node, ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_state_uuid'"]).out
     return out.split()[-1]
 
 
-def log(lab: Lab, node: str, words: str) -> str:
-    """The agent's lines with *words* in Pacemaker's log of *node*."""
-    command = ["grep", "-a", "--", words, "/var/log/pacemaker/pacemaker.log"]
+def grep_log(lab: Lab, node: str, pattern: str) -> str:
+    """Return the lines of pacemaker.log on *node* that match *pattern*."""
+    command = ["grep", "-a", "--", pattern, "/var/log/pacemaker/pacemaker.log"]
     return lab.exec(node, command, check=False).out
 
 
 @pytest.mark.timeout(900)
-def test_nobody_waits_for_a_node_that_was_gone_before(unpowered: Lab, password: str) -> None:
-    lab = unpowered
-    lab.power_off(GONE)
-    await_gone(lab, GONE)
+def test_galera_does_not_wait_for_a_node_that_left_before_the_outage(poweroff_lab: Lab, password: str) -> None:
+    lab = poweroff_lab
+    lab.power_off(ABSENT)
+    await_fenced(lab, ABSENT)
     write(lab, "n1", password, 50)
-    before = history(lab, "n1")
-    kill(lab, *LEFT)
-    found, took = await_database(lab, LEFT, password, 90)
-    print(f"two databases killed with the third node gone: both back after {took:.1f} s")
+    before = cluster_uuid(lab, "n1")
+    kill(lab, *SURVIVORS)
+    found, elapsed = await_database(lab, SURVIVORS, password, 90)
+    print(f"two databases killed with the third node gone: both back after {elapsed:.1f} s")
     assert found == 200
-    assert history(lab, "n1") == before
-    lab.power_on(GONE)
+    assert cluster_uuid(lab, "n1") == before
+    lab.power_on(ABSENT)
     lab.wait_healthy(300)
-    assert rows(lab, GONE, password) == 200
-    one_primary_component(lab)
+    assert rows(lab, ABSENT, password) == 200
+    assert_one_primary_component(lab)
 
 
 @pytest.mark.timeout(900)
-def test_a_node_that_does_not_come_back_is_given_up(unpowered: Lab, password: str) -> None:
-    lab = unpowered
-    before = history(lab, "n1")
+def test_galera_bootstraps_after_absent_node_timeout(poweroff_lab: Lab, password: str) -> None:
+    lab = poweroff_lab
+    before = cluster_uuid(lab, "n1")
     lab.exec(
         "n1",
-        ["crm_resource", "-r", "galera", "--set-parameter", "absent_node_timeout", "--parameter-value", f"{ABSENCE}s"],
+        [
+            "crm_resource",
+            "-r",
+            "galera",
+            "--set-parameter",
+            "absent_node_timeout",
+            "--parameter-value",
+            f"{ABSENT_NODE_TIMEOUT}s",
+        ],
     )
     try:
         lab.settle()
-        lab.power_off(GONE)
-        kill(lab, *LEFT)
-        found, took = await_database(lab, LEFT, password, 180)
-        print(f"all databases killed, and one node gone with its own: the others back after {took:.1f} s")
-        assert took > ABSENCE
+        lab.power_off(ABSENT)
+        kill(lab, *SURVIVORS)
+        found, elapsed = await_database(lab, SURVIVORS, password, 180)
+        print(f"all databases killed, and one node powered off: the others back after {elapsed:.1f} s")
+        assert elapsed > ABSENT_NODE_TIMEOUT
         assert found == 150
-        assert history(lab, "n1") == history(lab, "n2") == before
-        assert f"without {GONE}" in "".join(log(lab, node, "forced bootstrap") for node in LEFT)
+        assert cluster_uuid(lab, "n1") == cluster_uuid(lab, "n2") == before
+        assert f"without {ABSENT}" in "".join(grep_log(lab, node, "forced bootstrap") for node in SURVIVORS)
         write(lab, "n1", password, 50)
-        # It has nothing that the others lack, and takes over their data.
-        lab.power_on(GONE)
+        # The absent node has no extra transactions, so it can rejoin.
+        lab.power_on(ABSENT)
         lab.wait_healthy(300)
-        assert rows(lab, GONE, password) == 200
-        one_primary_component(lab)
+        assert rows(lab, ABSENT, password) == 200
+        assert_one_primary_component(lab)
     finally:
         lab.exec("n1", ["crm_resource", "-r", "galera", "--delete-parameter", "absent_node_timeout"])
 
 
 @pytest.mark.timeout(900)
-def test_a_broker_that_does_not_come_back_is_forgotten(unpowered: Lab) -> None:
-    """The messages of its mirrored and quorum queues are on the others, and it joins them anew when it is back."""
-    lab = unpowered
-    queues = {"led-by-the-lost": COPIED, "led-by-another": COPIED, "agreed-on": "quorum"}
+def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) -> None:
+    """Replicated queues keep their messages, and the node joins as a new member when it returns."""
+    lab = poweroff_lab
+    queues = {"led-by-the-lost": REPLICATED_TYPE, "led-by-another": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n1" if queue == "led-by-another" else GONE, queue, MESSAGES, kind)
+        fill(lab, "n1" if queue == "led-by-another" else ABSENT, queue, MESSAGES, kind)
     lab.exec(
         "n1",
         [
@@ -181,133 +192,137 @@ def test_a_broker_that_does_not_come_back_is_forgotten(unpowered: Lab) -> None:
             "--set-parameter",
             "absent_node_timeout",
             "--parameter-value",
-            f"{ABSENCE}s",
+            f"{ABSENT_NODE_TIMEOUT}s",
         ],
     )
     try:
         lab.settle()
-        for node in LEFT:
-            # They shall not see it leave, however long that takes: they would go on at once.
+        for node in SURVIVORS:
+            # Suspend the survivors. If they saw the node leave, they would not wait for it.
             lab.exec(node, ["pkill", "-STOP", "-u", "rabbitmq", "beam.smp"])
-        lab.power_off(GONE)
-        kill(lab, *LEFT, name="rabbitmq")
-        took = await_brokers(lab, LEFT, 300)
-        print(f"all brokers killed, and one node gone with its own: the others back after {took:.1f} s")
-        assert took > ABSENCE
-        await_leader(lab, "agreed-on", LEFT, 30)
-        assert {queue: left(lab, node, queue) for queue in queues for node in LEFT} == dict.fromkeys(queues, MESSAGES)
-        assert f"removing absent member {GONE}" in "".join(log(lab, node, "removing absent member") for node in LEFT)
-        lab.power_on(GONE)
+        lab.power_off(ABSENT)
+        kill(lab, *SURVIVORS, name="rabbitmq")
+        elapsed = await_brokers(lab, SURVIVORS, 300)
+        print(f"all brokers killed, and one node powered off: the others back after {elapsed:.1f} s")
+        assert elapsed > ABSENT_NODE_TIMEOUT
+        await_leader(lab, "quorum-queue", SURVIVORS, 30)
+        assert {queue: message_count(lab, node, queue) for queue in queues for node in SURVIVORS} == dict.fromkeys(
+            queues, MESSAGES
+        )
+        assert f"removing absent member {ABSENT}" in "".join(
+            grep_log(lab, node, "removing absent member") for node in SURVIVORS
+        )
+        lab.power_on(ABSENT)
         lab.wait_healthy(300)
-        assert {queue: left(lab, GONE, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
-        assert members(lab, "n1", "agreed-on") == list(lab.nodes)
-        remove_the_kept(lab)
-        one_broker_cluster(lab)
+        assert {queue: message_count(lab, ABSENT, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
+        assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
+        remove_set_aside_data(lab)
+        assert_one_broker_cluster(lab)
     finally:
         lab.exec("n1", ["crm_resource", "-r", "rabbitmq", "--delete-parameter", "absent_node_timeout"])
 
 
 @pytest.mark.timeout(600)
-def test_a_member_that_an_operator_has_forgotten_joins_anew(unpowered: Lab) -> None:
-    lab = unpowered
-    fill(lab, "n1", "agreed-on", MESSAGES, "quorum")
-    lab.power_off(GONE)
-    await_gone(lab, GONE)
-    await_members(lab, LEFT)
-    command = ["rabbitmq", "forget", GONE, "--lab", lab.name, "--yes"]
+def test_member_removed_by_the_forget_command_joins_as_new(poweroff_lab: Lab) -> None:
+    lab = poweroff_lab
+    fill(lab, "n1", "quorum-queue", MESSAGES, "quorum")
+    lab.power_off(ABSENT)
+    await_fenced(lab, ABSENT)
+    await_members(lab, SURVIVORS)
+    command = ["rabbitmq", "forget", ABSENT, "--lab", lab.name, "--yes"]
     done = CliRunner().invoke(quorate_command, command, standalone_mode=False)
     assert "the agent moves its data directory aside" in done.output, done
-    assert members(lab, "n1", "agreed-on") == list(LEFT)
-    lab.power_on(GONE)
+    assert members(lab, "n1", "quorum-queue") == list(SURVIVORS)
+    lab.power_on(ABSENT)
     lab.wait_healthy(300)
-    remove_the_kept(lab)
-    one_broker_cluster(lab)
-    assert members(lab, "n1", "agreed-on") == list(lab.nodes)
-    assert left(lab, GONE, "agreed-on") == MESSAGES
+    remove_set_aside_data(lab)
+    assert_one_broker_cluster(lab)
+    assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
+    assert message_count(lab, ABSENT, "quorum-queue") == MESSAGES
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("what", ["forgotten by hand", "a new disk"])
-def test_a_member_whose_data_are_not_the_cluster_s_joins_anew(unpowered: Lab, what: str) -> None:
-    """Nobody has told the agent: RabbitMQ's own command was used, or the disk was replaced."""
-    lab = unpowered
-    for queue, kind in {"agreed-on": "quorum", "copied": COPIED}.items():
+@pytest.mark.parametrize("cause", ["removed with rabbitmqctl", "a new disk"])
+def test_member_with_obsolete_or_missing_data_joins_as_new(poweroff_lab: Lab, cause: str) -> None:
+    """The agent is not informed: the operator used rabbitmqctl directly, or replaced the disk."""
+    lab = poweroff_lab
+    for queue, kind in {"quorum-queue": "quorum", "replicated": REPLICATED_TYPE}.items():
         fill(lab, "n1", queue, MESSAGES, kind)
-    lab.power_off(GONE)
-    await_gone(lab, GONE)
-    await_members(lab, LEFT)
-    if what == "a new disk":
-        lose_data(lab, GONE)
+    lab.power_off(ABSENT)
+    await_fenced(lab, ABSENT)
+    await_members(lab, SURVIVORS)
+    if cause == "a new disk":
+        wipe_broker_disk(lab, ABSENT)
     else:
-        lab.exec("n1", ["rabbitmqctl", "-q", "forget_cluster_node", f"rabbit@{GONE}"], timeout=60)
-    lab.power_on(GONE)
+        lab.exec("n1", ["rabbitmqctl", "-q", "forget_cluster_node", f"rabbit@{ABSENT}"], timeout=60)
+    lab.power_on(ABSENT)
     lab.wait_healthy(300)
-    if what != "a new disk":
-        remove_the_kept(lab)
-    one_broker_cluster(lab)
-    assert members(lab, "n1", "agreed-on") == list(lab.nodes)
-    assert [left(lab, GONE, queue) for queue in ("agreed-on", "copied")] == [MESSAGES] * 2
+    if cause != "a new disk":
+        remove_set_aside_data(lab)
+    assert_one_broker_cluster(lab)
+    assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
+    assert [message_count(lab, ABSENT, queue) for queue in ("quorum-queue", "replicated")] == [MESSAGES] * 2
 
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("returns", [True, False])
-def test_a_broker_that_was_gone_before_a_total_outage_gives_its_old_tables_to_nobody(
-    unpowered: Lab, returns: bool
-) -> None:
-    """Of brokers that wait for each other RabbitMQ takes the one with the first name, which is the one that was gone.
+def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns: bool) -> None:
+    """When brokers wait for each other, RabbitMQ prefers the first name. Here that is the stale node, n1.
 
-    When that one stays away, the others wait for each other, but not for it.
+    If n1 stays absent, the others must not wait for it.
     """
-    lab = unpowered
-    queues = {"grew": COPIED, "agreed-on": "quorum"}
+    lab = poweroff_lab
+    queues = {"grew": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
         fill(lab, "n2", queue, 10, kind)
     lab.power_off("n1")
-    await_gone(lab, "n1")
+    await_fenced(lab, "n1")
     await_members(lab, ("n2", "n3"))
     for queue in queues:
-        add(lab, "n2", queue, 20)
-    # Of two brokers that ended together one is told to go first: what the other one leads is to stay, too.
+        publish(lab, "n2", queue, 20)
+    # One of the two newest brokers is force-booted. Queues led by the other one must survive too.
     fill(lab, "n3", "new", 30)
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(lab.power_off, ("n2", "n3")))
-    back = lab.nodes if returns else ("n2", "n3")
-    for node in back:
+    returning = lab.nodes if returns else ("n2", "n3")
+    for node in returning:
         lab.power_on(node)
-    took = await_brokers(lab, back, 240)
-    print(f"two nodes without power at once, and one before: the brokers of {', '.join(back)} back after {took:.1f} s")
-    await_leader(lab, "agreed-on", back, 30)
-    found = {(node, queue): left(lab, node, queue) for node in back for queue in (*queues, "new")}
+    elapsed = await_brokers(lab, returning, 240)
+    print(f"total outage with a stale node: brokers on {', '.join(returning)} back after {elapsed:.1f} s")
+    await_leader(lab, "quorum-queue", returning, 30)
+    found = {(node, queue): message_count(lab, node, queue) for node in returning for queue in (*queues, "new")}
     assert set(found.values()) == {30}, found
     if not returns:
         lab.power_on("n1")
         lab.wait_healthy(300)
-        assert {queue: left(lab, "n1", queue) for queue in (*queues, "new")} == dict.fromkeys((*queues, "new"), 30)
-    one_broker_cluster(lab)
-    # A queue of the same name was there when this one was declared, and the power went before that was on the disk. The
-    # deep monitor after the start makes the member anew that RabbitMQ could not start, and it comes back from then on.
-    until = time.monotonic() + 60
-    while members(lab, "n1", "agreed-on") != list(lab.nodes):
-        assert time.monotonic() < until, "a member of the quorum queue stays down"
+        assert {queue: message_count(lab, "n1", queue) for queue in (*queues, "new")} == dict.fromkeys(
+            (*queues, "new"), 30
+        )
+    assert_one_broker_cluster(lab)
+    # The queue was redeclared, and n1 lost power before that reached its disk, so RabbitMQ cannot start its member. The
+    # first deep monitor replaces the member, which must then survive further restarts.
+    deadline = time.monotonic() + 60
+    while members(lab, "n1", "quorum-queue") != list(lab.nodes):
+        assert time.monotonic() < deadline, "a member of the quorum queue stays down"
         time.sleep(1)
-    replaced = log(lab, "n1", "replaced the failed local member")
+    replaced = grep_log(lab, "n1", "replaced the failed local member")
     kill(lab, "n1", name="rabbitmq")
     await_brokers(lab, ("n1",), 120)
     lab.wait_healthy(120)
-    assert members(lab, "n1", "agreed-on") == list(lab.nodes)
-    assert log(lab, "n1", "replaced the failed local member") == replaced
+    assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
+    assert grep_log(lab, "n1", "replaced the failed local member") == replaced
 
 
 @pytest.mark.timeout(900)
-def test_all_killed_within_a_change_of_tables(lab: Lab, password: str) -> None:
-    """Galera has no position on disk while tables are changed: the newest data are found all the same."""
+def test_galera_recovers_from_a_total_outage_during_ddl(lab: Lab, password: str) -> None:
+    """Galera stores no position during DDL. The agents must still find the newest data."""
 
     def change() -> None:
-        until = time.monotonic() + 60
-        with database(lab, "n2", password) as link, link.cursor() as cursor:
-            # So many rows that a change takes a second, and hardly any time lies between two.
+        deadline = time.monotonic() + 60
+        with database(lab, "n2", password) as connection, connection.cursor() as cursor:
+            # With this many rows each ALTER takes about a second, so the kill almost certainly interrupts one.
             cursor.execute("CREATE TABLE changing (id INT PRIMARY KEY) SELECT seq AS id FROM seq_1_to_300000")
-            while time.monotonic() < until:
+            while time.monotonic() < deadline:
                 cursor.execute("ALTER TABLE changing ADD COLUMN more INT, ALGORITHM=COPY")
                 cursor.execute("ALTER TABLE changing DROP COLUMN more, ALGORITHM=COPY")
 
@@ -317,10 +332,10 @@ def test_all_killed_within_a_change_of_tables(lab: Lab, password: str) -> None:
         time.sleep(8.0)
         kill(lab, *lab.nodes)
         assert isinstance(changing.exception(60), pymysql.err.Error)
-    found, took = await_database(lab, lab.nodes, password, 180)
-    torn = [node for node in lab.nodes if log(lab, node, "crashed during a DDL statement")]
-    print(f"all databases killed while tables changed ({', '.join(torn)} torn): back after {took:.1f} s")
-    assert torn, "no server was hit within a change: nothing is shown"
+    found, elapsed = await_database(lab, lab.nodes, password, 180)
+    interrupted = [node for node in lab.nodes if grep_log(lab, node, "crashed during a DDL statement")]
+    print(f"all databases killed during DDL ({', '.join(interrupted)} interrupted): back after {elapsed:.1f} s")
+    assert interrupted, "test setup failed: no server was killed during DDL"
     assert found == 200
     lab.wait_healthy(240)
-    one_primary_component(lab)
+    assert_one_primary_component(lab)

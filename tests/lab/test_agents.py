@@ -1,6 +1,6 @@
-"""The agents with the real services, on a node of the running cluster.
+"""The agents with real services on a node of the running cluster.
 
-Actions by hand happen in maintenance mode, so that Pacemaker does not take part.
+Disruptive manual actions run in maintenance mode, so that Pacemaker does not react.
 """
 
 from __future__ import annotations
@@ -14,16 +14,24 @@ import pytest
 from quorate.agents.registry import AGENTS, BY_NAME
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
-from tests.support.lab.by_hand import NODE, act, fails_while_held, maintained, pass_the_tester, pid_of, reason
+from tests.support.lab.by_hand import (
+    NODE,
+    assert_monitor_detects_sigstop,
+    assert_ocf_tester_passes,
+    exit_reason,
+    maintenance_mode,
+    pid_of,
+    run_action,
+)
 from tests.support.lab.queues import fill, mirrors
 from tests.support.lab.release import needs_mirrors
 
 pytestmark = pytest.mark.usefixtures("polling")
 
 NAMES = tuple(agent.name for agent in AGENTS)
-# Those that this lab can run: MySQL Cluster has a lab of its own.
+# The NDB agents are tested in their own lab.
 INSTALLED = tuple(name for name in NAMES if not name.startswith("ndb-"))
-# And those that it runs.
+# The agents that are configured in the polling CIB.
 SERVICES = tuple(name for name in INSTALLED if name != "sentinel")
 
 
@@ -42,7 +50,7 @@ def test_every_tool_reads_the_metadata(shared_lab: Lab, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_the_old_form_fits_the_document_type(shared_lab: Lab, name: str) -> None:
+def test_ocf_1_0_metadata_matches_the_dtd(shared_lab: Lab, name: str) -> None:
     shell = f"OCF_RA_VERSION_MINOR=0 /usr/lib/ocf/resource.d/quorate/{name} meta-data | xmllint --noout --valid -"
     result = shared_lab.exec(NODE, ["sh", "-c", f"cd /usr/share/resource-agents && {shell}"], check=False)
     assert (result.rc, result.err) == (0, "")
@@ -51,81 +59,81 @@ def test_the_old_form_fits_the_document_type(shared_lab: Lab, name: str) -> None
 @pytest.mark.parametrize("name", INSTALLED)
 @pytest.mark.core
 def test_ocf_tester_passes(maintenance: Lab, name: str) -> None:
-    pass_the_tester(maintenance, name)
+    assert_ocf_tester_passes(maintenance, name)
 
 
-def test_a_broker_whose_schedulers_are_blocked_has_failed(maintenance: Lab) -> None:
-    """Its process is there, its port accepts, and no thread of it wants a processor: that is no busy broker."""
+def test_monitor_fails_if_erlang_schedulers_are_blocked(maintenance: Lab) -> None:
+    """The port accepts connections but no thread is runnable, so the broker is hung and not overloaded."""
     block = "erts_debug:set_internal_state(available_internal_state, true), spawn(fun() -> timer:sleep(1000), "
     block += "erts_debug:set_internal_state(block, 10000) end)."
     maintenance.exec(NODE, ["rabbitmqctl", "-q", "eval", block], timeout=30)
     time.sleep(2)
-    result = act(maintenance, "rabbitmq", "monitor")
-    assert (result.rc, reason(result)) == (
+    result = run_action(maintenance, "rabbitmq", "monitor")
+    assert (result.rc, exit_reason(result)) == (
         ERR_GENERIC,
         "127.0.0.1:5672 accepted the connection but did not answer within 5.0 s",
     )
-    # Pacemaker, which looks next, would find a failure that it must not mend yet.
-    until = time.monotonic() + 20
-    while act(maintenance, "rabbitmq", "monitor").rc != SUCCESS:
-        assert time.monotonic() < until, "the broker stays silent"
+    # Wait for the block to end. Otherwise the reprobe finds a failure while recovery is still disabled.
+    deadline = time.monotonic() + 20
+    while run_action(maintenance, "rabbitmq", "monitor").rc != SUCCESS:
+        assert time.monotonic() < deadline, "the broker is still unresponsive"
 
 
 @pytest.mark.parametrize("name", SERVICES)
-def test_a_stopped_process_is_a_failure(maintenance: Lab, name: str) -> None:
-    fails_while_held(maintenance, name)
+def test_monitor_fails_if_the_main_process_is_suspended(maintenance: Lab, name: str) -> None:
+    assert_monitor_detects_sigstop(maintenance, name)
 
 
-def test_stopped_workers_are_a_failure_too(maintenance: Lab) -> None:
-    """The main process runs, the listening socket accepts, and nobody answers."""
+def test_monitor_fails_if_all_workers_are_suspended(maintenance: Lab) -> None:
+    """The main process runs and the socket accepts connections, but requests get no response."""
     workers = maintenance.exec(NODE, ["pgrep", "-P", pid_of(maintenance, "keystone")]).out.split()
     assert workers
     maintenance.exec(NODE, ["kill", "-STOP", *workers])
     try:
-        result = act(maintenance, "keystone", "monitor", given={"check_timeout": "2s"})
+        result = run_action(maintenance, "keystone", "monitor", params={"check_timeout": "2s"})
         assert result.rc == ERR_GENERIC
-        assert "did not answer within 2.0 s" in reason(result)
+        assert "did not answer within 2.0 s" in exit_reason(result)
     finally:
         maintenance.exec(NODE, ["kill", "-CONT", *workers])
 
 
-def shown_degraded(lab: Lab, name: str) -> bool:
-    """Whether crm_mon shows a monitor of *name* whose result was that; its words for it differ between releases."""
+def is_shown_degraded(lab: Lab, name: str) -> bool:
+    """Return whether crm_mon shows a degraded monitor of *name*. Uses the code, as the text varies by release."""
     shown = ElementTree.fromstring(lab.exec("n1", ["crm_mon", "-1", "--output-as", "xml"]).out)
-    failures = [(one.get("op_key", ""), one.get("exitcode")) for one in shown.iter("failure")]
+    failures = [(item.get("op_key", ""), item.get("exitcode")) for item in shown.iter("failure")]
     return any(key.startswith(f"{name}_monitor_") and code == str(int(DEGRADED)) for key, code in failures)
 
 
 @pytest.mark.parametrize("name", ["keystone", "nova-api"])
-def test_without_its_database_an_api_is_degraded_and_left_alone(lab: Lab, name: str) -> None:
-    """Pacemaker's own deep monitors see it as well, and restart nothing."""
+def test_api_without_its_database_is_degraded_and_not_restarted(lab: Lab, name: str) -> None:
+    """Covers both a manual deep monitor and Pacemaker's recurring one."""
     before = pid_of(lab, name)
     rule = ["OUTPUT", "-p", "tcp", "--dport", "3307", "-j", "REJECT", "--reject-with", "tcp-reset"]
     lab.exec(NODE, ["iptables", "-I", *rule])
     try:
-        shallow = act(lab, name, "monitor", depth=0)
-        deep = act(lab, name, "monitor", depth=10)
+        shallow = run_action(lab, name, "monitor", depth=0)
+        deep = run_action(lab, name, "monitor", depth=10)
         assert shallow.rc == SUCCESS, shallow.err
         assert deep.rc == DEGRADED
-        assert "The API responds, but the database" in reason(deep)
+        assert "The API responds, but the database" in exit_reason(deep)
         for secret in lab.secrets.values():
             assert secret not in deep.err
-        # Longer than the interval of the deep monitor (30 s) and its run.
-        until = time.monotonic() + 45
-        while time.monotonic() < until and not shown_degraded(lab, name):
+        # Longer than the deep monitor's interval (30 s) plus its duration.
+        deadline = time.monotonic() + 45
+        while time.monotonic() < deadline and not is_shown_degraded(lab, name):
             time.sleep(2)
-        assert shown_degraded(lab, name)
+        assert is_shown_degraded(lab, name)
         assert pid_of(lab, name) == before
     finally:
         lab.exec(NODE, ["iptables", "-D", *rule])
         lab.exec("n1", ["crm_resource", "--cleanup"], timeout=60, check=False)
-    assert act(lab, name, "monitor", depth=10).rc == SUCCESS
+    assert run_action(lab, name, "monitor", depth=10).rc == SUCCESS
 
 
 @pytest.mark.core
-def test_bad_input_is_one_sentence_and_changes_nothing(shared_lab: Lab) -> None:
+def test_validate_reports_invalid_parameters(shared_lab: Lab) -> None:
     lab = shared_lab
-    for name, given, rc, words in (
+    for name, params, rc, expected in (
         ("keystone", {"port": "70000"}, ERR_CONFIGURED, "parameter port must be between 1 and 65535, not 70000"),
         (
             "rabbitmq",
@@ -137,18 +145,18 @@ def test_bad_input_is_one_sentence_and_changes_nothing(shared_lab: Lab) -> None:
         ("galera", {"peers": ""}, ERR_CONFIGURED, "parameter peers is required and has no value"),
         ("dashboard", {"binary": "/none"}, ERR_INSTALLED, "/none is not installed on this host (parameter binary)"),
     ):
-        result = act(lab, name, "validate-all", given=given)
-        assert (result.rc, reason(result)) == (rc, words)
+        result = run_action(lab, name, "validate-all", params=params)
+        assert (result.rc, exit_reason(result)) == (rc, expected)
         assert result.out == ""
 
 
 @needs_mirrors
-def test_a_mirror_that_the_broker_forgot_gets_the_messages(lab: Lab) -> None:
-    """The deep monitor has a queue synchronised whose new mirror the broker has left without them."""
+def test_deep_monitor_synchronises_an_unsynchronised_mirror(lab: Lab) -> None:
+    """RabbitMQ does not retry a cancelled synchronisation by itself."""
     queue = "forgotten"
     fill(lab, "n1", queue, 100)
-    # Until some time after the mirror is back, whoever synchronises is told to stop.
-    forget = f"""
+    # Cancel every synchronisation until shortly after the mirror has returned.
+    cancel_sync = f"""
         Name = rabbit_misc:r(<<"/">>, queue, <<"{queue}">>),
         Forget = fun Next(0) -> ok; Next(Left) ->
             {{ok, Q}} = rabbit_amqqueue:lookup(Name),
@@ -157,40 +165,39 @@ def test_a_mirror_that_the_broker_forgot_gets_the_messages(lab: Lab) -> None:
             Next(case amqqueue:get_slave_pids(Q) of [_, _] -> Left - 1; _ -> Left end)
         end,
         Forget(1000)."""
-    # The messages take a few milliseconds, and who is to be in time for them may be late: then the broker has not
-    # forgotten anything yet, and is asked to again.
-    with maintained(lab):
+    # Synchronisation takes only milliseconds and may finish before it is cancelled, so retry.
+    with maintenance_mode(lab):
         for _ in range(8):
             lab.exec(NODE, ["rabbitmqctl", "stop_app"], timeout=60)
             with ThreadPoolExecutor(1) as pool:
-                forgetting = pool.submit(lab.exec, "n1", ["rabbitmqctl", "eval", forget], timeout=120)
+                cancelling = pool.submit(lab.exec, "n1", ["rabbitmqctl", "eval", cancel_sync], timeout=120)
                 lab.exec(NODE, ["rabbitmqctl", "start_app"], timeout=60)
-                forgetting.result()
+                cancelling.result()
             if mirrors(lab, "n1", queue) == (2, 1):
                 break
         else:
-            pytest.fail("nothing was forgotten, so nothing is shown")
-        act(lab, "rabbitmq", "monitor", depth=20)
+            pytest.fail("test setup failed: the mirror was synchronised in every attempt")
+        run_action(lab, "rabbitmq", "monitor", depth=20)
         assert mirrors(lab, "n1", queue) == (2, 1), "a monitor repairs nothing in maintenance mode"
-    assert act(lab, "rabbitmq", "monitor", depth=20).rc == SUCCESS
+    assert run_action(lab, "rabbitmq", "monitor", depth=20).rc == SUCCESS
     assert mirrors(lab, "n1", queue) == (2, 2)
 
 
-def test_credentials_that_everybody_can_read_are_refused(shared_lab: Lab) -> None:
+def test_world_readable_credentials_are_rejected(shared_lab: Lab) -> None:
     path = "/etc/keystone/keystone.conf"
     shared_lab.exec(NODE, ["chmod", "0644", path])
     try:
-        result = act(shared_lab, "keystone", "validate-all")
+        result = run_action(shared_lab, "keystone", "validate-all")
         assert result.rc == ERR_PERM
-        assert f"{path} holds credentials but its mode is 0644" in reason(result)
+        assert f"{path} holds credentials but its mode is 0644" in exit_reason(result)
     finally:
         shared_lab.exec(NODE, ["chmod", "0640", path])
-    assert act(shared_lab, "keystone", "validate-all").rc == SUCCESS
+    assert run_action(shared_lab, "keystone", "validate-all").rc == SUCCESS
 
 
 @pytest.mark.core
-def test_a_node_without_the_service_answers_a_probe_and_a_stop(shared_lab: Lab) -> None:
-    """As on a node that was never meant to run it: no program, no configuration, no such instance."""
+def test_probe_and_stop_work_where_the_service_is_not_installed(shared_lab: Lab) -> None:
+    """The binary and configuration are missing. The running servers belong to other resources and are ignored."""
     env = {"OCF_ROOT": "/usr/lib/ocf", "OCF_RESOURCE_INSTANCE": "elsewhere", "OCF_RESKEY_CRM_meta_interval": "0"}
     missing = {"OCF_RESKEY_binary": "/none", "OCF_RESKEY_config": "/none", "OCF_RESKEY_check_timeout": "soon"}
     for name in NAMES:
@@ -204,26 +211,26 @@ def test_a_node_without_the_service_answers_a_probe_and_a_stop(shared_lab: Lab) 
 def test_no_secret_in_a_process_list_a_log_or_the_cib(lab: Lab) -> None:
     secrets = [secret for secret in lab.secrets.values() if len(secret) > 8]
     assert secrets
-    look = (
+    script = (
         "cat /proc/[0-9]*/cmdline | tr '\\0' ' '; cat /var/log/pacemaker/pacemaker.log /var/log/quorate/* 2>/dev/null"
     )
     for node in lab.nodes:
-        seen = lab.exec(node, ["sh", "-c", look], timeout=60, check=False).out
-        assert "uwsgi" in seen
-        assert not [secret for secret in secrets if secret in seen], node
+        output = lab.exec(node, ["sh", "-c", script], timeout=60, check=False).out
+        assert "uwsgi" in output
+        assert not [secret for secret in secrets if secret in output], node
     cib = lab.exec(NODE, ["cibadmin", "--query"]).out
     assert not [secret for secret in secrets if secret in cib]
 
 
-def test_a_galera_server_that_serves_says_what_it_lacks(maintenance: Lab) -> None:
-    assert act(maintenance, "galera", "monitor", depth=10).rc == SUCCESS
+def test_galera_is_degraded_while_read_only_or_desynced(maintenance: Lab) -> None:
+    assert run_action(maintenance, "galera", "monitor", depth=10).rc == SUCCESS
     for variable, expected in (
         ("read_only", "read_only is ON: the server rejects writes"),
         ("wsrep_desync", "wsrep_desync is ON: the server may lag behind the cluster"),
     ):
         maintenance.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=ON"])
         try:
-            result = act(maintenance, "galera", "monitor", depth=10)
-            assert (result.rc, reason(result)) == (DEGRADED, expected)
+            result = run_action(maintenance, "galera", "monitor", depth=10)
+            assert (result.rc, exit_reason(result)) == (DEGRADED, expected)
         finally:
             maintenance.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=OFF"])

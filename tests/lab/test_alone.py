@@ -1,19 +1,15 @@
-"""Agents of clustered services on a machine without Pacemaker, with the real programs."""
+"""The Galera and RabbitMQ agents with real services on a host without Pacemaker."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.lab.cluster.lab import Lab
-from quorate.lab.images import layers
-from tests.support.lab.alone import alone
-from tests.support.lab.release import RELEASE
+from tests.support.lab.sandbox import Sandbox
 
 COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 
 
 @pytest.mark.parametrize("name", ["galera", "rabbitmq"])
-def test_an_agent_passes_the_known_tester_without_a_cluster(lab: Lab, name: str) -> None:
-    with alone(lab.client, layers.ensure(lab.client, release=RELEASE)) as machine:
-        machine.run("sh", "-c", f"echo of-one-machine >{COOKIE}; chown rabbitmq: {COOKIE}; chmod 0400 {COOKIE}")
-        machine.test(name)
+def test_ocf_tester_passes_without_pacemaker(sandbox: Sandbox, name: str) -> None:
+    sandbox.sh(f"echo standalone >{COOKIE}; chown rabbitmq: {COOKIE}; chmod 0400 {COOKIE}")
+    sandbox.assert_ocf_tester_passes(name)

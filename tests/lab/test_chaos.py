@@ -1,4 +1,4 @@
-"""The chaos runner on the real lab: a representative set of scenarios, and the runner's own misfortunes."""
+"""The chaos runner on the real lab: representative scenarios, and failures of the harness itself."""
 
 from __future__ import annotations
 
@@ -33,67 +33,69 @@ from quorate.lab.faults.base import Injected
 from quorate.lab.faults.process import Signal
 
 
-def verdicts(folder: Path) -> dict[str, str]:
-    report = json.loads((folder / "report.json").read_text())
+def verdicts(directory: Path) -> dict[str, str]:
+    report = json.loads((directory / "report.json").read_text())
     return {entry["name"]: entry["value"] for entry in report["entries"]}
 
 
 @pytest.mark.timeout(2400)
 def test_a_representative_set_of_scenarios(lab: Lab, tmp_path: Path) -> None:
-    """Each runs to the verdict that it expects, and what it leaves is a report that can be read again."""
-    folder = tmp_path / "out"
+    """Each scenario reaches its expected verdict and leaves a readable history, logs and report."""
+    directory = tmp_path / "out"
     result = CliRunner().invoke(
-        quorate_command, ["chaos", "run", "--name", lab.name, "subset", "--report", str(folder)], standalone_mode=False
+        quorate_command,
+        ["chaos", "run", "--name", lab.name, "subset", "--report", str(directory)],
+        standalone_mode=False,
     )
     assert result.exception is None, result.output
     assert result.return_value == 0, result.output
-    assert set(verdicts(folder)) == set(scenarios.SUBSET)
+    assert set(verdicts(directory)) == set(scenarios.SUBSET)
     for name in scenarios.SUBSET:
-        seen = history.read_history(folder / name / "history.jsonl")
-        assert len(seen.ops) > 100, name
-        assert seen.mark(history.INJECTED) is not None, name
-        assert list((folder / name / "logs").glob("*/*")), name
-    page = (folder / "index.html").read_text()
+        recorded = history.read_history(directory / name / "history.jsonl")
+        assert len(recorded.ops) > 100, name
+        assert recorded.mark(history.INJECTED) is not None, name
+        assert list((directory / name / "logs").glob("*/*")), name
+    page = (directory / "index.html").read_text()
     assert all(name in page for name in scenarios.SUBSET)
     assert not [secret for secret in lab.secrets.values() if secret in page]
 
 
-# --- the runner's own misfortunes
+# --- harness failures
 
 
 def wait_for(path: Path, text: str, seconds: float = 120.0) -> None:
-    until = time.monotonic() + seconds
+    deadline = time.monotonic() + seconds
     while not path.exists() or text not in path.read_text():
-        assert time.monotonic() < until, f"{text!r} did not appear in {path}"
+        assert time.monotonic() < deadline, f"{text!r} did not appear in {path}"
         time.sleep(0.1)
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupted_run_heals_and_reports(lab: Lab, tmp_path: Path, number: signal.Signals) -> None:
-    """With a fault that only healing ends. A service that is stopped Pacemaker may have replaced at any moment."""
-    folder, name = tmp_path / "out", "partition-bridge-tcp-25672"
+    """Use a partition, which lasts until it is healed. Pacemaker could replace a hung service at any time."""
+    directory, name = tmp_path / "out", "partition-bridge-tcp-25672"
     command = [str(Path(sys.executable).with_name("quorate"))]
-    command += ["chaos", "run", "--name", lab.name, name, "--report", str(folder)]
+    command += ["chaos", "run", "--name", lab.name, name, "--report", str(directory)]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
-        wait_for(folder / name / "history.jsonl", '"name":"injected"')
-        cut = iptables.nodes_with_rules(lab)
+        wait_for(directory / name / "history.jsonl", '"name":"injected"')
+        partitioned = iptables.nodes_with_rules(lab)
         process.send_signal(number)
         out, _ = process.communicate(timeout=60)
     finally:
         process.kill()
-    assert len(cut) == 2, "the fault was not there when the run was interrupted"
+    assert len(partitioned) == 2, "the fault was not active when the run was interrupted"
     assert process.returncode == 130, out
     assert iptables.nodes_with_rules(lab) == ()
-    assert verdicts(folder) == {name: UNKNOWN}
-    assert name in (folder / "index.html").read_text()
-    seen = history.read_history(folder / name / "history.jsonl")
-    assert seen.mark(history.HEALED) is not None
-    assert number.name in str([mark.detail for mark in seen.all(history.HARNESS_ERROR)])
+    assert verdicts(directory) == {name: UNKNOWN}
+    assert name in (directory / "index.html").read_text()
+    recorded = history.read_history(directory / name / "history.jsonl")
+    assert recorded.mark(history.HEALED) is not None
+    assert number.name in str([mark.detail for mark in recorded.all(history.HARNESS_ERROR)])
 
 
-class NeverBack:
-    """A node whose power is cut, and whose switch does not answer until the run is over."""
+class PermanentPowerOff:
+    """Powers off a node and pauses the fencing gateway, so that the node stays off for the whole run."""
 
     name = "never-back"
     description = "a node is off and nobody can fence it"
@@ -113,7 +115,7 @@ def gateway(lab: Lab) -> Any:
 
 
 def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path) -> None:
-    scenario = Scenario("never-back", "", NeverBack(), ("sql-set",), recovery=10)
+    scenario = Scenario("never-back", "", PermanentPowerOff(), ("sql-set",), recovery=10)
     try:
         outcome = runner.run(scenario, lab, tmp_path / "out")
     finally:
@@ -126,7 +128,7 @@ def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path
 
 
 class Relay:
-    """The engine's socket under another name: an engine that can be taken away without touching the real one."""
+    """A proxy for the Docker socket, used to simulate an outage without stopping the real engine."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -168,21 +170,21 @@ class Relay:
             except OSError:
                 pass
 
-    def end(self) -> None:
-        """As an engine that stops: no connection survives, and none is accepted."""
+    def close(self) -> None:
+        """Close all connections and stop listening."""
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
         self.path.unlink()
         with self._lock:
-            for link in self._links:
+            for connection in self._links:
                 try:
-                    link.shutdown(socket.SHUT_RDWR)
+                    connection.shutdown(socket.SHUT_RDWR)
                 except OSError:
                     pass
 
 
-class EngineGone:
-    """kill -9 of galera, and then the engine goes away."""
+class DockerOutage:
+    """Kills Galera, then makes the Docker engine unreachable."""
 
     name = "engine-gone"
     description = "the engine ends in the middle of a run"
@@ -196,19 +198,17 @@ class EngineGone:
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         with Signal("KILL", "galera").inject(lab, rng) as injected:
-            self._relay.end()
+            self._relay.close()
             yield injected
 
 
-def test_an_engine_that_goes_away_makes_the_result_unknown(
-    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_docker_outage_gives_an_unknown_verdict(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     relay = Relay(tmp_path / "engine.sock")
     monkeypatch.setenv("DOCKER_HOST", f"unix://{relay.path}")
-    seen_through = Lab(lab.name, lab.topology, docker.DockerClient(base_url=f"unix://{relay.path}", timeout=20))
-    scenario = Scenario("engine-gone", "", EngineGone(relay), ("sql-set",), recovery=20)
+    relayed_lab = Lab(lab.name, lab.topology, docker.DockerClient(base_url=f"unix://{relay.path}", timeout=20))
+    scenario = Scenario("engine-gone", "", DockerOutage(relay), ("sql-set",), recovery=20)
     began = time.monotonic()
-    outcome = runner.run(scenario, seen_through, tmp_path / "out")
+    outcome = runner.run(scenario, relayed_lab, tmp_path / "out")
     assert time.monotonic() - began < 120
     assert outcome.value == UNKNOWN
     assert outcome.error

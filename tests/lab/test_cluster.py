@@ -1,7 +1,8 @@
-"""The lab itself: it stands, it can be asked, its power switch is real, and it refuses bad input."""
+"""The lab itself: bring-up, command execution, fencing, status and input validation."""
 
 from __future__ import annotations
 
+import json
 import multiprocessing
 import os
 import tarfile
@@ -19,6 +20,7 @@ from quorate.lab import layout
 from quorate.lab.cluster import bringup, config, state
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import containers, engine
+from quorate.lab.docker.archive import File
 from quorate.lab.docker.exec import ExecTimeout
 from quorate.lab.images import layers
 from quorate.lab.layout import state_dir
@@ -42,18 +44,18 @@ def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
 
 
 @pytest.mark.core
-def test_up_again_changes_nothing(lab: Lab) -> None:
+def test_up_is_idempotent(lab: Lab) -> None:
     before = {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)}
     text = state.topology_file(lab.name).read_text()
-    begun = time.monotonic()
+    started_at = time.monotonic()
     assert bringup.up(lab, RELEASE, text) is False
-    assert time.monotonic() - begun < 30
+    assert time.monotonic() - started_at < 30
     assert {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)} == before
 
 
 def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
     image = layers.ensure(lab.client, release=RELEASE)
-    looked = lab.client.containers.run(
+    secret_files = lab.client.containers.run(
         image,
         [
             "find",
@@ -66,27 +68,27 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
         network_mode="none",
         entrypoint=["sh", "-c", '"$@" 2>/dev/null || true', "sh"],
     )
-    assert looked == b""
+    assert secret_files == b""
 
 
 @pytest.mark.core
-def test_secrets_are_closed_on_the_nodes_and_absent_from_the_engine(lab: Lab) -> None:
+def test_secrets_have_strict_permissions_and_are_not_in_container_metadata(lab: Lab) -> None:
     for file in config.node_files(lab.layout, lab.secrets, lab.topology.nodes[0]):
         if file.mode & 0o004 == 0:
-            seen = lab.exec("n1", ["stat", "-c", "%a %U %G", file.path]).out.split()
-            assert seen == [f"{file.mode:o}", file.owner, file.group], file.path
+            actual = lab.exec("n1", ["stat", "-c", "%a %U %G", file.path]).out.split()
+            assert actual == [f"{file.mode:o}", file.owner, file.group], file.path
     for container in containers.of_lab(lab.client, lab.name):
-        described = str(container.attrs)
-        assert not [secret for secret in lab.secrets.values() if secret in described]
+        attributes = str(container.attrs)
+        assert not [secret for secret in lab.secrets.values() if secret in attributes]
 
 
-def test_the_engine_is_out_of_reach_for_nodes(lab: Lab) -> None:
+def test_nodes_have_no_docker_socket(lab: Lab) -> None:
     for node in lab.nodes:
         assert lab.exec(node, ["test", "-e", "/var/run/docker.sock"], check=False).rc == 1
 
 
 def test_each_database_is_synced_behind_the_proxy(lab: Lab) -> None:
-    """One is active, two are spare, and all three pass the check."""
+    """The active HAProxy backend and both backups pass their health checks."""
     for node in lab.nodes:
         command = "echo 'show stat' | socat - UNIX-CONNECT:/run/haproxy/admin.sock | cut -d, -f1,2,18"
         rows = dict(line.rsplit(",", 1) for line in lab.exec(node, ["sh", "-c", command]).out.split() if line[0] != "#")
@@ -97,7 +99,7 @@ def test_each_database_is_synced_behind_the_proxy(lab: Lab) -> None:
 # -- commands ------------------------------------------------------------------------------------------------
 
 
-def test_a_command_gives_its_output_error_and_code(lab: Lab) -> None:
+def test_exec_returns_stdout_stderr_and_exit_code(lab: Lab) -> None:
     script = "cat; printf err >&2; exit 7"
     result = lab.exec("n2", ["sh", "-c", script], stdin="some input", env={"X": "1"}, check=False)
     assert (result.rc, result.out, result.err) == (7, "some input", "err")
@@ -109,19 +111,19 @@ def test_fast_commands_lose_no_output(lab: Lab) -> None:
     assert [lab.exec("n1", ["echo", str(i)]).out for i in range(15)] == [f"{i}\n" for i in range(15)]
 
 
-def test_a_large_output_is_whole(lab: Lab) -> None:
+def test_large_output_is_not_truncated(lab: Lab) -> None:
     assert len(lab.exec("n1", ["head", "-c", "3000000", "/dev/zero"]).out) == 3_000_000
 
 
-def test_a_command_ends_at_its_deadline_there_too(lab: Lab) -> None:
-    begun = time.monotonic()
+def test_exec_timeout_kills_the_remote_command(lab: Lab) -> None:
+    started_at = time.monotonic()
     with pytest.raises(ExecTimeout, match="timed out after 1 s"):
         lab.exec("n1", ["sleep", "4321"], timeout=1.0)
-    assert time.monotonic() - begun < 10
+    assert time.monotonic() - started_at < 10
     assert lab.exec("n1", ["pgrep", "-f", "^sleep 4321"], check=False).out == ""
 
 
-def test_an_unknown_node_is_one_sentence(lab: Lab) -> None:
+def test_exec_rejects_an_unknown_node(lab: Lab) -> None:
     with pytest.raises(Problem, match="no node 'n9'"):
         lab.exec("n9", ["true"])
 
@@ -129,8 +131,8 @@ def test_an_unknown_node_is_one_sentence(lab: Lab) -> None:
 # -- power ---------------------------------------------------------------------------------------------------
 
 
-def test_the_gateway_obeys_only_for_its_own_nodes(lab: Lab) -> None:
-    """Against the real engine: neither the gateway itself nor another lab's or anybody's container."""
+def test_gateway_fences_only_nodes_of_its_own_lab(lab: Lab) -> None:
+    """It must refuse to power off itself or any other container."""
     image = layers.ensure(lab.client, release=RELEASE)
     labels = {engine.LAB_LABEL: "another", engine.ROLE_LABEL: "node", engine.NODE_LABEL: "foreign"}
     foreign = lab.client.containers.run(image, ["sleep", "300"], detach=True, labels=labels, network_mode="none")
@@ -147,29 +149,29 @@ def test_the_gateway_obeys_only_for_its_own_nodes(lab: Lab) -> None:
         foreign.remove(force=True)
 
 
-def test_the_gateway_knows_its_secret(lab: Lab) -> None:
-    lab.put("n1", [config.File("/tmp/wrong.secret", b"wrong", mode=0o400)])
+def test_gateway_rejects_a_wrong_secret(lab: Lab) -> None:
+    lab.put("n1", [File("/tmp/wrong.secret", b"wrong", mode=0o400)])
     assert fence(lab, "off", "n2", secret_file="/tmp/wrong.secret") == (1, "wrong secret")
     assert "n2" in lab.running()
 
 
 def fence(lab: Lab, action: str, plug: str, **options: str) -> tuple[int, str]:
-    given = {"action": action, "plug": plug, **options}
-    text = "".join(f"{name}={value}\n" for name, value in given.items())
+    arguments = {"action": action, "plug": plug, **options}
+    text = "".join(f"{name}={value}\n" for name, value in arguments.items())
     result = lab.exec("n1", ["/usr/sbin/fence_quorate_lab"], stdin=text, check=False)
     return result.rc, result.err.strip().rsplit(": ", 1)[-1] if "secret" in result.err else result.err
 
 
-def test_fencing_reboots_really_and_the_node_comes_back(lab: Lab) -> None:
+def test_fencing_reboots_the_node(lab: Lab) -> None:
     victim = lab.container("n3")
     before = victim.attrs["State"]["StartedAt"]
-    lab.exec("n3", ["touch", "/run/of-the-last-life", "/root/of-every-life"])
+    lab.exec("n3", ["touch", "/run/volatile", "/root/persistent"])
     lab.exec("n1", ["stonith_admin", "--reboot", "n3"], timeout=60)
     victim.reload()
     assert victim.attrs["State"]["StartedAt"] != before
     lab.wait_healthy(240)
-    left = lab.exec("n3", ["ls", "/run/of-the-last-life", "/root/of-every-life"], check=False).out
-    assert left == "/root/of-every-life\n"
+    remaining = lab.exec("n3", ["ls", "/run/volatile", "/root/persistent"], check=False).out
+    assert remaining == "/root/persistent\n"
 
 
 @pytest.mark.core
@@ -178,10 +180,10 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
     before = victim.attrs["State"]["StartedAt"]
     victim.pause()
     try:
-        begun = time.monotonic()
+        started_at = time.monotonic()
         with pytest.raises(Failed):
             lab.exec("n2", ["true"], timeout=2)
-        assert time.monotonic() - begun < 10
+        assert time.monotonic() - started_at < 10
         deadline = time.monotonic() + 60
         while victim.attrs["State"]["StartedAt"] == before:
             assert time.monotonic() < deadline, "a frozen node was not fenced within 60 s"
@@ -194,23 +196,21 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
     lab.wait_healthy(240)
 
 
-# -- what it tells ---------------------------------------------------------------------------------------------
+# -- status and logs -------------------------------------------------------------------------------------------
 
 
 @pytest.mark.core
-def test_status_is_readable_for_programs(lab: Lab) -> None:
-    import json
-
+def test_status_as_json(lab: Lab) -> None:
     result = cli("status", "--json")
     assert result.exit_code == 0, result.output
-    told = json.loads(result.output)
-    assert told["healthy"] is True
-    assert told["problems"] == []
-    assert sorted(told["resources"]["galera"]) == list(NAMES)
-    assert sorted(told["database"]) == list(NAMES)
+    output = json.loads(result.output)
+    assert output["healthy"] is True
+    assert output["problems"] == []
+    assert sorted(output["resources"]["galera"]) == list(NAMES)
+    assert sorted(output["database"]) == list(NAMES)
     assert all(
-        "MariaDB" in place and place.endswith("Synced in a Primary component of 3")
-        for place in told["database"].values()
+        "MariaDB" in status and status.endswith("Synced in a Primary component of 3")
+        for status in output["database"].values()
     )
 
 
@@ -223,13 +223,13 @@ def test_the_command_line_runs_commands(lab: Lab) -> None:
 
 
 @pytest.mark.core
-def test_a_collection_has_everything_but_secrets(lab: Lab, tmp_path: Path) -> None:
+def test_collected_archive_has_all_logs_and_no_secrets(lab: Lab, tmp_path: Path) -> None:
     target = collect.collect(lab, tmp_path / "report.tar.gz")
     with tarfile.open(target) as archive:
         names = set(archive.getnames())
         root = f"quorate-{lab.name}"
-        wanted = ("cib.xml", "crm_mon.txt", "log/pacemaker/pacemaker.log", "log/corosync/corosync.log")
-        assert {f"{root}/{node}/{name}" for node in lab.nodes for name in wanted} <= names
+        expected = ("cib.xml", "crm_mon.txt", "log/pacemaker/pacemaker.log", "log/corosync/corosync.log")
+        assert {f"{root}/{node}/{name}" for node in lab.nodes for name in expected} <= names
         secrets = [secret.encode() for secret in lab.secrets.values()]
         for member in archive.getmembers():
             content = archive.extractfile(member)
@@ -244,8 +244,8 @@ def test_a_collection_has_everything_but_secrets(lab: Lab, tmp_path: Path) -> No
 
 
 @pytest.fixture
-def second() -> Iterator[str]:
-    """The name of a lab that must not exist before and after."""
+def second_name() -> Iterator[str]:
+    """A name for a second lab. The test must leave no containers or state under it."""
     name = "clash"
     bringup.down(name, engine.connect())
     yield name
@@ -263,19 +263,19 @@ def bring_up_second(name: str, subnet: str | None) -> None:
     bringup.up(opened, RELEASE, text, bare=True)
 
 
-def test_a_subnet_that_another_lab_has_is_named(lab: Lab, second: str) -> None:
+def test_up_reports_a_subnet_used_by_another_lab(lab: Lab, second_name: str) -> None:
     taken = f"is taken by the network '{lab.layout.network}' of the lab '{lab.name}'"
     with pytest.raises(Problem, match=taken):
-        bring_up_second(second, lab.layout.subnet)
-    assert not containers.networks_of(lab.client, second)
+        bring_up_second(second_name, lab.layout.subnet)
+    assert not containers.networks_of(lab.client, second_name)
 
 
-def test_a_lab_that_runs_is_not_given_up_for_one_that_cannot_be(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Neither for a range that is taken, nor for another checkout's lab of the same name."""
+def test_rejected_up_leaves_the_running_lab_intact(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Covers a subnet that is in use, and a lab of the same name in another checkout."""
     pool = docker.types.IPAMPool(subnet="172.30.92.0/24")
-    foreign = lab.client.networks.create("somebodys", ipam=docker.types.IPAMConfig(pool_configs=[pool]))
+    foreign = lab.client.networks.create("unrelated", ipam=docker.types.IPAMConfig(pool_configs=[pool]))
     try:
-        with pytest.raises(Problem, match=r"172\.30\.92\.0/24.*the network 'somebodys'"):
+        with pytest.raises(Problem, match=r"172\.30\.92\.0/24.*the network 'unrelated'"):
             bring_up_second(lab.name, "172.30.92.0/24")
     finally:
         foreign.remove()
@@ -288,23 +288,23 @@ def test_a_lab_that_runs_is_not_given_up_for_one_that_cannot_be(lab: Lab, monkey
     assert lab.health_problems() == ()
 
 
-def test_a_subnet_that_a_foreign_network_has_is_named(lab: Lab, second: str) -> None:
+def test_up_reports_a_subnet_used_by_another_network(lab: Lab, second_name: str) -> None:
     pool = docker.types.IPAMPool(subnet="172.30.91.0/25")
-    foreign = lab.client.networks.create("somebodys", ipam=docker.types.IPAMConfig(pool_configs=[pool]))
+    foreign = lab.client.networks.create("unrelated", ipam=docker.types.IPAMConfig(pool_configs=[pool]))
     try:
-        with pytest.raises(Problem, match=r"172\.30\.91\.0/24.*the network 'somebodys' \(172\.30\.91\.0/25\)"):
-            bring_up_second(second, "172.30.91.0/24")
+        with pytest.raises(Problem, match=r"172\.30\.91\.0/24.*the network 'unrelated' \(172\.30\.91\.0/25\)"):
+            bring_up_second(second_name, "172.30.91.0/24")
     finally:
         foreign.remove()
 
 
-def test_a_container_name_that_somebody_has_is_named(lab: Lab, second: str) -> None:
+def test_up_reports_a_container_name_conflict(lab: Lab, second_name: str) -> None:
     image = layers.ensure(lab.client, release=RELEASE)
-    foreign = lab.client.containers.create(image, ["true"], name=f"{second}-n2", network_mode="none")
+    foreign = lab.client.containers.create(image, ["true"], name=f"{second_name}-n2", network_mode="none")
     try:
         with pytest.raises(Problem, match="container 'clash-n2' already exists and is not part of the lab 'clash'"):
-            bring_up_second(second, "172.30.92.0/24")
-        assert not containers.networks_of(lab.client, second)
+            bring_up_second(second_name, "172.30.92.0/24")
+        assert not containers.networks_of(lab.client, second_name)
     finally:
         foreign.remove(force=True)
 
@@ -320,28 +320,28 @@ def _connect_as_nobody(answers: multiprocessing.Queue[str]) -> None:
         answers.put(str(refusal))
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can become somebody without permission")
-def test_without_permission_for_the_engine_it_is_one_sentence(lab: Lab) -> None:
+@pytest.mark.skipif(os.geteuid() != 0, exit_reason="switching to an unprivileged user requires root")
+def test_docker_permission_error_is_one_line(lab: Lab) -> None:
     context = multiprocessing.get_context("fork")
     answers: multiprocessing.Queue[str] = context.Queue()
     child = context.Process(target=_connect_as_nobody, args=(answers,))
     child.start()
-    told = answers.get(timeout=30)
+    output = answers.get(timeout=30)
     child.join(10)
-    assert told.startswith("no permission to use the Docker engine at ")
-    assert "\n" not in told
+    assert output.startswith("no permission to use the Docker engine at ")
+    assert "\n" not in output
 
 
-def test_a_lab_that_does_not_exist_is_one_sentence() -> None:
+def test_opening_an_unknown_lab_fails() -> None:
     with pytest.raises(Problem, match=r"there is no lab 'nowhere' here"):
         open_lab("nowhere", engine.connect())
 
 
-def test_a_lab_of_another_checkout_is_told_so(lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_opening_a_lab_of_another_checkout_fails(lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path))
     with pytest.raises(Problem, match=rf"belongs to another checkout, .* in {lab.folder.parents[1]}: run this there"):
         open_lab(lab.name, engine.connect())
 
 
-def test_down_of_nothing_is_no_error(second: str) -> None:
-    assert cli("down", "--name", second).output.strip().endswith(f"there was no lab '{second}'")
+def test_down_succeeds_if_the_lab_does_not_exist(second_name: str) -> None:
+    assert cli("down", "--name", second_name).output.strip().endswith(f"there was no lab '{second_name}'")

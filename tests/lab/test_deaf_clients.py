@@ -1,4 +1,4 @@
-"""A client whose queue is deleted under it, as after the death of a broker: it is told by the deep monitor."""
+"""The deep monitor disconnects consumers whose queue was deleted after a broker failure."""
 
 from __future__ import annotations
 
@@ -7,27 +7,27 @@ from pika import exceptions
 
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import SUCCESS
-from tests.support.lab.by_hand import NODE, act
+from tests.support.lab.by_hand import NODE, run_action
 from tests.support.lab.queues import channel
 
-GONE = "deleted-under-its-client"
+DELETED_QUEUE = "deleted-under-its-client"
 
 
 def test_a_client_that_consumes_from_a_deleted_queue_is_disconnected(lab: Lab) -> None:
-    deaf, well = channel(lab, NODE), channel(lab, NODE)
+    orphan, healthy = channel(lab, NODE), channel(lab, NODE)
     try:
-        for one, queue in ((deaf, GONE), (well, "is-there")):
-            # Exclusive: it ends with the connection, whatever the test does to it.
-            one.queue_declare(queue, exclusive=True)
-            one.basic_consume(queue, lambda *_: None)
-        # What the others do with the queues of a broker that died, also with those that are declared anew by then.
-        forget = f'mnesia:dirty_delete(rabbit_queue, rabbit_misc:r(<<"/">>, queue, <<"{GONE}">>)).'
-        lab.exec(NODE, ["rabbitmqctl", "--quiet", "eval", forget], timeout=40)
+        for consumer, queue in ((orphan, DELETED_QUEUE), (healthy, "is-there")):
+            # An exclusive queue is cleaned up with its connection.
+            consumer.queue_declare(queue, exclusive=True)
+            consumer.basic_consume(queue, lambda *_: None)
+        # Surviving brokers delete a dead broker's queues like this, even those that were already redeclared.
+        delete = f'mnesia:dirty_delete(rabbit_queue, rabbit_misc:r(<<"/">>, queue, <<"{DELETED_QUEUE}">>)).'
+        lab.exec(NODE, ["rabbitmqctl", "--quiet", "eval", delete], timeout=40)
         lab.exec(NODE, ["sh", "-c", "date +%s > /run/quorate/rabbitmq.links-changed"])
-        assert act(lab, "rabbitmq", "monitor", depth=10).rc == SUCCESS
+        assert run_action(lab, "rabbitmq", "monitor", depth=10).rc == SUCCESS
         with pytest.raises(exceptions.ConnectionClosedByBroker, match="was deleted with its broker"):
-            deaf.connection.process_data_events(5)
-        well.connection.process_data_events(0.5)
-        assert well.is_open
+            orphan.connection.process_data_events(5)
+        healthy.connection.process_data_events(0.5)
+        assert healthy.is_open
     finally:
-        well.connection.close()
+        healthy.connection.close()

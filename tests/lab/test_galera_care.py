@@ -1,4 +1,4 @@
-"""Galera, backed up while another member fails, brought back from a backup, and killed under keystone."""
+"""Galera backup and restore, and Keystone's downtime during a database failover."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from quorate.lab.progress import Progress
 from tests.support.lab import downtime
 from tests.support.lab.tables import (
     DATABASE,
+    assert_one_primary_component,
     kill_service,
-    one_primary_component,
     prepare_database,
+    reset_datadir,
     rows,
     stopped,
-    without_data,
     write,
 )
 
 ROWS = 50
 BACKUP = "/var/tmp/quorate-backup"
 
-RESTORED = f"""\
+COUNT_BACKUP_ROWS = f"""\
 set -eu
 chown -R mysql: {BACKUP}
 setsid mariadbd --no-defaults --user=mysql --datadir={BACKUP} --socket={BACKUP}/sock --pid-file={BACKUP}/pid \\
@@ -35,8 +35,8 @@ mariadb --socket={BACKUP}/sock -NBe 'SELECT COUNT(*) FROM {DATABASE}.rows_writte
 kill $(cat {BACKUP}/pid)
 """
 
-# As docs/databases.md has it.
-PUT_BACK = f"""\
+# The procedure from docs/databases.md.
+RESTORE_BACKUP = f"""\
 set -eu
 find /var/lib/mysql -mindepth 1 -delete
 mariabackup --copy-back --target-dir={BACKUP}
@@ -52,52 +52,57 @@ def run(lab: Lab, node: str, script: str, timeout: float = 60) -> str:
 
 @pytest.fixture
 def password(lab: Lab) -> str:
-    """That of the table's user; the table has rows from each node."""
-    given = prepare_database(lab)
+    """The test user's password. The test table holds ROWS rows from each node."""
+    user_password = prepare_database(lab)
     for node in lab.nodes:
-        write(lab, node, given, ROWS)
-    return given
+        write(lab, node, user_password, ROWS)
+    return user_password
 
 
 @pytest.mark.timeout(600)
-def test_a_backup_outlives_the_failure_of_another_member(lab: Lab, password: str) -> None:
-    first, fails, saved = lab.nodes
+def test_backup_survives_the_failure_of_another_member(lab: Lab, password: str) -> None:
+    first, victim, backup_node = lab.nodes
     backup = f"rm -rf {BACKUP}; mariabackup --backup --galera-info --throttle=40 --user=root --target-dir={BACKUP} 2>&1"
     try:
         with ThreadPoolExecutor(1) as pool:
-            done = pool.submit(run, lab, saved, backup, 300)
+            done = pool.submit(run, lab, backup_node, backup, 300)
             time.sleep(2)
-            kill_service(lab, "galera", fails)
-            assert not done.done(), "the backup was there before the failure"
+            kill_service(lab, "galera", victim)
+            assert not done.done(), "the backup finished before the failure"
             write(lab, first, password, ROWS)
             assert "completed OK!" in done.result()
-        assert "completed OK!" in run(lab, saved, f"mariabackup --prepare --target-dir={BACKUP} 2>&1", 120)
-        assert int(run(lab, saved, RESTORED)) >= ROWS * len(lab.nodes)
+        assert "completed OK!" in run(lab, backup_node, f"mariabackup --prepare --target-dir={BACKUP} 2>&1", 120)
+        assert int(run(lab, backup_node, COUNT_BACKUP_ROWS)) >= ROWS * len(lab.nodes)
         lab.wait_healthy(120)
-        one_primary_component(lab)
+        assert_one_primary_component(lab)
     finally:
-        run(lab, saved, f"rm -rf {BACKUP}")
+        run(lab, backup_node, f"rm -rf {BACKUP}")
 
 
 @pytest.mark.timeout(900)
-def test_a_backup_is_put_back_everywhere(lab: Lab, password: str) -> None:
-    first, *others, saved = lab.nodes
+def test_backup_is_restored_to_all_nodes(lab: Lab, password: str) -> None:
+    first, *others, backup_node = lab.nodes
     before = rows(lab, first, password)
     try:
-        run(lab, saved, f"rm -rf {BACKUP}; mariabackup --backup --galera-info --user=root --target-dir={BACKUP}", 300)
-        run(lab, saved, f"mariabackup --prepare --target-dir={BACKUP}", 120)
+        run(
+            lab,
+            backup_node,
+            f"rm -rf {BACKUP}; mariabackup --backup --galera-info --user=root --target-dir={BACKUP}",
+            300,
+        )
+        run(lab, backup_node, f"mariabackup --prepare --target-dir={BACKUP}", 120)
         write(lab, first, password, ROWS)
         with stopped(lab):
-            run(lab, saved, PUT_BACK, 120)
+            run(lab, backup_node, RESTORE_BACKUP, 120)
             for node in (first, *others):
-                without_data(lab, node)
+                reset_datadir(lab, node)
         health.wait_serving(lab)
         assert [rows(lab, node, password) for node in lab.nodes] == [before] * len(lab.nodes)
-        one_primary_component(lab)
+        assert_one_primary_component(lab)
     finally:
-        run(lab, saved, f"rm -rf {BACKUP}")
+        run(lab, backup_node, f"rm -rf {BACKUP}")
 
 
-def test_keystone_answers_within_a_second_of_its_databases_death(lab: Lab) -> None:
+def test_keystone_responds_within_a_second_of_a_database_crash(lab: Lab) -> None:
     with sentinels.measuring(lab, True, Progress()):
-        assert downtime.of_keystone(lab, "galera") <= 1
+        assert downtime.measure_keystone(lab, "galera") <= 1

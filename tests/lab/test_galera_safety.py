@@ -10,7 +10,18 @@ import pytest
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
-from tests.support.lab.tables import kill, one_primary_component, prepare_database, rows, stopped, without_data, write
+from tests.support.lab.tables import (
+    assert_one_primary_component,
+    kill,
+    prepare_database,
+    reset_datadir,
+    rows,
+    stopped,
+    write,
+)
+
+# The sentinel would restart suspended servers while their state files are being damaged.
+pytestmark = pytest.mark.usefixtures("polling")
 
 GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
 LOAD_DUMP_STANDALONE = """
@@ -50,7 +61,7 @@ def same_cluster_afterwards(lab: Lab) -> Iterator[None]:
     before = lab.exec("n1", query).out
     yield
     health.wait_serving(lab)
-    one_primary_component(lab)
+    assert_one_primary_component(lab)
     assert lab.exec("n1", query).out == before
 
 
@@ -92,10 +103,10 @@ def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, passw
     lab.exec("n2", ["sh", "-c", f"mariadb-dump --all-databases --single-transaction {ignored} >/var/tmp/all.sql"])
     with stopped(lab):
         for node in lab.nodes:
-            without_data(lab, node)
+            reset_datadir(lab, node)
         lab.exec("n2", ["sh", "-ec", LOAD_DUMP_STANDALONE], timeout=180)
     health.wait_serving(lab)
-    one_primary_component(lab)
+    assert_one_primary_component(lab)
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 

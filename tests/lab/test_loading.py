@@ -1,4 +1,4 @@
-"""The generated CIB goes into a real, empty cluster in each of its forms, and the cluster then holds the same."""
+"""Each output format of the generator loads into a real, empty cluster and produces the same CIB."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SUBNET = "172.30.79.0/24"
 
 @pytest.fixture(scope="module")
 def empty_lab() -> Iterator[Lab]:
-    """Three nodes with an empty CIB; removed again."""
+    """A temporary lab of three nodes with an empty CIB."""
     opened = open_lab(NAME, engine.connect(), TOPOLOGY, SUBNET)
     try:
         bringup.up(opened, RELEASE, layout.topology_text(TOPOLOGY, SUBNET), bare=True)
@@ -40,7 +40,7 @@ def empty_lab() -> Iterator[Lab]:
 
 @pytest.fixture
 def topology(empty_lab: Lab) -> Topology:
-    """The lab's own topology, whole, in maintenance mode: nothing must start here."""
+    """The lab's full topology in maintenance mode, so that no resource starts."""
     topology = empty_lab.topology
     return replace(topology, options=tuple(sorted({**dict(topology.options), "maintenance-mode": "true"}.items())))
 
@@ -53,59 +53,59 @@ def lab(empty_lab: Lab) -> Iterator[Lab]:
     empty_lab.exec("n1", ["crm", "-F", "configure", "erase"], timeout=60)
 
 
-def put(lab: Lab, text: str) -> str:
+def upload(lab: Lab, text: str) -> str:
     path = "/var/lib/pacemaker/generated"
     lab.put("n1", [File(path, text.encode(), "hacluster", "haclient", 0o600)])
     return path
 
 
-def held(lab: Lab) -> str:
+def live_cib(lab: Lab) -> str:
     return lab.exec("n1", ["cibadmin", "--query"]).out
 
 
-def test_as_xml(lab: Lab, topology: Topology) -> None:
+def test_load_xml(lab: Lab, topology: Topology) -> None:
     generated = render_cib(build(topology))
-    result = lab.exec("n1", ["crm", "configure", "load", "xml", "replace", put(lab, generated)], timeout=60)
+    result = lab.exec("n1", ["crm", "configure", "load", "xml", "replace", upload(lab, generated)], timeout=60)
     assert "rror" not in result.out + result.err
-    assert difference(generated, held(lab)) == ""
+    assert difference(generated, live_cib(lab)) == ""
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
     assert (checked.rc, checked.out, checked.err) == (0, "", "")
 
 
-def test_as_text(lab: Lab, topology: Topology) -> None:
+def test_load_crmsh_syntax(lab: Lab, topology: Topology) -> None:
     cib = build(topology)
-    result = lab.exec("n1", ["crm", "configure", "load", "update", put(lab, render_crm(cib))], timeout=60)
+    result = lab.exec("n1", ["crm", "configure", "load", "update", upload(lab, render_crm(cib))], timeout=60)
     assert "rror" not in result.out + result.err
-    assert difference(render_cib(cib), held(lab)) == ""
+    assert difference(render_cib(cib), live_cib(lab)) == ""
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
     assert (checked.rc, checked.out, checked.err) == (0, "", "")
 
 
-def test_as_pcs_commands(lab: Lab, topology: Topology) -> None:
+def test_load_pcs_commands(lab: Lab, topology: Topology) -> None:
     cib = build(topology)
-    lab.exec("n1", ["sh", put(lab, render_pcs(cib))], timeout=600)
-    # pcs gives ids of its own to properties, and writes out that an order is one of starts.
-    assert normalize(held(lab)) == normalize(render_cib(cib))
+    lab.exec("n1", ["sh", upload(lab, render_pcs(cib))], timeout=600)
+    # pcs generates its own property ids and writes the default actions of order constraints explicitly.
+    assert normalize(live_cib(lab)) == normalize(render_cib(cib))
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
     assert (checked.rc, checked.out, checked.err) == (0, "", "")
 
 
-def test_what_crmsh_shows_can_be_loaded_again(lab: Lab, topology: Topology) -> None:
+def test_crm_configure_show_round_trips(lab: Lab, topology: Topology) -> None:
     generated = render_cib(build(topology))
-    lab.exec("n1", ["crm", "configure", "load", "xml", "replace", put(lab, generated)], timeout=60)
+    lab.exec("n1", ["crm", "configure", "load", "xml", "replace", upload(lab, generated)], timeout=60)
     shown = lab.exec("n1", ["crm", "configure", "show"]).out
     lab.exec("n1", ["crm", "-F", "configure", "erase"], timeout=60)
-    lab.exec("n1", ["crm", "configure", "load", "update", put(lab, shown)], timeout=60)
-    assert difference(generated, held(lab)) == ""
+    lab.exec("n1", ["crm", "configure", "load", "update", upload(lab, shown)], timeout=60)
+    assert difference(generated, live_cib(lab)) == ""
     assert lab.exec("n1", ["crm", "configure", "show"]).out == shown
 
 
 def test_a_bad_file_changes_nothing(lab: Lab, topology: Topology) -> None:
     generated = render_cib(build(topology))
-    lab.exec("n1", ["crm", "configure", "load", "xml", "replace", put(lab, generated)], timeout=60)
-    before = held(lab)
-    bad = put(lab, generated.replace("<primitive ", "<primitiv ", 1).replace("</primitive>", "</primitiv>", 1))
+    lab.exec("n1", ["crm", "configure", "load", "xml", "replace", upload(lab, generated)], timeout=60)
+    before = live_cib(lab)
+    bad = upload(lab, generated.replace("<primitive ", "<primitiv ", 1).replace("</primitive>", "</primitiv>", 1))
     result = lab.exec("n1", ["crm", "configure", "load", "xml", "update", bad], timeout=60, check=False)
     assert result.rc != 0
-    assert difference(generated, held(lab)) == ""
-    assert difference(before, held(lab)) == ""
+    assert difference(generated, live_cib(lab)) == ""
+    assert difference(before, live_cib(lab)) == ""

@@ -1,4 +1,4 @@
-"""Quorum queues whose brokers have lost what they agreed on."""
+"""Quorum queues whose members have all lost their Raft logs."""
 
 from __future__ import annotations
 
@@ -9,14 +9,13 @@ import pytest
 
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS
-from tests.support.lab.by_hand import act, reason
+from tests.support.lab.by_hand import exit_reason, run_action
 from tests.support.lab.queues import fill
 
 QUEUE = "lost"
 COLUMNS = ("name", "state", "online", "leader")
-# Erlang. Every member's log goes, and then each broker does what it does with its queues when it has booted: a member
-# whose log it does not find begins an empty one.
-LOSE = f"""\
+# Erlang: delete every member's log, then run RabbitMQ's boot-time queue recovery, which creates empty logs.
+DELETE_RAFT_LOGS = f"""\
 {{ok, Queue}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>)),
 {{Member, _}} = amqqueue:get_pid(Queue),
 Brokers = rabbit_nodes:all_running(),
@@ -27,25 +26,29 @@ length(Brokers).
 
 
 @pytest.fixture
-def dead(lab: Lab) -> Iterator[str]:
-    """The node that is said to lead a queue that nobody can use."""
+def stale_leader(lab: Lab) -> Iterator[str]:
+    """Make the queue unavailable, and yield the node that is still listed as its leader."""
     fill(lab, "n3", QUEUE, 20, "quorum")
     try:
-        assert lab.exec("n1", ["rabbitmqctl", "-q", "eval", " ".join(LOSE.split())], timeout=30).out.strip() == "3"
+        assert (
+            lab.exec("n1", ["rabbitmqctl", "-q", "eval", " ".join(DELETE_RAFT_LOGS.split())], timeout=30).out.strip()
+            == "3"
+        )
         listed = lab.exec("n1", ["rabbitmqctl", "-q", "list_queues", "--formatter", "json", *COLUMNS]).out
         (row,) = [row for row in json.loads(listed) if row["name"] == QUEUE]
-        assert (row["state"], len(row["online"])) == ("running", 3), "to RabbitMQ it looks whole"
+        assert (row["state"], len(row["online"])) == ("running", 3), "RabbitMQ should list the queue as healthy"
         yield row["leader"].partition("@")[2]
     finally:
-        # As an operator does it (docs/rabbitmq.md): whoever used it declares it anew.
+        # The remedy from docs/rabbitmq.md: delete the queue, so that its clients redeclare it.
         lab.exec("n1", ["rabbitmqctl", "-q", "delete_queue", QUEUE], timeout=30)
 
 
-def test_a_queue_that_looks_whole_and_is_dead_is_degraded(lab: Lab, dead: str) -> None:
-    found = act(lab, "rabbitmq", "monitor", depth=20, node=dead)
-    assert found.rc == DEGRADED
-    assert f"queue {QUEUE} is unavailable: no leader and empty Raft logs on rabbit@n1, rabbit@n2, rabbit@n3" in reason(
-        found
+def test_deep_monitor_reports_a_queue_with_empty_raft_logs(lab: Lab, stale_leader: str) -> None:
+    result = run_action(lab, "rabbitmq", "monitor", depth=20, node=stale_leader)
+    assert result.rc == DEGRADED
+    assert (
+        f"queue {QUEUE} is unavailable: no leader and empty Raft logs on rabbit@n1, rabbit@n2, rabbit@n3"
+        in exit_reason(result)
     )
-    others = [act(lab, "rabbitmq", "monitor", depth=20, node=node) for node in lab.nodes if node != dead]
-    assert [(other.rc, reason(other)) for other in others] == [(SUCCESS, "")] * 2, "one node tells of it"
+    others = [run_action(lab, "rabbitmq", "monitor", depth=20, node=node) for node in lab.nodes if node != stale_leader]
+    assert [(other.rc, exit_reason(other)) for other in others] == [(SUCCESS, "")] * 2, "only one node should report it"

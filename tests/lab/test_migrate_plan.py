@@ -1,4 +1,4 @@
-"""`quorate rabbitmq migrate-plan` on the lab's brokers: it reads them whole, and changes nothing."""
+"""``quorate rabbitmq migrate-plan`` against the lab's brokers."""
 
 from __future__ import annotations
 
@@ -17,38 +17,38 @@ QUEUE = "migrate-plan-conductor"
 
 @pytest.fixture
 def client(lab: Lab) -> Iterator[None]:
-    """A client with an empty classic queue, which is gone afterwards. It does nothing while the plan is made."""
-    link = channel(lab, lab.nodes[0], heartbeat=0)
-    link.queue_declare(QUEUE, durable=True, arguments={"x-expires": 120_000})
+    """An idle client with a temporary, empty classic queue."""
+    amqp = channel(lab, lab.nodes[0], heartbeat=0)
+    amqp.queue_declare(QUEUE, durable=True, arguments={"x-expires": 120_000})
     try:
         yield
     finally:
-        link.queue_delete(QUEUE)
-        link.connection.close()
+        amqp.queue_delete(QUEUE)
+        amqp.connection.close()
 
 
 @pytest.mark.usefixtures("client")
-def test_the_plan_of_the_lab(lab: Lab) -> None:
+def test_plan_describes_the_running_cluster(lab: Lab) -> None:
     done = CliRunner().invoke(
         quorate_command, ["rabbitmq", "migrate-plan", "--lab", lab.name, "--json"], standalone_mode=False
     )
     assert done.exception is None, done.exception
-    said = json.loads(done.stdout)
-    assert said["nodes"] == [f"rabbit@{name}" for name in lab.nodes]
-    assert said["version"].count(".") == 2
-    (vhost,) = [one for one in said["vhosts"] if one["name"] == "/"]
+    plan = json.loads(done.stdout)
+    assert plan["nodes"] == [f"rabbit@{name}" for name in lab.nodes]
+    assert plan["version"].count(".") == 2
+    (vhost,) = [item for item in plan["vhosts"] if item["name"] == "/"]
     assert vhost["clients"] > 0
-    blocking = [one for one in said["findings"] if one["level"] == "block" and one["where"] == "cluster"]
+    blocking = [item for item in plan["findings"] if item["level"] == "block" and item["where"] == "cluster"]
     assert blocking == [], "a healthy lab has three members, no partition and no alarm"
-    if said["version"].startswith("3."):
+    if plan["version"].startswith("3."):
         assert vhost["mirrored"] > 0
-        titles = [step["title"] for step in said["steps"]]
+        titles = [step["title"] for step in plan["steps"]]
         assert titles[0] == "Back up the definitions"
         assert "Remove the mirroring policies" in titles
-        commands = [line for step in said["steps"] for line in step["commands"]]
+        commands = [line for step in plan["steps"] for line in step["commands"]]
         assert "crm resource param rabbitmq set mirror none" in commands
         if vhost["quorum"]:
-            # Left by a run that used them: the vhost holds what is moved already, and stays.
+            # An earlier test left quorum queues, so the plan keeps the vhost and deletes single queues.
             assert f"rabbitmqctl delete_queue --vhost / {QUEUE}" in commands
         else:
             assert any(line.startswith("rabbitmqctl set_permissions --vhost / openstack") for line in commands)

@@ -1,6 +1,6 @@
-"""The schemas of the lab's own keystone and nova: what NDB refuses of them, and what it would take.
+"""Check and convert the lab's Keystone and Nova schemas for NDB, without changing the lab.
 
-What is expected was seen when these versions' schemas were loaded into MySQL Cluster 9.7. Nothing changes in the lab.
+The expected errors were observed by loading these schemas into MySQL Cluster 9.7.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from quorate.lib.admin.ndb_schema.rules import COLLATION, Severity
 from quorate.lib.admin.ndb_schema.schema import Column, Schema
 from quorate.lib.admin.ndb_schema.source import read_source
 
-REFUSED = {
+EXPECTED_ERRORS = {
     "keystone": [
         ("project_option", "fk-cascade-blob", "21034"),
         ("role_option", "fk-cascade-blob", "21034"),
@@ -25,7 +25,7 @@ REFUSED = {
     "nova": [("migrations", "key-size", "1071")],
     "nova_api": [],
 }
-CHANGED = {
+EXPECTED_CHANGES = {
     "keystone": {("project_option", "option_value"), ("role_option", "option_value"), ("user_option", "option_value")},
     "nova": {("migrations", "migrations_by_host_nodes_and_status_idx")},
     "nova_api": set(),
@@ -40,7 +40,7 @@ def schemas(shared_lab: Lab) -> dict[str, Schema]:
         name: read_schema(
             read_source(shared_lab.exec(shared_lab.nodes[0], dump.format(name).split()).out, f"{name}.sql")
         )
-        for name in REFUSED
+        for name in EXPECTED_ERRORS
     }
 
 
@@ -49,54 +49,54 @@ def conversions(schemas: dict[str, Schema]) -> dict[str, Conversion]:
     return {name: convert(schema) for name, schema in schemas.items()}
 
 
-def described(column: Column) -> tuple[object, ...]:
-    """What a service sees of a column."""
+def column_signature(column: Column) -> tuple[object, ...]:
+    """Return the properties of *column* that matter to an application."""
     return (
         *(column.name, column.kind, column.arguments, column.members, column.charset),
         *(column.nullable, column.default, column.auto_increment, column.generated),
     )
 
 
-@pytest.mark.parametrize("name", REFUSED)
-def test_exactly_what_ndb_refused_is_found(schemas: dict[str, Schema], name: str) -> None:
+@pytest.mark.parametrize("name", EXPECTED_ERRORS)
+def test_check_predicts_exactly_the_errors_of_ndb(schemas: dict[str, Schema], name: str) -> None:
     assert len(schemas[name].tables) > 25
     # Debian 13's MariaDB gives every table a collation that MySQL does not know.
-    found = [one for one in check(schemas[name]) if one.rule.severity is Severity.ERROR and one.rule != COLLATION]
-    assert [(finding.table, finding.rule.id, finding.rule.error) for finding in found] == REFUSED[name]
+    found = [item for item in check(schemas[name]) if item.rule.severity is Severity.ERROR and item.rule != COLLATION]
+    assert [(finding.table, finding.rule.id, finding.rule.error) for finding in found] == EXPECTED_ERRORS[name]
 
 
-@pytest.mark.parametrize("name", REFUSED)
-def test_the_converted_differs_in_nothing_else(conversions: dict[str, Conversion], name: str) -> None:
-    done = conversions[name]
-    assert done.refusals == ()
-    after = read_schema(read_source(done.text, name))
+@pytest.mark.parametrize("name", EXPECTED_ERRORS)
+def test_conversion_makes_only_the_required_changes(conversions: dict[str, Conversion], name: str) -> None:
+    conversion = conversions[name]
+    assert conversion.refusals == ()
+    after = read_schema(read_source(conversion.text, name))
     assert [finding for finding in check(after) if finding.rule.severity is Severity.ERROR] == []
-    assert convert(after).text == done.text
+    assert convert(after).text == conversion.text
     changed = set()
-    for before in done.schema.tables:
-        now = after.table(before.database, before.name)
-        assert now is not None
-        assert now.engine == "NDB"
-        assert now.foreign_keys != () or before.foreign_keys == ()
-        assert [column.name for column in now.columns] == [column.name for column in before.columns]
-        for was, now_is in zip(before.columns, now.columns, strict=True):
-            if described(was) != described(now_is):
-                changed.add((before.name, was.name))
-        assert [(key.kind, key.name) for key in now.keys] == [(key.kind, key.name) for key in before.keys]
-        for key, now_key in zip(before.keys, now.keys, strict=True):
+    for before in conversion.schema.tables:
+        converted = after.table(before.database, before.name)
+        assert converted is not None
+        assert converted.engine == "NDB"
+        assert converted.foreign_keys != () or before.foreign_keys == ()
+        assert [column.name for column in converted.columns] == [column.name for column in before.columns]
+        for old_column, new_column in zip(before.columns, converted.columns, strict=True):
+            if column_signature(old_column) != column_signature(new_column):
+                changed.add((before.name, old_column.name))
+        assert [(key.kind, key.name) for key in converted.keys] == [(key.kind, key.name) for key in before.keys]
+        for key, new_key in zip(before.keys, converted.keys, strict=True):
             columns = [(part.column, part.prefix) for part in key.parts]
-            kept = [(part.column, part.prefix) for part in now_key.parts]
+            kept = [(part.column, part.prefix) for part in new_key.parts]
             if columns != kept:
                 assert columns[: len(kept)] == kept
                 changed.add((before.name, key.name))
-        assert [(key.name, key.columns, key.parent, key.on_delete) for key in now.foreign_keys] == [
+        assert [(key.name, key.columns, key.parent, key.on_delete) for key in converted.foreign_keys] == [
             (key.name, key.columns, key.parent, key.on_delete) for key in before.foreign_keys
         ]
-    assert changed == CHANGED[name]
+    assert changed == EXPECTED_CHANGES[name]
 
 
-@pytest.mark.parametrize("name", REFUSED)
-def test_every_foreign_key_comes_back_in_the_alters(conversions: dict[str, Conversion], name: str) -> None:
+@pytest.mark.parametrize("name", EXPECTED_ERRORS)
+def test_alter_statements_restore_every_foreign_key(conversions: dict[str, Conversion], name: str) -> None:
     lines = alters(conversions[name]).splitlines()
     dropped = [line for line in lines if " DROP FOREIGN KEY " in line]
     added = [line for line in lines if " ADD CONSTRAINT " in line]

@@ -1,4 +1,4 @@
-"""The same services by other providers' agents, in a lab of their own: up, provisioned, broken, judged like ours."""
+"""Bring-up and chaos scenarios in a separate lab that uses the ocf:heartbeat agents."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ TOPOLOGY = paths.LAB / "topologies" / "heartbeat.yaml"
 
 
 @pytest.fixture(scope="module")
-def rival() -> Iterator[Lab]:
-    """The lab of the other agents; removed again."""
+def heartbeat_lab() -> Iterator[Lab]:
+    """A temporary lab with the ocf:heartbeat topology."""
     opened = open_lab(NAME, engine.connect(), TOPOLOGY, SUBNET)
     try:
         bringup.up(opened, apt.DEFAULT_RELEASE, layout.topology_text(TOPOLOGY, SUBNET))
@@ -36,19 +36,21 @@ def rival() -> Iterator[Lab]:
 
 
 @pytest.mark.timeout(1200)
-def test_none_of_our_agents_runs_there(rival: Lab) -> None:
-    assert 'provider="quorate"' not in rival.cib()
-    assert {f"{name}-clone" for name in NAMES} < set(rival.clones())
-    assert health.health_problems(rival) == ()
-    promoted = {each.node for each in rival.health().instances if each.resource == "galera" and each.role == "Promoted"}
-    assert promoted == set(rival.nodes)
+def test_lab_is_healthy_without_quorate_agents(heartbeat_lab: Lab) -> None:
+    assert 'provider="quorate"' not in heartbeat_lab.cib()
+    assert {f"{name}-clone" for name in NAMES} < set(heartbeat_lab.clones())
+    assert health.health_problems(heartbeat_lab) == ()
+    promoted = {
+        each.node for each in heartbeat_lab.health().instances if each.resource == "galera" and each.role == "Promoted"
+    }
+    assert promoted == set(heartbeat_lab.nodes)
 
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", [f"kill-{name}" for name in NAMES])
-def test_a_killed_service_is_judged_like_ours(rival: Lab, tmp_path: Path, name: str) -> None:
-    """Whatever the verdict is about those agents, it is one about them: the run itself is sound."""
-    outcome = runner.run(scenarios.find(name), rival, tmp_path / name, seed=1)
+def test_kill_scenario_reaches_a_verdict(heartbeat_lab: Lab, tmp_path: Path, name: str) -> None:
+    """The service must recover without a harness error. The other checkers may give any definite verdict."""
+    outcome = runner.run(scenarios.find(name), heartbeat_lab, tmp_path / name, seed=1)
     assert outcome.error == ""
     assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value == UNKNOWN} == {}
     assert "recovery" not in {verdict.checker for verdict in outcome.verdicts if verdict.value == INVALID}

@@ -1,7 +1,7 @@
-"""`plan` and `apply` on the running cluster: what happens is what was planned, or it is refused, or taken back.
+"""``cib plan`` and ``cib apply`` on the running cluster: predictions, stale plans and rollback.
 
-The real services and the fencing device are unmanaged meanwhile, so that nothing done here can reach them: the changes
-are made to resources of Pacemaker's own Dummy and Stateful.
+The tests change only ocf:pacemaker:Dummy and Stateful resources. The real services and the fencing device are unmanaged
+meanwhile.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ from quorate.lab.logs import files
 
 pytestmark = pytest.mark.usefixtures("polling")
 
-PACEMAKER = "/var/log/pacemaker/pacemaker.log"
+PACEMAKER_LOG = "/var/log/pacemaker/pacemaker.log"
 RESULT = re.compile(r"Result of (start|stop|promote|demote|reload-agent) operation for (\S+) on (\S+): (?:ok|OK)")
 DEADLINE = 60.0
 
-Act = tuple[str, str, str]
-"""An operation, a resource, a node."""
+Operation = tuple[str, str, str]
+"""(action, resource, node)."""
 Change = Callable[[etree._Element], None]
-"""Alters a whole CIB."""
+"""Modifies a CIB in place."""
 
 
-def pairs(owner: str, kind: str, **values: str) -> str:
-    """A set of attributes; in the names of meta attributes ``_`` stands for ``-``."""
+def attribute_set(owner: str, kind: str, **values: str) -> str:
+    """Return the XML of an attribute set. In meta attribute names, ``_`` becomes ``-``."""
     named = {name.replace("_", "-") if kind == "meta" else name: value for name, value in values.items()}
     inside = "".join(
         f'<nvpair id="{owner}-{kind}-{name}" name="{name}" value="{value}"/>' for name, value in named.items()
@@ -57,18 +57,19 @@ def pairs(owner: str, kind: str, **values: str) -> str:
 
 def dummy(name: str, agent: str = "Dummy", **parameters: str) -> str:
     return (
-        f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{agent}">{pairs(name, "params", **parameters)}'
-        f"{pairs(name, 'meta')}"
+        f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{agent}">'
+        f"{attribute_set(name, 'params', **parameters)}"
+        f"{attribute_set(name, 'meta')}"
         f'<operations><op id="{name}-monitor" name="monitor" interval="10s" timeout="20s"/></operations></primitive>'
     )
 
 
 def clone(name: str, inside: str, **meta: str) -> str:
-    return f'<clone id="{name}">{pairs(name, "meta", **meta)}{inside}</clone>'
+    return f'<clone id="{name}">{attribute_set(name, "meta", **meta)}{inside}</clone>'
 
 
 def section(cib: etree._Element, name: str) -> etree._Element:
-    """The section *name* of the configuration, made if it is not there."""
+    """Return the configuration section *name*, creating it if necessary."""
     found = configuration(cib).find(name)
     return etree.SubElement(configuration(cib), name) if found is None else found
 
@@ -78,7 +79,7 @@ def add(name: str, xml: str) -> Change:
 
 
 def put(identifier: str, value: str) -> Change:
-    """Give the element with this id another value (an nvpair) or interval (an operation)."""
+    """Set the value of an nvpair, or the interval of an operation."""
 
     def change(cib: etree._Element) -> None:
         (element,) = configuration(cib).xpath(f".//*[@id='{identifier}']")
@@ -87,8 +88,8 @@ def put(identifier: str, value: str) -> Change:
     return change
 
 
-def more(owner: str, kind: str, name: str, value: str) -> Change:
-    """One more attribute in a set of *owner*."""
+def add_attribute(owner: str, kind: str, name: str, value: str) -> Change:
+    """Add an nvpair to an attribute set of *owner*."""
 
     def change(cib: etree._Element) -> None:
         (found,) = configuration(cib).xpath(f".//*[@id='{owner}-{kind}']")
@@ -105,7 +106,7 @@ def remove(identifier: str) -> Change:
     return change
 
 
-def prop(name: str, value: str) -> Change:
+def set_property(name: str, value: str) -> Change:
     def change(cib: etree._Element) -> None:
         found = configuration(cib).xpath(f"crm_config/*/nvpair[@name='{name}']")
         if found:
@@ -120,13 +121,13 @@ def prop(name: str, value: str) -> Change:
 def node_attribute(node: str, name: str, value: str) -> Change:
     def change(cib: etree._Element) -> None:
         (element,) = configuration(cib).xpath(f"nodes/node[@uname='{node}']")
-        element.append(etree.fromstring(pairs(f"plan-{node}", "attributes", **{name: value})))
+        element.append(etree.fromstring(attribute_set(f"plan-{node}", "attributes", **{name: value})))
 
     return change
 
 
 def base(cib: etree._Element) -> None:
-    """What is there unmanaged; two single Dummies, one of them placed, and a clone."""
+    """Unmanage the existing resources. Add two Dummy primitives, one with a location preference, and a clone."""
     resources = section(cib, "resources")
     for real in resources:
         own = real.find("meta_attributes")
@@ -148,15 +149,15 @@ def ban(resource: str, node: str) -> str:
     return f'<rsc_location id="plan-ban" rsc="{resource}" node="{node}" score="-INFINITY"/>'
 
 
-# Each is made to the same base, and so takes the one before it back. What must come of it, as far as the tests know:
-# operations of plan's own resources that must be among what happened.
+# Each change is applied to the base configuration, so it also reverts the previous change. The second element lists
+# (action, resource) pairs that Pacemaker must execute.
 KINDS: dict[str, tuple[Change, tuple[tuple[str, str], ...]]] = {
     "a reloadable parameter": (put("plan-d-params-fake", "two"), (("reload-agent", "plan-d"),)),
     "a parameter that needs a restart": (
-        more("plan-d", "params", "state", "/run/plan-d.state"),
+        add_attribute("plan-d", "params", "state", "/run/plan-d.state"),
         (("stop", "plan-d"), ("start", "plan-d")),
     ),
-    "a meta attribute": (more("plan-d", "meta", "target-role", "Stopped"), (("stop", "plan-d"),)),
+    "a meta attribute": (add_attribute("plan-d", "meta", "target-role", "Stopped"), (("stop", "plan-d"),)),
     "an operation's interval": (put("plan-d-monitor", "11s"), ()),
     "a resource added": (add("resources", dummy("plan-new")), (("start", "plan-new"),)),
     "a resource removed": (remove("plan-x"), (("stop", "plan-x"),)),
@@ -166,12 +167,12 @@ KINDS: dict[str, tuple[Change, tuple[tuple[str, str], ...]]] = {
         (),
     ),
     "a constraint removed": (remove("plan-d-prefers-n1"), ()),
-    "a property": (prop("no-quorum-policy", "freeze"), ()),
-    "a resource default": (add("rsc_defaults", pairs("plan-defaults", "meta", priority="3")), ()),
+    "a property": (set_property("no-quorum-policy", "freeze"), ()),
+    "a resource default": (add("rsc_defaults", attribute_set("plan-defaults", "meta", priority="3")), ()),
     "a tag": (add("tags", '<tag id="plan-t"><obj_ref id="plan-d"/><obj_ref id="plan-x"/></tag>'), ()),
     "a node in standby": (node_attribute("n3", "standby", "on"), (("stop", "plan-web"),)),
-    "a resource in maintenance": (more("plan-d", "meta", "maintenance", "true"), ()),
-    "fewer instances of a clone": (more("plan-web-clone", "meta", "clone-max", "2"), (("stop", "plan-web"),)),
+    "a resource in maintenance": (add_attribute("plan-d", "meta", "maintenance", "true"), ()),
+    "fewer instances of a clone": (add_attribute("plan-web-clone", "meta", "clone-max", "2"), (("stop", "plan-web"),)),
     "a promotable clone": (
         add("resources", clone("plan-s-clone", dummy("plan-s", "Stateful"), promotable="true")),
         (("start", "plan-s"), ("promote", "plan-s")),
@@ -180,32 +181,32 @@ KINDS: dict[str, tuple[Change, tuple[tuple[str, str], ...]]] = {
 
 
 class Log:
-    """What the cluster's nodes log from here on."""
+    """Reads what Pacemaker logs on all nodes after this object is created."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        self.ends = {node: files.sizes(lab, node, (PACEMAKER,)) for node in lab.nodes}
+        self.offsets = {node: files.sizes(lab, node, (PACEMAKER_LOG,)) for node in lab.nodes}
 
-    def acts(self) -> Counter[Act]:
-        """Every operation that changed something and succeeded."""
-        found: Counter[Act] = Counter()
-        for node, end in self.ends.items():
-            for text in files.read(self.lab, node, (PACEMAKER,), end).values():
+    def operations(self) -> Counter[Operation]:
+        """Count the successful operations, except monitors."""
+        found: Counter[Operation] = Counter()
+        for node, offset in self.offsets.items():
+            for text in files.read(self.lab, node, (PACEMAKER_LOG,), offset).values():
                 found.update(
-                    (what, resource.partition(":")[0], where) for what, resource, where in RESULT.findall(text)
+                    (action, resource.partition(":")[0], where) for action, resource, where in RESULT.findall(text)
                 )
         return found
 
 
-def acts_of(effect: Effect) -> list[Act]:
+def operations_of(effect: Effect) -> list[Operation]:
     """The operations that *effect* stands for."""
     resource, node = effect.resource, effect.node
     match effect.kind:
         case _ if effect.blocked or not resource:
             return []
         case "start":
-            more_ = [("promote", resource, node)] if effect.next_role == "Promoted" else []
-            return [("start", resource, node), *more_]
+            promotion = [("promote", resource, node)] if effect.next_role == "Promoted" else []
+            return [("start", resource, node), *promotion]
         case "stop" if effect.role == "Promoted":
             return [("demote", resource, node), ("stop", resource, node)]
         case "restart" | "recover":
@@ -218,57 +219,57 @@ def acts_of(effect: Effect) -> list[Act]:
             return [(kind, resource, node)]
 
 
-def planned(plan: Plan) -> Counter[Act]:
-    return Counter(act for effect in plan.prediction.effects for act in acts_of(effect))
+def planned(plan: Plan) -> Counter[Operation]:
+    return Counter(operation for effect in plan.prediction.effects for operation in operations_of(effect))
 
 
-def without_guesses(found: Counter[Act], plan: Plan) -> Counter[Act]:
-    """Who is promoted of those that have only started is their agents' choice."""
-    guessed = plan.prediction.assumed_promotions
+def without_guesses(found: Counter[Operation], plan: Plan) -> Counter[Operation]:
+    """Omit role changes that the plan could only guess, because agents set promotion scores after they start."""
+    guessed = plan.prediction.guessed
     return Counter({a: n for a, n in found.items() if not (a[0] in ("promote", "demote") and a[1] in guessed)})
 
 
-class Site:
-    """The lab's cluster with the base loaded; *configured* is its CIB then."""
+class Deployment:
+    """The lab's cluster. *configured* is the CIB with the base configuration."""
 
-    def __init__(self, lab: Lab, copies: Path) -> None:
+    def __init__(self, lab: Lab, backup_dir: Path) -> None:
         self.lab = lab
-        self.copies = copies
+        self.backup_dir = backup_dir
         self.cluster = LabCluster(lab)
         self.configured = parse(lab.cib())
 
     def plan(self, change: Change) -> Plan:
-        """To change the base."""
+        """Plan the transition from the live CIB to the base configuration with *change*."""
         new = copy.deepcopy(self.configured)
         change(new)
         return make_plan(parse(self.lab.cib()), new, read_reloadable_parameters(self.cluster))
 
     def apply(self, plan: Plan, how: str = "crm", *, rollback: bool = False) -> Outcome:
         return apply(
-            plan, self.cluster, method=how, rollback=rollback, timeout=SettleTimeout(DEADLINE), backup_dir=self.copies
+            plan, self.cluster, how=how, rollback=rollback, patience=SettleTimeout(DEADLINE), where=self.backup_dir
         )
 
-    def back(self) -> None:
-        """To the base."""
+    def reset(self) -> None:
+        """Restore the base configuration."""
         assert self.apply(self.plan(lambda cib: None), "cibadmin").differences == ()
 
 
 @pytest.fixture(scope="module")
-def site(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+def deployment(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
     lab = shared_lab
     lab.wait_healthy(180)
     health.wait_serving(lab)
-    former = lab.cib()
-    site = Site(lab, tmp_path_factory.mktemp("copies"))
+    original = lab.cib()
+    deployment = Deployment(lab, tmp_path_factory.mktemp("copies"))
     try:
         log = Log(lab)
-        plan = site.plan(base)
-        assert site.apply(plan).differences == ()
-        assert log.acts() == planned(plan)
-        site.configured = parse(lab.cib())
-        yield site
+        plan = deployment.plan(base)
+        assert deployment.apply(plan).differences == ()
+        assert log.operations() == planned(plan)
+        deployment.configured = parse(lab.cib())
+        yield deployment
     finally:
-        lab.load_cib(former)
+        lab.load_cib(original)
         lab.exec(lab.nodes[0], ["crm_resource", "--wait", "--timeout=60s"], timeout=75, check=False)
         lab.cleanup()
         lab.wait_healthy(240)
@@ -276,51 +277,51 @@ def site(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_happens_is_what_was_planned(site: Site, kind: str) -> None:
-    change, wanted = KINDS[kind]
-    # Both ways in turn.
+def test_executed_operations_match_the_plan(deployment: Deployment, kind: str) -> None:
+    change, expected = KINDS[kind]
+    # Alternate between the two loading tools.
     how = ("crm", "cibadmin")[list(KINDS).index(kind) % 2]
-    plan = site.plan(change)
-    assert plan.changes, "the change is none"
+    plan = deployment.plan(change)
+    assert plan.changes, "the plan is empty"
     assert plan.prediction.fenced == ()
-    log = Log(site.lab)
-    done = site.apply(plan, how)
+    log = Log(deployment.lab)
+    done = deployment.apply(plan, how)
     assert done.differences == ()
-    seen = log.acts()
-    assert without_guesses(seen, plan) == without_guesses(planned(plan), plan)
-    assert {(what, resource) for what, resource, _ in seen} >= set(wanted)
-    assert normalize(site.lab.cib()) == normalize(plan.configuration)
-    others = {resource for _, resource, _ in seen if not resource.startswith("plan-")}
+    executed = log.operations()
+    assert without_guesses(executed, plan) == without_guesses(planned(plan), plan)
+    assert {(action, resource) for action, resource, _ in executed} >= set(expected)
+    assert normalize(deployment.lab.cib()) == normalize(plan.configuration)
+    others = {resource for _, resource, _ in executed if not resource.startswith("plan-")}
     assert others == set(), "a real service was touched"
 
 
 @pytest.mark.parametrize("how", ["crm", "cibadmin"])
-def test_a_concurrent_change_is_refused(site: Site, how: str) -> None:
-    plan = site.plan(put("plan-d-params-fake", "three"))
+def test_a_concurrent_change_is_refused(deployment: Deployment, how: str) -> None:
+    plan = deployment.plan(put("plan-d-params-fake", "three"))
     attribute = ["crm_attribute", "--node", "n1", "--name", "plan-other", "--lifetime", "forever"]
-    site.lab.exec("n1", [*attribute, "--update", "1"])
+    deployment.lab.exec("n1", [*attribute, "--update", "1"])
     try:
-        before = normalize(site.lab.cib())
+        before = normalize(deployment.lab.cib())
         with pytest.raises(StalePlan, match="the configuration changed since the plan was made"):
-            site.apply(plan, how)
-        assert normalize(site.lab.cib()) == before
+            deployment.apply(plan, how)
+        assert normalize(deployment.lab.cib()) == before
     finally:
-        site.lab.exec("n1", [*attribute, "--delete"])
+        deployment.lab.exec("n1", [*attribute, "--delete"])
 
 
-def test_a_change_at_the_last_moment_is_refused_by_the_cluster_itself(site: Site) -> None:
-    held = parse(site.lab.cib())
-    plan = site.plan(put("plan-d-params-fake", "four"))
-    site.lab.exec("n2", ["cibadmin", "--bump"])
-    before = normalize(site.lab.cib())
-    with pytest.raises(StalePlan, match="changed concurrently; nothing was loaded"):
-        load(site.cluster, held, plan.configuration, plan.schema, "cibadmin")
-    assert normalize(site.lab.cib()) == before
+def test_pacemaker_rejects_a_change_that_races_with_the_load(deployment: Deployment) -> None:
+    live = parse(deployment.lab.cib())
+    plan = deployment.plan(put("plan-d-params-fake", "four"))
+    deployment.lab.exec("n2", ["cibadmin", "--bump"])
+    before = normalize(deployment.lab.cib())
+    with pytest.raises(StalePlan, match="at the last moment; nothing was loaded"):
+        load(deployment.cluster, live, plan.configuration, plan.schema, "cibadmin")
+    assert normalize(deployment.lab.cib()) == before
 
 
-def test_a_failing_change_is_taken_back(site: Site) -> None:
+def test_failing_change_is_rolled_back(deployment: Deployment) -> None:
     """A resource that cannot start anywhere."""
-    site.back()
+    deployment.reset()
 
     def change(cib: etree._Element) -> None:
         section(cib, "resources").append(etree.fromstring(dummy("plan-bad", fail_start_on="n1")))
@@ -328,34 +329,34 @@ def test_a_failing_change_is_taken_back(site: Site) -> None:
             xml = ban("plan-bad", node).replace("plan-ban", f"plan-ban-{node}")
             section(cib, "constraints").append(etree.fromstring(xml))
 
-    plan = site.plan(change)
+    plan = deployment.plan(change)
     assert [(each.kind, each.resource, each.node) for each in plan.prediction.effects] == [("start", "plan-bad", "n1")]
-    with pytest.raises(RolledBack, match=r"plan-bad on n1.*rolled back"):
-        site.apply(plan, rollback=True)
-    assert normalize(site.lab.cib()) == normalize(etree.tostring(site.configured))
-    assert "plan-bad" not in {each.resource for each in site.lab.health().instances}
+    with pytest.raises(RolledBack, match=r"plan-bad on n1.*is in force again"):
+        deployment.apply(plan, rollback=True)
+    assert normalize(deployment.lab.cib()) == normalize(etree.tostring(deployment.configured))
+    assert "plan-bad" not in {each.resource for each in deployment.lab.health().instances}
 
 
-def test_a_failing_parameter_is_taken_back_and_forgotten(site: Site) -> None:
-    """Its failed starts must not keep the resource, with its former parameters, from running where it ran."""
-    site.back()
-    state = more("plan-d", "params", "state", "/run/plan-d.other")  # a restart, not a reload
-    failing = more("plan-d", "params", "fail_start_on", "n1")
-    nowhere = [add("constraints", ban("plan-d", node).replace("plan-ban", f"plan-ban-{node}")) for node in ("n2", "n3")]
+def test_rollback_clears_start_failures(deployment: Deployment) -> None:
+    """Otherwise the fail count would keep the restored resource from running on its original node."""
+    deployment.reset()
+    state = add_attribute("plan-d", "params", "state", "/run/plan-d.other")  # a restart, not a reload
+    failing = add_attribute("plan-d", "params", "fail_start_on", "n1")
+    bans = [add("constraints", ban("plan-d", node).replace("plan-ban", f"plan-ban-{node}")) for node in ("n2", "n3")]
 
     def change(cib: etree._Element) -> None:
-        for each in (state, failing, *nowhere):
+        for each in (state, failing, *bans):
             each(cib)
 
     with pytest.raises(RolledBack):
-        site.apply(site.plan(change), rollback=True)
-    there = [each for each in site.lab.health().instances if each.resource == "plan-d"]
-    assert [(each.role, each.failed) for each in there] == [("Started", False)]
+        deployment.apply(deployment.plan(change), rollback=True)
+    instances = [each for each in deployment.lab.health().instances if each.resource == "plan-d"]
+    assert [(each.role, each.failed) for each in instances] == [("Started", False)]
 
 
-def test_crm_configure_load_gives_the_same_cib(site: Site) -> None:
-    """What crmsh shows after our loading, loaded by crmsh itself into the former configuration, is the same again."""
-    site.back()
+def test_crm_configure_load_gives_the_same_cib(deployment: Deployment) -> None:
+    """Loading the output of ``crm configure show`` into the base configuration reproduces the applied CIB."""
+    deployment.reset()
 
     def change(cib: etree._Element) -> None:
         put("plan-d-params-fake", "five")(cib)
@@ -363,42 +364,42 @@ def test_crm_configure_load_gives_the_same_cib(site: Site) -> None:
         add("constraints", '<rsc_order id="plan-o" kind="Optional" first="plan-x" then="plan-new"/>')(cib)
         add("tags", '<tag id="plan-t"><obj_ref id="plan-d"/><obj_ref id="plan-new"/></tag>')(cib)
 
-    plan = site.plan(change)
-    assert site.apply(plan).differences == ()
-    ours = normalize(site.lab.cib())
-    shown = site.lab.exec("n1", ["crm", "configure", "show"], timeout=30).out
-    site.back()
-    assert normalize(site.lab.cib()) != ours
+    plan = deployment.plan(change)
+    assert deployment.apply(plan).differences == ()
+    ours = normalize(deployment.lab.cib())
+    shown = deployment.lab.exec("n1", ["crm", "configure", "show"], timeout=30).out
+    deployment.reset()
+    assert normalize(deployment.lab.cib()) != ours
     path = "/var/lib/pacemaker/plan.crm"
-    site.lab.put("n1", [File(path, shown.encode(), "hacluster", "haclient", 0o600)])
-    site.lab.exec("n1", ["crm", "-F", "configure", "load", "update", path], timeout=60)
-    assert normalize(site.lab.cib()) == ours
-    site.lab.exec("n1", ["crm_resource", "--wait", "--timeout=30s"], timeout=45)
+    deployment.lab.put("n1", [File(path, shown.encode(), "hacluster", "haclient", 0o600)])
+    deployment.lab.exec("n1", ["crm", "-F", "configure", "load", "update", path], timeout=60)
+    assert normalize(deployment.lab.cib()) == ours
+    deployment.lab.exec("n1", ["crm_resource", "--wait", "--timeout=30s"], timeout=45)
 
 
-def test_the_commands_work_on_the_lab(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_commands_work_on_the_lab(deployment: Deployment, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    site.back()
-    new = copy.deepcopy(site.configured)
+    deployment.reset()
+    new = copy.deepcopy(deployment.configured)
     put("plan-d-params-fake", "six")(new)
     (tmp_path / "new.xml").write_bytes(etree.tostring(new))
-    file, lab = str(tmp_path / "change.plan"), ("--lab", site.lab.name)
+    file, lab = str(tmp_path / "change.plan"), ("--lab", deployment.lab.name)
 
     def run(*arguments: str) -> tuple[int, str]:
         result = CliRunner().invoke(quorate_command, ["cib", *arguments, *lab])
         return result.exit_code, result.output
 
-    rc, told = run("plan", str(tmp_path / "new.xml"), "--save", file)
-    assert (rc, "~ plan-d: parameter fake: one → six" in told) == (0, True), told
-    assert "the agent can reload it" in told
-    rc, told = run("apply", file)
-    assert (rc, told.startswith("applied and verified")) == (0, True), told
-    rc, told = run("drift", str(record.topology_file(site.lab.name)))
+    rc, output = run("plan", str(tmp_path / "new.xml"), "--save", file)
+    assert (rc, "~ plan-d: parameter fake: one → six" in output) == (0, True), output
+    assert "the agent can reload it" in output
+    rc, output = run("apply", file)
+    assert (rc, output.startswith("applied: all is as planned")) == (0, True), output
+    rc, output = run("drift", str(record.topology_file(deployment.lab.name)))
     assert rc == 1
-    assert "+ resource plan-d: ocf:pacemaker:Dummy" in told
-    (kept,) = Path(tmp_path, "quorate", "cib").glob("*.xml")
-    begun = time.monotonic()
-    rc, told = run("rollback", str(kept))
-    assert (rc, told.startswith("rolled back and verified")) == (0, True), told
-    assert time.monotonic() - begun < DEADLINE
-    assert run("diff", str(kept))[0] == 0
+    assert "+ resource plan-d: ocf:pacemaker:Dummy" in output
+    (backup,) = Path(tmp_path, "quorate", "cib").glob("*.xml")
+    started_at = time.monotonic()
+    rc, output = run("rollback", str(backup))
+    assert (rc, output.startswith("rolled back: all is as it was")) == (0, True), output
+    assert time.monotonic() - started_at < DEADLINE
+    assert run("diff", str(backup))[0] == 0

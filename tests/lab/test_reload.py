@@ -1,4 +1,4 @@
-"""The brokers get other values of their parameters: none is started anew, though Pacemaker has probed them since."""
+"""Changing reloadable RabbitMQ parameters restarts no broker, even after a reprobe."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ USER, PASSWORD, VHOST, POLICY = "auditor", "a password of this test", "audits", 
 
 
 def definitions() -> bytes:
-    """A user of a virtual host with a policy; never the same, for no broker imports what it has."""
+    """Return definitions of a vhost, a user and a policy. The salt is random, so that the import is never skipped."""
     salt = os.urandom(4)
     secret = base64.b64encode(salt + hashlib.sha256(salt + PASSWORD.encode()).digest()).decode()
     everything = dict.fromkeys(("configure", "write", "read"), ".*")
     policy = {"pattern": ".*", "apply-to": "queues", "priority": 1, "definition": {"expires": 600_000}}
-    told = {
+    document = {
         "vhosts": [{"name": VHOST}],
         "users": [
             {
@@ -54,68 +54,68 @@ def definitions() -> bytes:
         "permissions": [{"user": USER, "vhost": VHOST, **everything}],
         "policies": [{"vhost": VHOST, "name": POLICY, **policy}],
     }
-    return json.dumps(told).encode()
+    return json.dumps(document).encode()
 
 
 @pytest.fixture
 def prepared(lab: Lab) -> Iterator[Lab]:
-    """The lab, with the definitions on every node; nothing of them is left afterwards."""
+    """The lab with a definitions file on every node. The file, vhost and user are removed afterwards."""
     for node in lab.nodes:
         lab.put(node, [File(FILE, definitions(), mode=0o600)])
     try:
         yield lab
     finally:
-        for words in (["delete_vhost", VHOST], ["delete_user", USER]):
-            lab.exec("n1", ["rabbitmqctl", "-q", *words], timeout=40, check=False)
+        for arguments in (["delete_vhost", VHOST], ["delete_user", USER]):
+            lab.exec("n1", ["rabbitmqctl", "-q", *arguments], timeout=40, check=False)
         for node in lab.nodes:
             lab.exec(node, ["rm", "-f", FILE])
 
 
-def load(lab: Lab, new: etree._Element, copies: Path) -> list[str]:
-    """Load the configuration of *new*: what the cluster did, as it was planned."""
+def load(lab: Lab, new: etree._Element, backup_dir: Path) -> list[str]:
+    """Apply the CIB *new*, assert that the result matches the plan, and return the planned effects."""
     plan = make_plan(parse(lab.cib()), new)
-    assert apply(plan, LabCluster(lab), timeout=SettleTimeout(60), backup_dir=copies).differences == ()
+    assert apply(plan, LabCluster(lab), patience=SettleTimeout(60), where=backup_dir).differences == ()
     return sorted(str(effect) for effect in plan.prediction.effects)
 
 
 def policies(lab: Lab, vhost: str) -> dict[str, dict[str, object]]:
     command = ["rabbitmqctl", "-q", "list_policies", "--vhost", vhost, "--formatter", "json"]
-    return {one["name"]: json.loads(one["definition"]) for one in json.loads(lab.exec("n1", command).out)}
+    return {item["name"]: json.loads(item["definition"]) for item in json.loads(lab.exec("n1", command).out)}
 
 
 def log_in(lab: Lab, node: str) -> None:
-    """As the user of the definitions, who makes a queue. Raises AMQPError."""
-    who = pika.PlainCredentials(USER, PASSWORD)
-    given = pika.ConnectionParameters(lab.address(node), virtual_host=VHOST, credentials=who, socket_timeout=5)
-    with pika.BlockingConnection(given) as link:
-        link.channel().queue_declare("findings", durable=True)
+    """Log in as the imported user and declare a queue. Raises AMQPError."""
+    credentials = pika.PlainCredentials(USER, PASSWORD)
+    params = pika.ConnectionParameters(lab.address(node), virtual_host=VHOST, credentials=credentials, socket_timeout=5)
+    with pika.BlockingConnection(params) as connection:
+        connection.channel().queue_declare("findings", durable=True)
 
 
 def test_parameters_that_can_be_reloaded_restart_no_broker(prepared: Lab, tmp_path: Path) -> None:
-    """Mirroring changes; a user comes with a virtual host, permissions and a policy, and they outlive the brokers."""
+    """Change the mirroring mode and import definitions. The definitions must survive a total outage."""
     lab = prepared
     if probe_records_recur(parse(lab.cib())):
-        # What was probed since its start would be restarted.
+        # This Pacemaker version would restart any resource that was probed after its start.
         lab.exec("n1", ["crm_resource", "--restart", "--resource", BROKERS.clone], timeout=300)
     else:
         lab.exec("n1", ["crm_resource", "--refresh", "--resource", "rabbitmq"], timeout=60)
     lab.settle(120)
-    former = parse(lab.cib())
-    assert ("rabbitmq" in resources_with_probe_records(former)) is not probe_records_recur(former)
+    original = parse(lab.cib())
+    assert ("rabbitmq" in resources_with_probe_records(original)) is not probe_records_recur(original)
     processes = Processes(BROKERS.user, BROKERS.commands)
     before = {node: processes.find(lab, node) for node in lab.nodes}
 
-    new = copy.deepcopy(former)
-    (given,) = configuration(new).xpath(".//primitive[@id='rabbitmq']/instance_attributes")
+    new = copy.deepcopy(original)
+    (params,) = configuration(new).xpath(".//primitive[@id='rabbitmq']/instance_attributes")
     for name, value in {"definitions": FILE, **({"mirror_sync": "manual"} if HAS_MIRRORS else {})}.items():
-        etree.SubElement(given, "nvpair", {"id": f"reload-test-{name}", "name": name, "value": value})
+        etree.SubElement(params, "nvpair", {"id": f"reload-test-{name}", "name": name, "value": value})
     reloads = [f"reload rabbitmq on {node}" for node in lab.nodes]
     try:
         assert load(lab, new, tmp_path) == reloads
         if HAS_MIRRORS:
             assert policies(lab, "/")["quorate-mirror"]["ha-sync-mode"] == "manual"
     finally:
-        assert load(lab, former, tmp_path) == reloads
+        assert load(lab, original, tmp_path) == reloads
     assert {node: processes.find(lab, node) for node in lab.nodes} == before
     log_in(lab, "n1")
 
@@ -127,14 +127,14 @@ def test_parameters_that_can_be_reloaded_restart_no_broker(prepared: Lab, tmp_pa
 
 
 def await_log_in(lab: Lab) -> None:
-    """Until every broker lets the user in."""
-    until = time.monotonic() + 120
+    """Wait until the imported user can log in on every broker."""
+    deadline = time.monotonic() + 120
     for node in lab.nodes:
         while True:
             try:
                 log_in(lab, node)
                 break
             except (AMQPError, OSError) as error:
-                if time.monotonic() > until:
+                if time.monotonic() > deadline:
                     pytest.fail(f"{USER} cannot log in at {node}: {error!r}")
                 time.sleep(0.5)

@@ -1,4 +1,4 @@
-"""The sentinel on the running cluster: a failure is acted on at once, nothing else is, and nothing depends on it."""
+"""The sentinel reports real failures quickly, reports nothing else, and can itself fail without harm."""
 
 from __future__ import annotations
 
@@ -21,16 +21,17 @@ from quorate.lab.services import SERVICES
 from tests.support.lab.tables import database, prepare_database
 
 NAMES = tuple(service.name for service in SERVICES if not service.name.startswith("ndb-"))
-FOREIGN = "haproxy"
-AT_ONCE, SOON = 2.0, 12.0
-"""Seconds until the first action, from a death and from SIGSTOP. The claims are 0.5 and 4 s, on a machine that has
-no other load (`make bench-detection`); polling takes 15 s on average. Nothing here asks who told Pacemaker: now and
-then a monitor comes in just that moment, and is as good. A daemon that was not let run begins its count of looks anew.
+HAPROXY = "haproxy"
+MAX_CRASH_DETECTION, MAX_HANG_DETECTION = 2.0, 12.0
+"""Seconds allowed until the first recovery action after SIGKILL and after SIGSTOP.
+
+The documented values for an idle machine are 0.5 s and 4 s (`make bench-detection`). Polling takes 15 s on average. A
+monitor that happens to detect the failure first also counts. A stalled sentinel resets its count of failed checks.
 """
 
 
 def instances(lab: Lab) -> dict[tuple[str, str], str]:
-    """Which process each service's instance is."""
+    """Map each (node, service) to the content of its pid file."""
     return {
         (node, name): lab.exec(node, ["cat", f"/run/quorate/{name}.pid"]).out for node in lab.nodes for name in NAMES
     }
@@ -40,60 +41,62 @@ def target(name: str) -> Target:
     return next(each for each in TARGETS if each.name == name)
 
 
-class Noted:
-    """The cluster's logs from here on."""
+class FailureLog:
+    """Reads what Pacemaker logs on all nodes after this object is created."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        self.ends = {node: actions.log_position(lab, node) for node in lab.nodes}
+        self.offsets = {node: actions.log_position(lab, node) for node in lab.nodes}
         self.wall = time.time()
 
-    def told(self) -> list[Event]:
-        """What Pacemaker was told of from outside, on any node."""
-        seen = [
-            event for node, end in self.ends.items() for event in actions.events_since(self.lab, node, end, self.wall)
+    def reported(self) -> list[Event]:
+        """Return the failures that were reported to Pacemaker from outside, on any node."""
+        observed = [
+            event
+            for node, offset in self.offsets.items()
+            for event in actions.events_since(self.lab, node, offset, self.wall)
         ]
-        return actions.reported_failures(seen)
+        return actions.reported_failures(observed)
 
 
 @pytest.fixture(scope="module")
 def watched(shared_lab: Lab, polling: None) -> Iterator[Lab]:
-    """The lab with the sentinel; afterwards it is as it was, and no service was restarted for either."""
+    """Add the sentinel to a polling lab and remove it afterwards. Neither change may restart a service."""
     lab = shared_lab
     lab.wait_healthy(180)
     lab.cleanup()
     lab.wait_healthy(180)
-    former, before = lab.cib(), instances(lab)
+    original, before = lab.cib(), instances(lab)
     with sentinels.loaded(lab):
-        assert instances(lab) == before, "the sentinel's topology restarted a service"
+        assert instances(lab) == before, "adding the sentinel restarted a service"
         yield lab
         lab.wait_healthy(180)
         before = instances(lab)
-    assert instances(lab) == before, "taking the sentinel away restarted a service"
-    assert difference(former, lab.cib()) == ""
+    assert instances(lab) == before, "removing the sentinel restarted a service"
+    assert difference(original, lab.cib()) == ""
     assert false_positives.fail_counts(lab.cib()) == ()
     for node in lab.nodes:
-        # Brackets: or it would find the command that looks for it.
+        # The brackets keep the pattern from matching this command itself.
         assert lab.exec(node, ["pgrep", "-f", "[q]uorate-sentinel daemon"], check=False).out == ""
         assert lab.exec(node, ["test", "-e", "/run/quorate/sentinel.pid"], check=False).rc == 1
 
 
 @pytest.fixture
 def ready(watched: Lab) -> Lab:
-    """Whole, watched, and without failures of the test before."""
+    """The healthy lab, with every service watched and earlier failures cleared."""
     detection_time.reset_failures(watched)
-    sentinels.await_watching(watched, instances=(*NAMES, FOREIGN))
+    sentinels.await_watching(watched, instances=(*NAMES, HAPROXY))
     return watched
 
 
 @pytest.mark.core
 def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
     for node in ready.nodes:
-        seen = sentinels.status(ready, node)
-        assert seen.node == node
-        assert {watch.instance: watch.agent for watch in seen.watched} == {**{n: n for n in NAMES}, FOREIGN: ""}
+        observed = sentinels.status(ready, node)
+        assert observed.node == node
+        assert {watch.instance: watch.agent for watch in observed.watched} == {**{n: n for n in NAMES}, HAPROXY: ""}
         for name in NAMES:
-            watch = seen.of(name)
+            watch = observed.of(name)
             assert watch is not None
             record = ready.exec(node, ["cat", f"/run/quorate/{name}.pid"]).out.split()
             assert watch.pid == int(record[0])
@@ -102,78 +105,82 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
         assert ready.exec(node, ["stat", "-c", "%a %U", "/run/quorate/sentinel"]).out == "700 root\n"
 
 
-@pytest.mark.parametrize(("name", "turn"), [(name, turn) for turn, name in enumerate(NAMES)])
+@pytest.mark.parametrize(("name", "index"), [(name, index) for index, name in enumerate(NAMES)])
 @pytest.mark.core
-def test_a_killed_service_is_recovered_at_once(ready: Lab, name: str, turn: int) -> None:
-    node = ready.nodes[turn % len(ready.nodes)]
-    seen = detection_time.measure_detection(ready, target(name), node)
-    assert seen.detected_s <= AT_ONCE
+def test_killed_service_is_detected_immediately(ready: Lab, name: str, index: int) -> None:
+    node = ready.nodes[index % len(ready.nodes)]
+    observed = detection_time.measure_detection(ready, target(name), node)
+    assert observed.detected_s <= MAX_CRASH_DETECTION
     sentinels.await_watching(ready, [node], [name])
 
 
-def test_a_stopped_service_is_recovered_within_seconds(ready: Lab) -> None:
-    """SIGSTOP: the processes live and their sockets accept."""
-    seen = detection_time.measure_detection(ready, target("keystone"), ready.nodes[1], stop=True)
-    assert seen.detected_s <= SOON
+def test_hung_service_is_detected_within_seconds(ready: Lab) -> None:
+    """After SIGSTOP the processes still exist and their sockets accept connections."""
+    observed = detection_time.measure_detection(ready, target("keystone"), ready.nodes[1], stop=True)
+    assert observed.detected_s <= MAX_HANG_DETECTION
 
 
-def test_another_providers_resource_is_recovered_at_once_by_its_pid_file(ready: Lab) -> None:
-    seen = detection_time.measure_detection(ready, target(FOREIGN), ready.nodes[2])
-    assert seen.detected_s <= AT_ONCE
+def test_ocf_heartbeat_resource_is_watched_through_its_pid_file(ready: Lab) -> None:
+    observed = detection_time.measure_detection(ready, target(HAPROXY), ready.nodes[2])
+    assert observed.detected_s <= MAX_CRASH_DETECTION
 
 
-def test_what_is_stopped_and_started_by_plan_is_not_reported(ready: Lab) -> None:
-    noted, before = Noted(ready), instances(ready)
-    # The other provider's resource announces no stop: its permission alone tells a plan from a failure.
-    false_positives.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{FOREIGN}-clone", ready.nodes[1])])
+def test_planned_restart_is_not_reported(ready: Lab) -> None:
+    failures, before = FailureLog(ready), instances(ready)
+    # HAProxy's agent does not announce its stop, so only the CIB shows that the stop is planned.
+    false_positives.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{HAPROXY}-clone", ready.nodes[1])])
     time.sleep(false_positives.OBSERVATION_PERIOD)
     now = instances(ready)
     assert {key for key in now if now[key] != before[key]} == {(ready.nodes[0], "nova-api")}
-    assert noted.told() == []
-    sentinels.await_watching(ready, instances=(*NAMES, FOREIGN))
+    assert failures.reported() == []
+    sentinels.await_watching(ready, instances=(*NAMES, HAPROXY))
 
 
-def test_a_killed_sentinel_comes_back_and_no_service_feels_it(ready: Lab) -> None:
-    noted, before = Noted(ready), instances(ready)
+def test_killed_sentinel_restarts_without_affecting_services(ready: Lab) -> None:
+    failures, before = FailureLog(ready), instances(ready)
     node = ready.nodes[0]
     killed = sentinels.kill(ready, node)
-    sentinels.await_watching(ready, [node], (*NAMES, FOREIGN))
+    sentinels.await_watching(ready, [node], (*NAMES, HAPROXY))
     assert sentinels.status(ready, node).pid != killed
     time.sleep(false_positives.OBSERVATION_PERIOD)
     assert instances(ready) == before
-    assert noted.told() == []
+    assert failures.reported() == []
 
 
-def test_while_the_sentinel_is_held_polling_recovers_the_service(ready: Lab) -> None:
-    """By a monitor, each 30 s; or by the sentinel that Pacemaker started in the place of the one that hangs."""
+def test_service_is_recovered_while_the_sentinel_is_hung(ready: Lab) -> None:
+    """Either the 30 s monitor detects the failure, or the sentinel does after Pacemaker has restarted it."""
     node = ready.nodes[1]
     pid = sentinels.status(ready, node).pid
     ready.exec(node, ["kill", "-STOP", str(pid)])
     try:
-        seen = detection_time.measure_detection(ready, target("dashboard"), node)
+        observed = detection_time.measure_detection(ready, target("dashboard"), node)
     finally:
         ready.exec(node, ["kill", "-CONT", str(pid)], check=False)
-    assert seen.detected_s <= 90
+    assert observed.detected_s <= 90
     sentinels.await_watching(ready, [node])
 
 
-def test_writers_hardly_wait_for_a_database_that_died(ready: Lab) -> None:
+def test_commits_stall_only_briefly_after_a_galera_crash(ready: Lab) -> None:
     password = prepare_database(ready)
-    dies, asked, _ = ready.nodes
+    victim, survivor, _ = ready.nodes
     waits: list[float] = []
-    with ThreadPoolExecutor(1) as beside, database(ready, asked, password) as link, link.cursor() as cursor:
-        recovery = beside.submit(detection_time.measure_detection, ready, target("galera"), dies)
+    with (
+        ThreadPoolExecutor(1) as pool,
+        database(ready, survivor, password) as connection,
+        connection.cursor() as cursor,
+    ):
+        recovery = pool.submit(detection_time.measure_detection, ready, target("galera"), victim)
         while not recovery.done():
-            begun = time.monotonic()
-            cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (asked,))
-            waits.append(time.monotonic() - begun)
+            started_at = time.monotonic()
+            cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (survivor,))
+            waits.append(time.monotonic() - started_at)
             time.sleep(0.01)
     print(f"healthy again after {recovery.result().recovered_s:.1f} s, longest wait {max(waits):.2f} s")
-    # Galera's patience alone is 2.8 s.
+    # Without the sentinel, Galera takes 2.8 s to evict the member.
     assert max(waits) < 2
 
 
-TALK = """\
+CLIENT_SCRIPT = """\
 import socket, sys
 with socket.create_connection((sys.argv[1], 7099), 5) as link:
     link.settimeout(60)
@@ -181,59 +188,61 @@ with socket.create_connection((sys.argv[1], 7099), 5) as link:
     open("/run/quorate-talks", "w").close()
     link.recv(1)
 """
-LISTEN = """\
+SERVER_SCRIPT = """\
 import socket
-with socket.create_server(("", 7099)) as door:
+with socket.create_server(("", 7099)) as server:
     open("/run/quorate-listens", "w").close()
-    link, _ = door.accept()
+    link, _ = server.accept()
     link.sendall(b"!")
     link.recv(1)
 """
 
 
 def await_file(lab: Lab, node: str, path: str) -> None:
-    until = time.monotonic() + 30
+    deadline = time.monotonic() + 30
     while lab.exec(node, ["test", "-e", path], check=False).rc:
-        assert time.monotonic() < until, f"{node} has no {path}"
+        assert time.monotonic() < deadline, f"{node} has no {path}"
         time.sleep(0.2)
 
 
-def test_nobody_waits_for_the_answers_of_a_lost_node(ready: Lab) -> None:
-    """Its network is cut first, so that its end reaches nobody: what is connected to it would wait for minutes."""
+def test_connections_to_a_lost_node_are_aborted(ready: Lab) -> None:
+    """The node is isolated, so no TCP reset arrives. Without the sentinel, its clients would block for minutes."""
     lost, other = ready.nodes[2], ready.nodes[0]
     ready.exec(other, ["rm", "-f", "/run/quorate-talks"])
     ready.exec(lost, ["rm", "-f", "/run/quorate-listens"])
-    ready.exec(lost, ["sh", "-c", 'setsid python3 -c "$0" </dev/null >/dev/null 2>&1 &', LISTEN])
+    ready.exec(lost, ["sh", "-c", 'setsid python3 -c "$0" </dev/null >/dev/null 2>&1 &', SERVER_SCRIPT])
     await_file(ready, lost, "/run/quorate-listens")
-    with ThreadPoolExecutor(1) as beside:
-        talk = beside.submit(ready.exec, other, ["python3", "-c", TALK, ready.address(lost)], timeout=90, check=False)
+    with ThreadPoolExecutor(1) as pool:
+        client = pool.submit(
+            ready.exec, other, ["python3", "-c", CLIENT_SCRIPT, ready.address(lost)], timeout=90, check=False
+        )
         await_file(ready, other, "/run/quorate-talks")
         with dropping(ready, Drops(isolate([lost, *(node for node in ready.nodes if node != lost)]))):
-            begun = time.monotonic()
-            said = talk.result()
-            waited = time.monotonic() - begun
-    assert said.out == "b'!'\n"
-    assert "ConnectionAbortedError" in said.err
+            started_at = time.monotonic()
+            output = client.result()
+            waited = time.monotonic() - started_at
+    assert output.out == "b'!'\n"
+    assert "ConnectionAbortedError" in output.err
     # Corosync alone takes 3.6 s.
     assert waited < 10
 
 
-def test_no_broker_pauses_for_a_lost_node_that_another_one_still_reaches(ready: Lab) -> None:
-    """The first node reaches both of the others, who do not reach each other: the cluster goes on with one of them."""
+def test_bridge_partition_does_not_pause_surviving_brokers(ready: Lab) -> None:
+    """The first node reaches both others, which cannot reach each other. Corosync drops one of those two."""
     first, *others = ready.nodes
     logs = {node: f"/var/log/rabbitmq/rabbit@{node}.log" for node in ready.nodes}
     before = {node: ready.exec(node, ["wc", "-l", path]).out.split()[0] for node, path in logs.items()}
     with dropping(ready, Drops(bridge([*others, first]))):
-        until = time.monotonic() + 30
-        while len(left := [state.name for state in ready.health().nodes if state.online]) == len(logs):
-            assert time.monotonic() < until, "the cluster has lost nobody"
+        deadline = time.monotonic() + 30
+        while len(online := [state.name for state in ready.health().nodes if state.online]) == len(logs):
+            assert time.monotonic() < deadline, "no node left the cluster"
             time.sleep(0.5)
-        # As long as a broker takes to find it gone and to ask the others.
+        # Give the brokers time to notice the loss and check for a partial partition.
         time.sleep(3)
-    for node in left:
-        said = ready.exec(node, ["tail", "--lines", f"+{int(before[node]) + 1}", logs[node]]).out
-        assert "down" in said
-        assert "Partial partition detected" not in said
+    for node in online:
+        output = ready.exec(node, ["tail", "--lines", f"+{int(before[node]) + 1}", logs[node]]).out
+        assert "down" in output
+        assert "Partial partition detected" not in output
     ready.wait_healthy(180)
     for node in ready.nodes:
         assert "quorate:lost" not in ready.exec(node, ["iptables", "-S"]).out

@@ -1,4 +1,4 @@
-"""Outages within a change of RabbitMQ's tables: the broker that goes first does not know what became of it."""
+"""RabbitMQ recovers from a total outage that leaves an in-doubt Mnesia transaction."""
 
 from __future__ import annotations
 
@@ -10,41 +10,45 @@ import pytest
 
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from tests.support.lab.queues import fill, left, one_broker_cluster
+from tests.support.lab.queues import assert_one_broker_cluster, fill, message_count
 
 pytestmark = pytest.mark.usefixtures("polling")
 
 RESOURCE = "rabbitmq-clone"
-QUEUE = "outlives-a-change"
+QUEUE = "survives-outage"
 MESSAGES = 50
 
-# Erlang. As Mnesia logs a transaction that this broker and two others took part in, before it hears how it ended.
-CUT_OFF = """\
+# Erlang: write the log record of a three-node transaction whose outcome is not known yet.
+LOG_IN_DOUBT_TRANSACTION = """\
 disk_log:open([{name, cut_off}, {file, "LATEST.LOG"}, {repair, true}]),
 Decision = {decision, {tid, 100000000, self()}, presume_abort, [rabbit@n1, rabbit@n2, rabbit@n3], []},
 ok = disk_log:log(cut_off, {commit, node(), Decision, [], [], [], [], []}),
 ok = disk_log:close(cut_off),
 halt().
 """
-ASKED = "grep -ac 'the broker stands still' /var/log/pacemaker/pacemaker.log || true"
+COUNT_STALLED_BOOTS = (
+    "grep -ac 'asking peers to resolve in-doubt transactions' /var/log/pacemaker/pacemaker.log || true"
+)
 
 
-def everywhere(lab: Lab, script: str, *argv: str, user: str = "root") -> list[str]:
-    """What *script* says on each node; it runs on all at once."""
+def run_on_all_nodes(lab: Lab, script: str, *argv: str, user: str = "root") -> list[str]:
+    """Run *script* on all nodes in parallel, and return the outputs."""
     with ThreadPoolExecutor(len(lab.nodes)) as pool:
         command = ["sh", "-c", script, "sh", *argv]
         return list(pool.map(lambda node: lab.exec(node, command, user=user, timeout=30).out, lab.nodes))
 
 
-def cut_off(lab: Lab) -> None:
-    """Put such a transaction into the data of the stopped brokers."""
-    begin = 'cd "/var/lib/rabbitmq/mnesia/rabbit@$(hostname)" && exec "$@"'
-    everywhere(lab, begin, "erl", "-noinput", "-eval", " ".join(CUT_OFF.split()), user="rabbitmq")
+def inject_in_doubt_transaction(lab: Lab) -> None:
+    """Append an in-doubt transaction to the Mnesia log of every broker. The brokers must be stopped."""
+    in_data_dir = 'cd "/var/lib/rabbitmq/mnesia/rabbit@$(hostname)" && exec "$@"'
+    run_on_all_nodes(
+        lab, in_data_dir, "erl", "-noinput", "-eval", " ".join(LOG_IN_DOUBT_TRANSACTION.split()), user="rabbitmq"
+    )
 
 
 @pytest.fixture
 def stopped(lab: Lab) -> Iterator[Lab]:
-    """A lab whose brokers were stopped one after the other, the first node's last; afterwards it is whole."""
+    """The lab with its brokers stopped one at a time, the first node last. They are started again afterwards."""
     fill(lab, lab.nodes[0], QUEUE, MESSAGES)
     try:
         for node in reversed(lab.nodes):
@@ -58,39 +62,39 @@ def stopped(lab: Lab) -> Iterator[Lab]:
         health.wait_serving(lab)
 
 
-def test_a_broker_that_outlived_the_others_does_not_wait_for_what_they_know(stopped: Lab) -> None:
+def test_last_broker_to_stop_boots_without_asking_its_peers(stopped: Lab) -> None:
     lab = stopped
-    cut_off(lab)
-    before = everywhere(lab, ASKED)
-    begun = time.monotonic()
+    inject_in_doubt_transaction(lab)
+    before = run_on_all_nodes(lab, COUNT_STALLED_BOOTS)
+    started_at = time.monotonic()
     lab.exec(lab.nodes[0], ["crm_resource", "--clear", "--resource", RESOURCE], timeout=30)
     lab.wait_healthy(240)
-    print(f"three brokers with a change that was cut off: whole after {time.monotonic() - begun:.1f} s")
-    assert everywhere(lab, ASKED) == before
-    one_broker_cluster(lab)
-    assert left(lab, lab.nodes[0], QUEUE) == MESSAGES
+    print(f"three brokers with an in-doubt transaction: healthy after {time.monotonic() - started_at:.1f} s")
+    assert run_on_all_nodes(lab, COUNT_STALLED_BOOTS) == before
+    assert_one_broker_cluster(lab)
+    assert message_count(lab, lab.nodes[0], QUEUE) == MESSAGES
 
 
-def test_a_broker_that_waits_for_what_another_one_knows_is_told(maintenance: Lab) -> None:
-    """One is killed first, with an older copy; the others at the same moment: neither is sure to be the last."""
-    lab, old = maintenance, maintenance.nodes[0]
+def test_stalled_boot_asks_peers_to_resolve_the_transaction(maintenance: Lab) -> None:
+    """Kill one broker early and the other two simultaneously, so that no broker knows that it was the last."""
+    lab, stale = maintenance, maintenance.nodes[0]
     fill(lab, lab.nodes[1], QUEUE, MESSAGES)
-    lab.exec(old, ["pkill", "-KILL", "-u", "rabbitmq", "beam.smp"])
+    lab.exec(stale, ["pkill", "-KILL", "-u", "rabbitmq", "beam.smp"])
     time.sleep(10)
     fill(lab, lab.nodes[1], QUEUE, 2 * MESSAGES)
-    # RabbitMQ writes down half a second late where a quorum queue's log is.
+    # RabbitMQ records the location of a quorum queue's log with a delay of half a second.
     time.sleep(1)
     for signal in ("STOP", "KILL"):
-        everywhere(lab, f"pkill -{signal} -u rabbitmq beam.smp || true")
-    cut_off(lab)
-    before = everywhere(lab, ASKED)
-    begun = time.monotonic()
-    lab.exec(old, ["crm_resource", "--refresh"], timeout=60)
+        run_on_all_nodes(lab, f"pkill -{signal} -u rabbitmq beam.smp || true")
+    inject_in_doubt_transaction(lab)
+    before = run_on_all_nodes(lab, COUNT_STALLED_BOOTS)
+    started_at = time.monotonic()
+    lab.exec(stale, ["crm_resource", "--refresh"], timeout=60)
     lab.settle()
-    lab.exec(old, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
+    lab.exec(stale, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
     lab.settle(240)
     lab.wait_healthy(240)
-    print(f"three brokers with a change that was cut off: whole after {time.monotonic() - begun:.1f} s")
-    assert everywhere(lab, ASKED) != before
-    one_broker_cluster(lab)
-    assert left(lab, old, QUEUE) == 2 * MESSAGES
+    print(f"three brokers with an in-doubt transaction: healthy after {time.monotonic() - started_at:.1f} s")
+    assert run_on_all_nodes(lab, COUNT_STALLED_BOOTS) != before
+    assert_one_broker_cluster(lab)
+    assert message_count(lab, stale, QUEUE) == 2 * MESSAGES

@@ -1,4 +1,4 @@
-"""Clients of the brokers that go on when another one is killed: no error, nothing lost, hardly a pause."""
+"""When one broker is killed, clients of the others see a short pause but no errors and no message loss."""
 
 from __future__ import annotations
 
@@ -15,85 +15,88 @@ from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import kill_service
 
+# The sentinel would restart the broker at once, adding its boot and resynchronisation to the measured pause.
+pytestmark = pytest.mark.usefixtures("polling")
+
 BEFORE, AFTER = 3.0, 10.0
-"""Seconds for which the clients work before the kill, and after it."""
-PAUSE = 3.0
-"""Seconds that a client may wait. Without a load beside it is half a second; the claim is one."""
+"""Seconds of traffic before and after the kill."""
+MAX_PAUSE = 3.0
+"""Seconds that a client may wait. An idle machine measures 0.5 s, and the documented limit is 1 s."""
 
 
 class Traffic:
-    """What clients send to *queue* and get from it, until it is *ended*. Whatever goes wrong is raised."""
+    """Publishers and consumers of *queue* that run until *stop* is set. Client errors propagate."""
 
     def __init__(self, lab: Lab, queue: str) -> None:
         self.lab = lab
         self.queue = queue
-        self.ended = Event()
+        self.stop = Event()
         self.confirmed: set[str] = set()
         self.consumed: set[str] = set()
 
     def publish(self, node: str) -> float:
-        """Messages one after the other, each confirmed. The longest time between two."""
-        link = channel(self.lab, node)
-        link.confirm_delivery()
-        moments = [time.monotonic()]
-        while not self.ended.is_set():
-            text = f"{node} {len(moments)}"
-            link.basic_publish("", self.queue, text.encode(), pika.BasicProperties(delivery_mode=2), mandatory=True)
+        """Publish confirmed messages one at a time. Return the longest gap between confirmations, in seconds."""
+        amqp = channel(self.lab, node)
+        amqp.confirm_delivery()
+        timestamps = [time.monotonic()]
+        while not self.stop.is_set():
+            text = f"{node} {len(timestamps)}"
+            amqp.basic_publish("", self.queue, text.encode(), pika.BasicProperties(delivery_mode=2), mandatory=True)
             self.confirmed.add(text)
-            moments.append(time.monotonic())
-            link.connection.sleep(0.02)
-        link.connection.close()
-        return longest(moments)
+            timestamps.append(time.monotonic())
+            amqp.connection.sleep(0.02)
+        amqp.connection.close()
+        return longest_gap(timestamps)
 
     def consume(self, node: str) -> float:
-        """As a service does it: the broker sends. The longest time between two messages."""
-        link = channel(self.lab, node)
-        link.basic_qos(prefetch_count=50)
-        moments = [time.monotonic()]
+        """Receive messages with basic.consume. Return the longest gap between deliveries, in seconds."""
+        amqp = channel(self.lab, node)
+        amqp.basic_qos(prefetch_count=50)
+        timestamps = [time.monotonic()]
 
-        def take(_: object, method: pika.spec.Basic.Deliver, __: object, body: bytes) -> None:
-            moments.append(time.monotonic())
+        def on_message(_: object, method: pika.spec.Basic.Deliver, __: object, body: bytes) -> None:
+            timestamps.append(time.monotonic())
             self.consumed.add(body.decode())
-            link.basic_ack(method.delivery_tag)
+            amqp.basic_ack(method.delivery_tag)
 
-        link.basic_consume(self.queue, take)
-        until = float("inf")
-        while time.monotonic() < until and not (self.ended.is_set() and self.confirmed <= self.consumed):
-            link.connection.process_data_events(0.1)
-            if self.ended.is_set():
-                until = min(until, time.monotonic() + 10)
-        link.connection.close()
-        return longest(moments)
+        amqp.basic_consume(self.queue, on_message)
+        deadline = float("inf")
+        while time.monotonic() < deadline and not (self.stop.is_set() and self.confirmed <= self.consumed):
+            amqp.connection.process_data_events(0.1)
+            if self.stop.is_set():
+                deadline = min(deadline, time.monotonic() + 10)
+        amqp.connection.close()
+        return longest_gap(timestamps)
 
 
-def longest(moments: list[float]) -> float:
-    return max(later - sooner for sooner, later in pairwise(moments))
+def longest_gap(timestamps: list[float]) -> float:
+    return max(later - earlier for earlier, later in pairwise(timestamps))
 
 
 @pytest.mark.parametrize("kind", [pytest.param("classic", marks=needs_mirrors), "quorum"])
-def test_clients_of_the_others_feel_no_more_than_a_pause(lab: Lab, kind: str) -> None:
+def test_clients_of_surviving_brokers_only_pause(lab: Lab, kind: str) -> None:
     killed, *others = lab.nodes
     queue = f"survives-{kind}"
-    # Its leader is where it is declared.
-    there = channel(lab, killed, heartbeat=0)
-    there.queue_delete(queue)
-    there.queue_declare(queue, durable=True, arguments={"x-queue-type": kind})
+    # Declare the queue on the broker that will be killed, so that its leader is there.
+    setup_channel = channel(lab, killed, heartbeat=0)
+    setup_channel.queue_delete(queue)
+    setup_channel.queue_declare(queue, durable=True, arguments={"x-queue-type": kind})
     traffic = Traffic(lab, queue)
     with ThreadPoolExecutor(2 * len(others)) as pool:
         clients = {
-            f"{act.__name__} at {node}": pool.submit(act, node)
+            f"{role.__name__} at {node}": pool.submit(role, node)
             for node in others
-            for act in (traffic.publish, traffic.consume)
+            for role in (traffic.publish, traffic.consume)
         }
         try:
             time.sleep(BEFORE)
             kill_service(lab, "rabbitmq", killed)
             time.sleep(AFTER)
         finally:
-            traffic.ended.set()
+            traffic.stop.set()
         pauses = {name: round(client.result(), 2) for name, client in clients.items()}
     print(f"longest pauses (s), {kind} queue: {pauses}")
-    assert max(pauses.values()) < PAUSE
+    assert max(pauses.values()) < MAX_PAUSE
     assert len(traffic.confirmed) > 100
     assert traffic.confirmed <= traffic.consumed
     lab.wait_healthy(180)

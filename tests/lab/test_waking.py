@@ -1,4 +1,4 @@
-"""A broker that has paused has what no other has: it goes on when the others start, and they take its tables."""
+"""A paused broker with the newest data resumes when its peers start, and they synchronise from it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from tests.support.lab.by_hand import pid_of
-from tests.support.lab.queues import add, fill, left, one_broker_cluster
+from tests.support.lab.queues import assert_one_broker_cluster, fill, message_count, publish
 from tests.support.lab.release import needs_mirrors
 
 pytestmark = pytest.mark.usefixtures("polling")
@@ -19,36 +19,36 @@ BANS = f"//rsc_location[starts-with(@id, 'cli-ban-{CLONE}')]"
 QUEUE = "led-by-the-last"
 FIRST, SECOND, LAST = "n1", "n3", "n2"
 # Seconds that a broker takes to pause.
-PAUSES = 6
-# It looks for the others in this process, which is kept from it until both have booted as far as they come (ms).
-HOLD = "spawn(fun() -> erlang:suspend_process(whereis(rabbit_outside_app_process)), timer:sleep(15000) end)."
+PAUSE_DELAY = 6
+# Erlang: suspend the process that polls for peers for 15 s, until both peers have booted as far as they can.
+DELAY_UNPAUSE = "spawn(fun() -> erlang:suspend_process(whereis(rabbit_outside_app_process)), timer:sleep(15000) end)."
 
 
 def stop_on(lab: Lab, node: str) -> None:
     lab.exec(LAST, ["crm_resource", "--ban", "--resource", CLONE, "--node", node])
-    until = time.monotonic() + 90
+    deadline = time.monotonic() + 90
     while pid_of(lab, "rabbitmq", node):
-        assert time.monotonic() < until, f"the broker on {node} is not stopped"
+        assert time.monotonic() < deadline, f"the broker on {node} is not stopped"
         time.sleep(0.5)
 
 
 @needs_mirrors
 @pytest.mark.timeout(600)
-def test_all_start_together_and_nothing_that_the_last_one_confirmed_is_lost(lab: Lab) -> None:
-    """It is held until both others have begun. With all three at once, Mnesia would take the tables of the first."""
+def test_simultaneous_peer_starts_keep_the_paused_brokers_messages(lab: Lab) -> None:
+    """Delay the resume until both peers are starting. If all three booted together, Mnesia would use n1's tables."""
     fill(lab, FIRST, QUEUE, 50)
     before = pid_of(lab, "rabbitmq", LAST)
     try:
         stop_on(lab, FIRST)
-        add(lab, LAST, QUEUE, 20)
+        publish(lab, LAST, QUEUE, 20)
         stop_on(lab, SECOND)
-        time.sleep(PAUSES)
-        lab.exec(LAST, ["rabbitmqctl", "-q", "eval", HOLD], timeout=30)
+        time.sleep(PAUSE_DELAY)
+        lab.exec(LAST, ["rabbitmqctl", "-q", "eval", DELAY_UNPAUSE], timeout=30)
     finally:
-        # In one change: Pacemaker starts both together.
+        # Remove both bans in one CIB update, so that Pacemaker starts both brokers together.
         lab.exec(LAST, ["cibadmin", "--force", "--delete-all", "--xpath", BANS])
     lab.wait_healthy(180)
     health.wait_serving(lab)
-    assert pid_of(lab, "rabbitmq", LAST) == before, "it went on by itself"
-    one_broker_cluster(lab)
-    assert {node: left(lab, node, QUEUE) for node in lab.nodes} == dict.fromkeys(lab.nodes, 70)
+    assert pid_of(lab, "rabbitmq", LAST) == before, "the paused broker was restarted"
+    assert_one_broker_cluster(lab)
+    assert {node: message_count(lab, node, QUEUE) for node in lab.nodes} == dict.fromkeys(lab.nodes, 70)

@@ -1,4 +1,4 @@
-"""Every workload against the running cluster: what it asks for is done, and nothing that hangs holds its clients."""
+"""Every workload succeeds on a healthy cluster, and respects its deadline when the services hang."""
 
 from __future__ import annotations
 
@@ -22,43 +22,43 @@ from quorate.lab.history import FAULT, HARNESS_ERROR, OK, HistoryLog, read_histo
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from tests.support.lab.release import HAS_MIRRORS
 
-pytestmark = [pytest.mark.usefixtures("alone"), pytest.mark.usefixtures("polling")]
-# MySQL Cluster is in Galera's place where it is, and its probe uses the same tables.
+pytestmark = [pytest.mark.usefixtures("exclusive"), pytest.mark.usefixtures("polling")]
+# This lab has no NDB. That workload uses the same tables as the one for Galera.
 ABSENT = {"ping-ndb-sql"} if HAS_MIRRORS else {"ping-ndb-sql", MIRRORED}
 NAMES = [name for kind in workloads.WORKLOADS if (name := kind().name) not in ABSENT]
 
 
 @pytest.fixture
-def alone(lab: Lab) -> Iterator[None]:
-    """No run is under way on the lab, which would have its tables taken away."""
+def exclusive(lab: Lab) -> Iterator[None]:
+    """Lock the lab, because preparing a workload would drop the tables of a concurrent chaos run."""
     with state.exclusive_lock(lab.name):
         yield
 
 
-def places(lab: Lab) -> list[Endpoint]:
+def endpoints(lab: Lab) -> list[Endpoint]:
     return [Endpoint(node, lab.address(node)) for node in lab.nodes]
 
 
 def profile(load: Workload) -> LoadProfile:
-    """A quarter of its own: all at once are more than any run has, and what they do is asked here, not how fast."""
+    """Reduce the request rate to a quarter, because this test runs more workloads at once than any scenario."""
     return replace(
         load.profile, rate=1 if load.name.startswith("ping-") else min(load.profile.rate, max(1, load.profile.rate / 4))
     )
 
 
-def test_every_workload_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
-    """All at once, as in a run: every function succeeds, the final reads end, and the checkers find nothing."""
+def test_every_workload_succeeds_on_a_healthy_cluster(lab: Lab, tmp_path: Path) -> None:
+    """Every operation type succeeds, the final reads finish, and the checkers find no violation."""
     loads = [workloads.make(name) for name in NAMES]
     for load in loads:
         load.prepare(lab)
     path = tmp_path / "history.jsonl"
     with HistoryLog(path, {"workloads": NAMES, "nodes": list(lab.nodes)}) as log:
-        recorders = [Recorder(log, load, places(lab), profile(load)) for load in loads]
+        recorders = [Recorder(log, load, endpoints(lab), profile(load)) for load in loads]
         for recorder in recorders:
             recorder.start()
         time.sleep(15)
         log.mark(FAULT, fault="none")
-        # The first login loads most of the dashboard, which takes long beside all the others on a slow machine.
+        # The first login loads most of the dashboard's code, which is slow on a busy machine.
         until = time.monotonic() + WARM_UP
         while any(not recorder.ok_count for recorder in recorders) and time.monotonic() < until:
             time.sleep(0.2)
@@ -73,7 +73,7 @@ def test_every_workload_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
     for load in loads:
         ops = history.of(load.name)
         assert {op.f for op in ops if op.outcome == OK} >= {op.f for op in ops} - {"revoke"}, load.name
-        # Transactions may collide, and a busy machine may be late; anything else is a misunderstanding.
+        # Deadlocks and timeouts are expected under load. Any other error is a bug in the workload.
         bad = [op for op in ops if op.outcome != OK and not re.search("Deadlock|timed out|no answer within", op.error)]
         assert bad == [], load.name
         verdicts = [run_checker(checker, history) for checker in load.checkers()]
@@ -84,8 +84,7 @@ def test_every_workload_does_what_it_says(lab: Lab, tmp_path: Path) -> None:
 
 @contextmanager
 def frozen(lab: Lab, node: str) -> Iterator[None]:
-    """Every service of *node* is stopped where it stands. The cluster must be in maintenance: a monitor that came just
-    then would have the service ended and started anew."""
+    """Suspend every service on *node*. Requires maintenance mode, or Pacemaker would restart them."""
     names = "|".join(command for service in services.SERVICES for command in service.commands)
     try:
         lab.exec(node, ["pkill", "-STOP", "-x", names])
@@ -94,8 +93,8 @@ def frozen(lab: Lab, node: str) -> Iterator[None]:
         lab.exec(node, ["pkill", "-CONT", "-x", names])
 
 
-def test_frozen_services_hold_no_operation_beyond_its_deadline(maintenance: Lab, tmp_path: Path) -> None:
-    """Connections that are open already, and servers that accept new ones but say nothing."""
+def test_operations_on_hung_services_end_at_their_deadline(maintenance: Lab, tmp_path: Path) -> None:
+    """Covers established connections, and new ones that are accepted but get no response."""
     lab = maintenance
     loads = [workloads.make(name) for name in NAMES]
     for load in loads:
@@ -120,6 +119,6 @@ def test_frozen_services_hold_no_operation_beyond_its_deadline(maintenance: Lab,
         ops = history.of(load.name)
         stuck = [op for op in ops if op.began < ended - 1.0 and op.ended > began + 0.5]
         assert stuck, load.name
-        # What was asked before may have been answered just in time, and written down a moment late.
+        # Allow 0.5 s for requests that were answered just before the SIGSTOP and recorded after it.
         assert not [op for op in stuck if op.outcome == OK and began + 0.5 < op.began and op.ended < ended], load.name
         assert max(op.seconds for op in ops) < short.deadline + 2.0, load.name

@@ -1,8 +1,7 @@
 #!/usr/bin/python3 -IS
-"""A broken agent, for the checkers to catch: it deletes the messages that a broker holds before it starts it.
+"""A deliberately broken agent that deletes the stored messages before each start.
 
-Everything else is as it should be: the brokers form their cluster again, the queues are there, users can log in.
-Pacemaker sees nothing wrong, and neither does a client that only publishes.
+The cluster, its queues and its users survive, so neither Pacemaker nor a publisher notices. The checkers must.
 """
 
 import shutil
@@ -14,14 +13,14 @@ import quorate
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.lib.ocf.dispatch import run
 
-MESSAGES = ("msg_stores", "quorum")
-"""The folders of classic and of quorum queues."""
+MESSAGE_DIRS = ("msg_stores", "quorum")
+"""The storage directories of classic and quorum queues."""
 
 
 class ForgetfulRabbitMQ(RabbitMQ):
     def launch(self) -> None:
-        for folder in MESSAGES:
-            shutil.rmtree(f"{self.broker.env().directory}/{folder}", ignore_errors=True)
+        for directory in MESSAGE_DIRS:
+            shutil.rmtree(f"{self.broker.env().directory}/{directory}", ignore_errors=True)
         super().launch()
 
 

@@ -1,8 +1,8 @@
 #!/usr/bin/python3 -IS
-"""A broken agent, for the checkers to catch: every start founds a cluster of its own, whoever else runs.
+"""A deliberately broken agent that bootstraps a new cluster at every start.
 
-Each node then takes writes, and answers as a synced member of a primary component: its own. Pacemaker sees nothing
-wrong, and neither does a client that reads where it has written.
+Each node is then Synced in its own primary component and accepts writes. Neither Pacemaker nor a client that stays on
+one node notices. The checkers must.
 """
 
 import sys

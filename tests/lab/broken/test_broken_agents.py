@@ -1,6 +1,6 @@
-"""Two agents that are deliberately broken, each in place of ours on a real lab: the checkers must say so.
+"""The checkers detect data loss that deliberately broken agents cause and that Pacemaker does not notice.
 
-Neither breaks anything that Pacemaker sees. After each, the lab has our agents again, and clean data.
+Each test restores the real agents and consistent data afterwards.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.process import Signal
 from quorate.lab.workloads.queue import delete_old_queues
 from tests.support.lab.release import needs_mirrors
-from tests.support.lab.tables import without_data
+from tests.support.lab.tables import reset_datadir
 
 pytestmark = pytest.mark.usefixtures("polling")
 
@@ -33,25 +33,25 @@ AGENTS = "/usr/lib/ocf/resource.d/quorate"
 
 
 @contextmanager
-def broken(lab: Lab, agent: str, double: str) -> Iterator[None]:
-    """*double* answers to the name of *agent* on every node; what is running keeps running until its next start."""
+def replaced_agent(lab: Lab, agent: str, replacement: str) -> Iterator[None]:
+    """Install the script *replacement* as *agent* on every node. Running services are not restarted."""
     path = f"{AGENTS}/{agent}"
-    ours = {node: archive.get_file(lab.container(node), path) for node in lab.nodes}
+    originals = {node: archive.get_file(lab.container(node), path) for node in lab.nodes}
     try:
         for node in lab.nodes:
-            lab.put(node, [File(path, (HERE / double).read_bytes(), mode=0o755)])
+            lab.put(node, [File(path, (HERE / replacement).read_bytes(), mode=0o755)])
         yield
     finally:
-        for node, content in ours.items():
+        for node, content in originals.items():
             lab.put(node, [File(path, content, mode=0o755)])
 
 
-def judged(outcome: Outcome) -> dict[str, str]:
+def verdict_values(outcome: Outcome) -> dict[str, str]:
     return {verdict.checker: verdict.value for verdict in outcome.verdicts}
 
 
 def assert_clean(lab: Lab) -> None:
-    """The lab is whole, and no audit finds anything."""
+    """Assert that the lab becomes healthy and passes every audit."""
     lab.cleanup()
     lab.wait_healthy(180)
     assert [finding for finding in runner.audit(lab) if finding.value != VALID] == []
@@ -59,11 +59,11 @@ def assert_clean(lab: Lab) -> None:
 
 @needs_mirrors
 @pytest.mark.timeout(600)
-def test_a_broker_that_forgets_its_messages_is_caught(lab: Lab, tmp_path: Path) -> None:
-    """All brokers at once: messages that another node still had would be copied back.
+def test_checkers_detect_deleted_messages(lab: Lab, tmp_path: Path) -> None:
+    """Kill all brokers at once, because a surviving mirror would restore the messages.
 
-    The mirrored queue comes back empty. A quorum queue that has lost its log on every node answers nobody any more,
-    which is unknown, and takes a minute to be.
+    Only the mirrored queue is used. A quorum queue without any Raft log stops responding, which gives the verdict
+    "unknown" after a minute.
     """
     scenario = Scenario(
         "forgetful-rabbitmq",
@@ -73,59 +73,59 @@ def test_a_broker_that_forgets_its_messages_is_caught(lab: Lab, tmp_path: Path) 
         expect=INVALID,
     )
     try:
-        with broken(lab, "rabbitmq", "forgetful_rabbitmq.py"):
+        with replaced_agent(lab, "rabbitmq", "forgetful_rabbitmq.py"):
             outcome = run.run(scenario, lab, tmp_path / "out", seed=1)
     finally:
         delete_old_queues(lab)
-    seen = {verdict.checker: verdict for verdict in outcome.verdicts}
+    verdicts = {verdict.checker: verdict for verdict in outcome.verdicts}
     assert outcome.expected, outcome.verdicts
-    assert judged(outcome)["recovery"] == VALID, seen["recovery"]
-    assert judged(outcome)["queue-mirrored"] == INVALID, seen["queue-mirrored"]
-    assert seen["queue-mirrored"].offending
+    assert verdict_values(outcome)["recovery"] == VALID, verdicts["recovery"]
+    assert verdict_values(outcome)["queue-mirrored"] == INVALID, verdicts["queue-mirrored"]
+    assert verdicts["queue-mirrored"].offending
     assert_clean(lab)
 
 
 @pytest.mark.timeout(600)
-def test_a_database_that_founds_its_own_cluster_is_caught(lab: Lab, tmp_path: Path) -> None:
+def test_checkers_detect_galera_split_brain(lab: Lab, tmp_path: Path) -> None:
     scenario = Scenario(
         "selfish-galera",
-        "kill -9 of galera on all nodes, with an agent that founds a cluster at every start",
+        "kill -9 of galera on all nodes, with an agent that bootstraps a cluster at every start",
         Signal("KILL", "galera", ALL),
         workloads=("sql-set",),
         expect=INVALID,
     )
     try:
-        with broken(lab, "galera", "selfish_galera.py"):
+        with replaced_agent(lab, "galera", "selfish_galera.py"):
             outcome = run.run(scenario, lab, tmp_path / "out", seed=1)
     finally:
-        reunite(lab)
-    seen = {verdict.checker: verdict for verdict in outcome.verdicts}
+        rebuild_galera_cluster(lab)
+    verdicts = {verdict.checker: verdict for verdict in outcome.verdicts}
     assert outcome.expected, outcome.verdicts
-    assert judged(outcome)["recovery"] == VALID, seen["recovery"]
-    assert judged(outcome)["sql-set"] == INVALID, seen["sql-set"]
-    assert seen["sql-set"].offending
-    assert judged(outcome)["audits"] == INVALID, seen["audits"]
+    assert verdict_values(outcome)["recovery"] == VALID, verdicts["recovery"]
+    assert verdict_values(outcome)["sql-set"] == INVALID, verdicts["sql-set"]
+    assert verdicts["sql-set"].offending
+    assert verdict_values(outcome)["audits"] == INVALID, verdicts["audits"]
     assert_clean(lab)
 
 
-def reunite(lab: Lab) -> None:
-    """One cluster again, with the first node's data: the others are stopped, forget theirs, and come back in turn.
+def rebuild_galera_cluster(lab: Lab) -> None:
+    """Keep the first node's data. Stop and wipe the other nodes, then let them rejoin one at a time.
 
-    Forgotten is also what they keep to feed others with (galera.cache): it is of a history that never was.
+    Their galera.cache must be deleted too, because it holds diverged write sets that they could donate.
     """
     first, *others = lab.nodes
     for node in others:
         lab.exec(first, ["crm_resource", "--ban", "--resource", "galera-clone", "--node", node])
     for node in others:
-        wait(lambda node=node: not galera(lab, node), 120)
-        without_data(lab, node)
+        wait(lambda node=node: not wsrep_status(lab, node), 120)
+        reset_datadir(lab, node)
     for size, node in enumerate(others, 2):
         lab.exec(first, ["crm_resource", "--clear", "--resource", "galera-clone", "--node", node])
-        wait(lambda node=node, size=size: galera(lab, node) == ["Primary", str(size), "Synced"], 180)
+        wait(lambda node=node, size=size: wsrep_status(lab, node) == ["Primary", str(size), "Synced"], 180)
 
 
-def galera(lab: Lab, node: str) -> list[str]:
-    """The state of the component that *node* is in, its size, and the node's own state; nothing when it is down."""
+def wsrep_status(lab: Lab, node: str) -> list[str]:
+    """Return [cluster status, cluster size, local state] of *node*, or [] if its server is down."""
     names = ("wsrep_cluster_status", "wsrep_cluster_size", "wsrep_local_state_comment")
     sql = "".join(f"SHOW STATUS LIKE '{name}';" for name in names)
     rows = lab.exec(node, ["mariadb", "--skip-column-names", "--batch"], stdin=sql, timeout=20, check=False).out
@@ -133,7 +133,7 @@ def galera(lab: Lab, node: str) -> list[str]:
 
 
 def wait(done: Callable[[], bool], seconds: float) -> None:
-    until = time.monotonic() + seconds
+    deadline = time.monotonic() + seconds
     while not done():
-        assert time.monotonic() < until, "waited in vain"
+        assert time.monotonic() < deadline, f"timed out after {seconds:.0f} s"
         time.sleep(1.0)

@@ -1,4 +1,4 @@
-"""Agents called by hand on a lab's nodes, in maintenance mode, so that Pacemaker does not take part."""
+"""Run agent actions manually on lab nodes, usually in maintenance mode so that Pacemaker does not react."""
 
 from __future__ import annotations
 
@@ -17,17 +17,16 @@ NODE = "n3"
 
 
 @contextmanager
-def maintained(lab: Lab) -> Iterator[None]:
-    """The lab in maintenance mode, with no monitor under way; afterwards every service is made to run again, by
-    Pacemaker."""
+def maintenance_mode(lab: Lab) -> Iterator[None]:
+    """Run the block in maintenance mode with no monitor in progress, then let Pacemaker recover every service."""
     first = lab.nodes[0]
     lab.exec(first, ["crm_attribute", "--name", "maintenance-mode", "--update", "true"])
     try:
-        await_rest(lab)
+        await_idle(lab)
         yield
     finally:
-        # Pacemaker looks at what is really there instead of believing what it knew. That is done before its monitors
-        # begin again: it would wait a minute and a half for one that it forgets.
+        # Reprobe before the recurring monitors resume. A later refresh would erase a pending monitor, and Pacemaker
+        # would wait 90 s for its result.
         lab.exec(first, ["crm_resource", "--refresh"], timeout=60, check=False)
         lab.settle()
         lab.exec(first, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
@@ -35,38 +34,42 @@ def maintained(lab: Lab) -> Iterator[None]:
         health.wait_serving(lab)
 
 
-def await_rest(lab: Lab, patience: float = 150.0) -> None:
-    """Until the last operation of Pacemaker has ended and its monitors are cancelled, as maintenance mode does.
+def await_idle(lab: Lab, timeout: float = 150.0) -> None:
+    """Wait until pending operations have finished and maintenance mode has cancelled the recurring monitors.
 
-    A DC that hears of a cancellation which another one had begun ("Foreign event" in its log) takes no note of it, and
-    stands still until the operation's timeout and cluster-delay (60 s) are over.
+    A DC ignores a cancellation that a previous DC initiated ("Foreign event" in its log). It then blocks for the
+    operation's timeout plus cluster-delay (60 s).
     """
-    until = time.monotonic() + patience
+    deadline = time.monotonic() + timeout
     while busy := pending_operations(lab.cib()):
-        assert time.monotonic() < until, f"still under way after {patience:.0f} s of maintenance: {', '.join(busy)}"
+        assert time.monotonic() < deadline, (
+            f"still pending after {timeout:.0f} s in maintenance mode: {', '.join(busy)}"
+        )
         time.sleep(0.5)
 
 
 def parameters(lab: Lab, name: str) -> dict[str, str]:
-    """What the CIB gives the agent, so far as it cannot do without."""
-    # The nodes of a MySQL Cluster must agree on all of them. With its login RabbitMQ's agent remembers its judgements.
-    own = name.startswith("ndb-")
-    given = {key: value for one in lab.topology.services if own and one.name == name for key, value in one.parameters}
+    """Return the minimal resource parameters that the agent *name* needs in this lab."""
+    # All NDB nodes must use the same parameters. RabbitMQ gets no credentials, because it would then cache its results.
+    is_ndb = name.startswith("ndb-")
+    params = {
+        key: value for item in lab.topology.services if is_ndb and item.name == name for key, value in item.parameters
+    }
     if any(parameter.fill == "peers" for parameter in BY_NAME[name].parameters):
-        given["peers"] = " ".join(f"{node}={lab.address(node)}" for node in lab.nodes)
-    return given
+        params["peers"] = " ".join(f"{node}={lab.address(node)}" for node in lab.nodes)
+    return params
 
 
-def act(
+def run_action(
     lab: Lab,
     name: str,
     action: str,
     *,
     depth: int | None = None,
-    given: Mapping[str, str] | None = None,
+    params: Mapping[str, str] | None = None,
     node: str = NODE,
 ) -> ExecResult:
-    """One action of the agent that is installed on *node*, called as Pacemaker does."""
+    """Run one agent action on *node* with the environment that Pacemaker would set, plus the parameters *params*."""
     env = {
         "OCF_ROOT": "/usr/lib/ocf",
         "OCF_RESOURCE_INSTANCE": name,
@@ -75,49 +78,49 @@ def act(
         "OCF_RESKEY_CRM_meta_timeout": str(int(BY_NAME[name].action_timeout(action, depth or 0) * 1000)),
         "OCF_RESKEY_CRM_meta_interval": "10000" if action == "monitor" else "0",
         **({"OCF_CHECK_LEVEL": str(depth)} if depth is not None else {}),
-        **{f"OCF_RESKEY_{key}": value for key, value in {**parameters(lab, name), **(given or {})}.items()},
+        **{f"OCF_RESKEY_{key}": value for key, value in {**parameters(lab, name), **(params or {})}.items()},
     }
     return lab.exec(node, [f"/usr/lib/ocf/resource.d/quorate/{name}", action], env=env, timeout=320, check=False)
 
 
 def pid_of(lab: Lab, name: str, node: str = NODE) -> str:
-    """The main process of a service, by the agent's record; empty if there is none."""
+    """Return the pid in the agent's pid file, or an empty string if there is none."""
     return lab.exec(node, ["cut", "-d ", "-f1", f"/run/quorate/{name}.pid"], check=False).out.strip()
 
 
-def reason(result: ExecResult) -> str:
-    """What Pacemaker would show."""
+def exit_reason(result: ExecResult) -> str:
+    """Return the last exit reason that the agent printed, or an empty string."""
     lines = [line for line in result.err.splitlines() if line.startswith("ocf-exit-reason:")]
     return lines[-1].removeprefix("ocf-exit-reason:") if lines else ""
 
 
-def tester(name: str, parameters: Mapping[str, str]) -> list[str]:
-    """The call of the known test of agents, which starts and stops the service several times."""
-    # ocf-tester claims 20 s for every action, whatever the agent advises.
+def ocf_tester_command(name: str, parameters: Mapping[str, str]) -> list[str]:
+    """Return the ``ocf-tester`` command line. It starts and stops the service several times."""
+    # By default ocf-tester passes a timeout of 20 s to every action, regardless of the metadata.
     options = {**parameters, "CRM_meta_timeout": "240000"}
-    given = [word for key, value in options.items() for word in ("-o", f"{key}={value}")]
-    return ["ocf-tester", "-n", name, *given, f"/usr/lib/ocf/resource.d/quorate/{name}"]
+    params = [argument for key, value in options.items() for argument in ("-o", f"{key}={value}")]
+    return ["ocf-tester", "-n", name, *params, f"/usr/lib/ocf/resource.d/quorate/{name}"]
 
 
-def pass_the_tester(lab: Lab, name: str, patience: float = 400) -> None:
-    result = lab.exec(NODE, tester(name, parameters(lab, name)), timeout=patience, check=False)
+def assert_ocf_tester_passes(lab: Lab, name: str, timeout: float = 400) -> None:
+    result = lab.exec(NODE, ocf_tester_command(name, parameters(lab, name)), timeout=timeout, check=False)
     assert result.rc == 0, result.out + result.err
     assert "passed all tests" in result.out
 
 
-def fails_while_held(lab: Lab, name: str) -> None:
-    """A service whose process is held by a signal has failed, however open its sockets are."""
+def assert_monitor_detects_sigstop(lab: Lab, name: str) -> None:
+    """Assert that the monitor fails while the main process is suspended by SIGSTOP, and passes after SIGCONT."""
     pid = pid_of(lab, name)
-    assert act(lab, name, "monitor").rc == SUCCESS
+    assert run_action(lab, name, "monitor").rc == SUCCESS
     lab.exec(NODE, ["kill", "-STOP", pid])
     try:
-        begun = time.monotonic()
-        # For four seconds a sentinel's word counts that it was well a moment ago.
-        while (result := act(lab, name, "monitor")).rc == SUCCESS and time.monotonic() - begun < 5:
+        started_at = time.monotonic()
+        # The sentinel's health lease stays valid for up to 4 s.
+        while (result := run_action(lab, name, "monitor")).rc == SUCCESS and time.monotonic() - started_at < 5:
             time.sleep(0.5)
         assert result.rc == ERR_GENERIC
-        assert "suspended by SIGSTOP" in reason(result)
-        assert time.monotonic() - begun < 10
+        assert "suspended by SIGSTOP" in exit_reason(result)
+        assert time.monotonic() - started_at < 10
     finally:
         lab.exec(NODE, ["kill", "-CONT", pid])
-    assert act(lab, name, "monitor").rc == SUCCESS
+    assert run_action(lab, name, "monitor").rc == SUCCESS

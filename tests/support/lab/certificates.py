@@ -1,4 +1,4 @@
-"""Certificates for a database's nodes, from an authority of the lab's own."""
+"""Issue database server certificates from a test CA."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import File
 from tests.support.lab.tables import DATABASE
 
-FOLDER = "/etc/mysql/tls"
-AUTHORITY = "/root/tls"
+TLS_DIR = "/etc/mysql/tls"
+CA_DIR = "/root/tls"
 
-# Whoever checks a certificate compares the name in it with the address that it connects to.
+# Clients verify the subjectAltName against the address that they connect to.
 ISSUE = f"""\
 set -eu
-mkdir -p {AUTHORITY} && cd {AUTHORITY}
+mkdir -p {CA_DIR} && cd {CA_DIR}
 openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=quorate-lab -keyout ca.key -out ca.pem 2>/dev/null
 for address in "$@"; do
   openssl req -newkey rsa:2048 -nodes -subj "/CN=$address" -keyout "$address.key" -out "$address.csr" 2>/dev/null
@@ -29,30 +29,33 @@ done
 
 
 def issue(lab: Lab) -> None:
-    """Each node gets ca.pem, node.pem and node.key in FOLDER, for the database's user alone."""
+    """Install ca.pem, node.pem and node.key in TLS_DIR on each node, readable only by the mysql user."""
     first = lab.nodes[0]
     lab.exec(first, ["sh", "-c", ISSUE, "issue", *map(lab.address, lab.nodes)], timeout=60)
-    own = partial(File, owner="mysql", group="mysql", mode=0o400)
+    private_file = partial(File, owner="mysql", group="mysql", mode=0o400)
     for node in lab.nodes:
         address = lab.address(node)
         files = {"ca.pem": "ca.pem", "node.pem": f"{address}.pem", "node.key": f"{address}.key"}
-        lab.exec(node, ["mkdir", "-p", FOLDER])
-        lab.put(node, [own(f"{FOLDER}/{name}", _read(lab, f"{AUTHORITY}/{made}")) for name, made in files.items()])
+        lab.exec(node, ["mkdir", "-p", TLS_DIR])
+        lab.put(
+            node,
+            [private_file(f"{TLS_DIR}/{name}", _read(lab, f"{CA_DIR}/{source}")) for name, source in files.items()],
+        )
 
 
-def withdraw(lab: Lab) -> None:
+def remove(lab: Lab) -> None:
     for node in lab.nodes:
-        lab.exec(node, ["rm", "-rf", FOLDER, AUTHORITY])
+        lab.exec(node, ["rm", "-rf", TLS_DIR, CA_DIR])
 
 
-def trusted_by_a_client(lab: Lab, password: str, folder: Path) -> None:
-    """A client that wants to know whom it talks to is content with every node; *password* is the probe's."""
-    authority = folder / "ca.pem"
-    authority.write_bytes(_read(lab, f"{FOLDER}/ca.pem"))
+def assert_client_verifies_servers(lab: Lab, password: str, directory: Path) -> None:
+    """Assert that the test user can connect to every node over TLS with certificate verification."""
+    ca_file = directory / "ca.pem"
+    ca_file.write_bytes(_read(lab, f"{TLS_DIR}/ca.pem"))
     for node in lab.nodes:
-        checked = {"ca": str(authority)}
-        with pymysql.connect(host=lab.address(node), user=DATABASE, password=password, ssl=checked) as link:
-            cursor = link.cursor()
+        ssl_options = {"ca": str(ca_file)}
+        with pymysql.connect(host=lab.address(node), user=DATABASE, password=password, ssl=ssl_options) as connection:
+            cursor = connection.cursor()
             cursor.execute("SHOW STATUS LIKE 'Ssl_cipher'")
             assert cursor.fetchone()[1] != ""  # type: ignore[index]
 

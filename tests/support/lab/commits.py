@@ -1,4 +1,4 @@
-"""Clients of a MySQL Cluster that commit as fast as they can, through SQLAlchemy and either of our plugins."""
+"""NDB clients that commit continuously through Quorate's SQLAlchemy plugins."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from quorate.lab.cluster.lab import Lab
 from quorate.lab.workloads.sql import code_of, make_database
 
 DATABASE = "commits"
-WAYS = ("quorate_ndb", "quorate_ndb_durable")
+PLUGINS = ("quorate_ndb", "quorate_ndb_durable")
 
-AS_A_SERVICE = """\
+COUNT_PROCEDURE_CALLS = """\
 import configparser, sys
 from oslo_db.sqlalchemy import engines
 name = sys.argv[1]
@@ -32,26 +32,26 @@ for verb in ("SELECT *", "DELETE", "SELECT *"):
     with engine.connect() as link:
         print(link.exec_driver_sql("SHOW SESSION STATUS LIKE 'Com_call_procedure'").one()[1])
 """
-"""Run on a node: how many procedures a service's connection has called after a read, a write and another read."""
+"""Script for a node: print the number of procedure calls after a read, after a write and after another read."""
 
 
 @dataclass
 class Writer:
-    """The rows that were *acknowledged*, with the seconds that each took, until the first *error* (its number)."""
+    """Inserts rows until the first MySQL *error* code. *acknowledged* maps row ids to commit latency in seconds."""
 
-    way: str
+    plugin: str
     address: str
     acknowledged: dict[str, float] = field(default_factory=dict)
     error: int = 0
 
-    def write(self, password: str, ended: Event) -> None:
-        engine = create_engine(f"mysql+pymysql://{DATABASE}:{password}@{self.address}/{DATABASE}?plugin={self.way}")
+    def write(self, password: str, stop: Event) -> None:
+        engine = create_engine(f"mysql+pymysql://{DATABASE}:{password}@{self.address}/{DATABASE}?plugin={self.plugin}")
         try:
-            while not ended.wait(0.005):
-                row, begun = uuid.uuid4().hex, time.monotonic()
-                with engine.begin() as link:
-                    link.exec_driver_sql("INSERT INTO written VALUES (%s)", (row,))
-                self.acknowledged[row] = time.monotonic() - begun
+            while not stop.wait(0.005):
+                row, started_at = uuid.uuid4().hex, time.monotonic()
+                with engine.begin() as connection:
+                    connection.exec_driver_sql("INSERT INTO written VALUES (%s)", (row,))
+                self.acknowledged[row] = time.monotonic() - started_at
         except DBAPIError as error:
             self.error = code_of(error.orig)
         finally:
@@ -59,16 +59,16 @@ class Writer:
 
 
 @contextmanager
-def writing(lab: Lab, ways: Sequence[str] = WAYS) -> Iterator[list[Writer]]:
-    """A writer of each of *ways* at each node; afterwards all of them have ended."""
+def writing(lab: Lab, plugins: Sequence[str] = PLUGINS) -> Iterator[list[Writer]]:
+    """Run one writer per plugin and node for the duration of the block."""
     password = make_database(lab, DATABASE, "CREATE TABLE written (id CHAR(32) PRIMARY KEY);\n")
-    writers = [Writer(way, lab.address(node)) for way in ways for node in lab.nodes]
-    ended = Event()
+    writers = [Writer(plugin, lab.address(node)) for plugin in plugins for node in lab.nodes]
+    stop = Event()
     with ThreadPoolExecutor(len(writers)) as pool:
-        running = [pool.submit(one.write, password, ended) for one in writers]
+        running = [pool.submit(item.write, password, stop) for item in writers]
         try:
             yield writers
         finally:
-            ended.set()
-    for one in running:
-        one.result()
+            stop.set()
+    for item in running:
+        item.result()

@@ -1,4 +1,4 @@
-"""The tables of OpenStack services, made by the services' own migrations in a server with InnoDB."""
+"""Create OpenStack schemas by running the services' own migrations against InnoDB."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from docker.models.containers import Container
 
 from quorate.lab.docker import engine
-from quorate.lab.images import layers
 from quorate.lib.admin.ndb_schema.convert import Conversion, convert
 from quorate.lib.admin.ndb_schema.reading import read_schema
 from quorate.lib.admin.ndb_schema.source import read_source
@@ -26,7 +25,7 @@ DATABASES = {
     "neutron": ("database", "neutron-db-manage --config-file {file} upgrade heads"),
     "cinder": ("database", "cinder-manage --config-file {file} db sync"),
 }
-"""For each database the section of its service's configuration that names it, and what makes the tables there."""
+"""Maps each database to the configuration section that holds its URL, and to its migration command."""
 
 _PACKAGES = "glance-common placement-common neutron-common cinder-common"
 _INSTALL = f"""\
@@ -45,43 +44,43 @@ tail -n 5 /srv/log; exit 1
 
 
 @dataclass(frozen=True)
-class Plain:
-    """A container with the services' tools and a MariaDB of its own, which nobody else reaches."""
+class InnodbServer:
+    """A container with the OpenStack management commands and a private MariaDB server."""
 
     container: Container
 
     def run(self, script: str) -> str:
-        """What the shell's *script* writes. Raises :class:`AssertionError` with its last lines when it fails."""
+        """Run a shell script that must succeed, and return its standard output."""
         done = self.container.exec_run(["sh", "-c", script], demux=True)
         out, err = ((part or b"").decode(errors="replace") for part in done.output)
         assert done.exit_code == 0, f"{err[-1500:]}{out[-1500:]}"
         return out
 
     def tables(self, database: str) -> Conversion:
-        """The tables that a service makes in *database*, as :func:`convert` changes them for NDB."""
-        section, make = DATABASES[database]
+        """Run the migrations of *database*, and return its schema converted for NDB."""
+        section, migrate = DATABASES[database]
         file = f"/srv/{database}.conf"
         url = f"mysql+pymysql://root@localhost/{database}?unix_socket={SOCKET}"
         self.run(f"mariadb --execute='CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8'")
-        self.run(f"printf '[{section}]\\nconnection = {url}\\n' >{file}; {make.format(file=file)}")
+        self.run(f"printf '[{section}]\\nconnection = {url}\\n' >{file}; {migrate.format(file=file)}")
         dump = self.run(f"mariadb-dump --skip-comments --no-data {database}")
         return convert(read_schema(read_source(dump, f"{database}.sql")))
 
 
 @contextmanager
-def plain(image: str) -> Iterator[Plain]:
-    """A container of the lab's *image*, on the machine's network, where the packages come from; gone afterwards."""
+def innodb_server(image: str) -> Iterator[InnodbServer]:
+    """Start a temporary container of *image*. It uses the host network to install packages."""
     container = engine.connect().containers.run(
         image,
         ["sleep", "infinity"],
         entrypoint=[],
         detach=True,
         network_mode="host",
-        labels={layers.IMAGE_LABEL: "tables"},
+        labels={engine.IMAGE_LABEL: "tables"},
     )
     try:
-        made = Plain(container)
-        made.run(_INSTALL)
-        yield made
+        server = InnodbServer(container)
+        server.run(_INSTALL)
+        yield server
     finally:
         container.remove(force=True)

@@ -1,6 +1,6 @@
-"""Nova's own code at each of its savepoints (docs/ndb.md); run on a node of the lab, as nova.
+"""Exercise each Nova code path that uses a savepoint (see docs/ndb.md). Run on a lab node as the nova user.
 
-Writes a word for each place that did what nova wants of it.
+Prints one word for each code path that works.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ from nova.db.main import api
 
 config.parse_args(["savepoints"])
 objects.register_all()
-who = context.RequestContext(user_id="savepoints", project_id="savepoints", is_admin=True)
+admin = context.RequestContext(user_id="savepoints", project_id="savepoints", is_admin=True)
 
 flavor = objects.Flavor(
-    who, name="savepoints", flavorid="savepoints", memory_mb=1, vcpus=1, root_gb=0, ephemeral_gb=0, swap=0,
+    admin, name="savepoints", flavorid="savepoints", memory_mb=1, vcpus=1, root_gb=0, ephemeral_gb=0, swap=0,
     rxtx_factor=1.0, vcpu_weight=0, disabled=False, is_public=True, extra_specs={},
 )  # fmt: skip
 flavor.create()
@@ -21,33 +21,33 @@ try:
     for specs in ({"old": "1"}, {"old": "2", "new": "3"}):
         flavor.extra_specs = specs
         flavor.save()
-    found = objects.Flavor.get_by_flavor_id(who, "savepoints").extra_specs
+    found = objects.Flavor.get_by_flavor_id(admin, "savepoints").extra_specs
     assert found == {"old": "2", "new": "3"}, found
 finally:
     flavor.destroy()
 print("specs")
 
-(cell,) = [each for each in objects.CellMappingList.get_all(who) if each.name == "cell1"]
-with context.target_cell(who, cell) as there:
-    group = api.security_group_ensure_default(there)
+(cell,) = [each for each in objects.CellMappingList.get_all(admin) if each.name == "cell1"]
+with context.target_cell(admin, cell) as cell_context:
+    group = api.security_group_ensure_default(cell_context)
     try:
         api.security_group_create(
-            there, {"name": "default", "description": "", "user_id": "savepoints", "project_id": "savepoints"}
+            cell_context, {"name": "default", "description": "", "user_id": "savepoints", "project_id": "savepoints"}
         )
     except exception.SecurityGroupExists:
-        assert api.security_group_ensure_default(there).id == group.id
+        assert api.security_group_ensure_default(cell_context).id == group.id
         print("group")
 
-    server = api.instance_create(there, {"project_id": "savepoints", "user_id": "savepoints"}).uuid
+    server = api.instance_create(cell_context, {"project_id": "savepoints", "user_id": "savepoints"}).uuid
     try:
         for network in ("[]", '[{"id": "new"}]'):
-            api.instance_info_cache_update(there, server, {"network_info": network})
-        assert api.instance_info_cache_get(there, server).network_info == network
+            api.instance_info_cache_update(cell_context, server, {"network_info": network})
+        assert api.instance_info_cache_get(cell_context, server).network_info == network
         print("cache")
 
         for _ in range(2):
-            api.instance_tag_add(there, server, "kept")
-        assert [tag.tag for tag in api.instance_tag_get_by_instance_uuid(there, server)] == ["kept"]
+            api.instance_tag_add(cell_context, server, "kept")
+        assert [tag.tag for tag in api.instance_tag_get_by_instance_uuid(cell_context, server)] == ["kept"]
         print("tag")
     finally:
-        api.instance_destroy(there, server)
+        api.instance_destroy(cell_context, server)

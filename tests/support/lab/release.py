@@ -1,4 +1,4 @@
-"""The Debian release that the lab's tests run on (QUORATE_RELEASE), and what is different there."""
+"""The Debian release under test (QUORATE_RELEASE) and the features that depend on it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.lab.images import apt
 RELEASE = int(os.environ.get("QUORATE_RELEASE") or apt.DEFAULT_RELEASE)
 TOPOLOGY = paths.default_topology(RELEASE)
 HAS_MIRRORS = TOPOLOGY == paths.DEFAULT_TOPOLOGY
-"""Whether classic queues are mirrored: RabbitMQ 4 does not know how."""
-COPIED = "classic" if HAS_MIRRORS else "quorum"
-"""The type of queue that every broker has a copy of."""
-needs_mirrors = pytest.mark.skipif(not HAS_MIRRORS, reason="this release's RabbitMQ has no mirrored queues")
+"""Whether classic queues are mirrored. RabbitMQ 4 removed mirroring."""
+REPLICATED_TYPE = "classic" if HAS_MIRRORS else "quorum"
+"""The queue type that is replicated to every broker."""
+needs_mirrors = pytest.mark.skipif(not HAS_MIRRORS, exit_reason="this release's RabbitMQ has no mirrored queues")

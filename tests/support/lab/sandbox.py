@@ -10,6 +10,7 @@ from docker import DockerClient
 from docker.models.containers import Container
 
 from quorate.lab.docker.engine import IMAGE_LABEL
+from tests.support.lab.by_hand import ocf_tester_command
 
 NODE = "n1"
 PEERS = f"{NODE}=127.0.0.1"
@@ -49,6 +50,11 @@ class Sandbox:
         environment += [f"OCF_RESKEY_{key}={value}" for key, value in values.items()]
         path = f"/usr/lib/ocf/resource.d/quorate/{name}"
         return self.run("timeout", "-s", "KILL", str(timeout + 1), "env", *environment, path, action)
+
+    def assert_ocf_tester_passes(self, name: str, /, **parameters: str) -> None:
+        outcome = self.run(*ocf_tester_command(name, {"peers": PEERS, **parameters}))
+        assert outcome.rc == 0, outcome.output
+        assert "passed all tests" in outcome.output
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""The lab's Galera: the rows of the probe's table, the component that the nodes form, and what is done to them."""
+"""Read and write the test table, check the Galera cluster, and kill or stop its servers."""
 
 from __future__ import annotations
 
@@ -42,42 +42,42 @@ def database(lab: Lab, node: str, password: str) -> pymysql.connections.Connecti
 
 
 def write(lab: Lab, node: str, password: str, count: int) -> None:
-    """Add *count* rows at *node*, each acknowledged."""
-    with database(lab, node, password) as link, link.cursor() as cursor:
+    """Commit *count* rows on *node*."""
+    with database(lab, node, password) as connection, connection.cursor() as cursor:
         for _ in range(count):
             cursor.execute("INSERT INTO rows_written (node) VALUES (%s)", (node,))
 
 
 def rows(lab: Lab, node: str, password: str) -> int:
-    with database(lab, node, password) as link, link.cursor() as cursor:
-        # Whatever this node has been sent but not applied yet is waited for.
+    with database(lab, node, password) as connection, connection.cursor() as cursor:
+        # Wait until the node has applied all write sets that it has received.
         cursor.execute("SET SESSION wsrep_sync_wait = 1")
         cursor.execute("SELECT COUNT(*) FROM rows_written")
         return int(cursor.fetchone()[0])  # type: ignore[index]
 
 
-def one_primary_component(lab: Lab) -> None:
-    seen = set()
+def assert_one_primary_component(lab: Lab) -> None:
+    uuids = set()
     for node in lab.nodes:
         out = lab.exec(node, ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_%'"]).out
         status = dict(line.split("\t") for line in out.splitlines())
         assert (status["wsrep_cluster_size"], status["wsrep_cluster_status"]) == ("3", "Primary")
-        seen.add(status["wsrep_cluster_state_uuid"])
-    assert len(seen) == 1
+        uuids.add(status["wsrep_cluster_state_uuid"])
+    assert len(uuids) == 1
 
 
 def kill(lab: Lab, *nodes: str, name: str = "galera") -> None:
-    """The databases of *nodes* at once, or what *name* is there."""
+    """Kill the service *name* on all *nodes* simultaneously."""
     with ThreadPoolExecutor(len(nodes)) as pool:
         list(pool.map(lambda node: kill_service(lab, name, node), nodes))
 
 
 def stopped(lab: Lab) -> AbstractContextManager[object]:
-    """Galera inactive everywhere within."""
+    """Stop Galera on all nodes for the duration of the block."""
     return operations.Restart("galera").inject(lab, random.Random(0))
 
 
-def without_data(lab: Lab, node: str) -> None:
-    """A new, empty database on *node*, whose server does not run. As docs/databases.md has it."""
-    fresh = "find /var/lib/mysql -mindepth 1 -delete && mariadb-install-db --user=mysql --datadir=/var/lib/mysql"
-    lab.exec(node, ["sh", "-c", fresh], timeout=60)
+def reset_datadir(lab: Lab, node: str) -> None:
+    """Replace the data directory of the stopped server on *node* with an empty one, as in docs/databases.md."""
+    script = "find /var/lib/mysql -mindepth 1 -delete && mariadb-install-db --user=mysql --datadir=/var/lib/mysql"
+    lab.exec(node, ["sh", "-c", script], timeout=60)
