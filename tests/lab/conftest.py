@@ -15,7 +15,7 @@ from quorate.lab.cluster import bringup, health, sentinels
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
 from quorate.lab.images import layers
-from tests.support.lab.by_hand import maintenance_mode
+from tests.support.lab.agent_actions import maintenance_mode
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 

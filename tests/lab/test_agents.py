@@ -14,7 +14,7 @@ import pytest
 from quorate.agents.registry import AGENTS, BY_NAME
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
-from tests.support.lab.by_hand import (
+from tests.support.lab.agent_actions import (
     NODE,
     assert_monitor_detects_sigstop,
     assert_ocf_tester_passes,

@@ -28,7 +28,7 @@ from quorate.lib.admin.ndb_schema.reading import read_schema
 from quorate.lib.admin.ndb_schema.schema import Table
 from quorate.lib.admin.ndb_schema.source import read_source
 from tests.support.lab import certificates, commits, downtime, migrations
-from tests.support.lab.by_hand import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
+from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.tables import prepare_database

@@ -10,7 +10,7 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import File
 from quorate.lib.rc import DEGRADED, SUCCESS
-from tests.support.lab.by_hand import NODE, exit_reason, run_action
+from tests.support.lab.agent_actions import NODE, exit_reason, run_action
 from tests.support.lab.tables import kill
 
 # With a health lease from the sentinel, the depth-0 monitor would not run the agent.

@@ -66,14 +66,14 @@ def test_checkers_detect_deleted_messages(lab: Lab, tmp_path: Path) -> None:
     "unknown" after a minute.
     """
     scenario = Scenario(
-        "forgetful-rabbitmq",
+        "lossy-rabbitmq",
         "kill -9 of rabbitmq on all nodes, with an agent that deletes its messages",
         Signal("KILL", "rabbitmq", ALL),
         workloads=("queue-mirrored",),
         expect=INVALID,
     )
     try:
-        with replaced_agent(lab, "rabbitmq", "forgetful_rabbitmq.py"):
+        with replaced_agent(lab, "rabbitmq", "lossy_rabbitmq.py"):
             outcome = run.run(scenario, lab, tmp_path / "out", seed=1)
     finally:
         delete_old_queues(lab)
@@ -88,14 +88,14 @@ def test_checkers_detect_deleted_messages(lab: Lab, tmp_path: Path) -> None:
 @pytest.mark.timeout(600)
 def test_checkers_detect_galera_split_brain(lab: Lab, tmp_path: Path) -> None:
     scenario = Scenario(
-        "selfish-galera",
+        "split-brain-galera",
         "kill -9 of galera on all nodes, with an agent that bootstraps a cluster at every start",
         Signal("KILL", "galera", ALL),
         workloads=("sql-set",),
         expect=INVALID,
     )
     try:
-        with replaced_agent(lab, "galera", "selfish_galera.py"):
+        with replaced_agent(lab, "galera", "split_brain_galera.py"):
             outcome = run.run(scenario, lab, tmp_path / "out", seed=1)
     finally:
         rebuild_galera_cluster(lab)

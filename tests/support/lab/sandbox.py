@@ -10,7 +10,7 @@ from docker import DockerClient
 from docker.models.containers import Container
 
 from quorate.lab.docker.engine import IMAGE_LABEL
-from tests.support.lab.by_hand import ocf_tester_command
+from tests.support.lab.agent_actions import ocf_tester_command
 
 NODE = "n1"
 PEERS = f"{NODE}=127.0.0.1"

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS
-from tests.support.lab.by_hand import exit_reason, run_action
+from tests.support.lab.agent_actions import exit_reason, run_action
 from tests.support.lab.queues import fill
 
 QUEUE = "lost"

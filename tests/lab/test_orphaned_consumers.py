@@ -7,7 +7,7 @@ from pika import exceptions
 
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import SUCCESS
-from tests.support.lab.by_hand import NODE, run_action
+from tests.support.lab.agent_actions import NODE, run_action
 from tests.support.lab.queues import channel
 
 DELETED_QUEUE = "deleted-under-its-client"

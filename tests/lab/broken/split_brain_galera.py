@@ -14,11 +14,11 @@ from quorate.agents.galera.agent import Galera
 from quorate.lib.ocf.dispatch import run
 
 
-class SelfishGalera(Galera):
+class SplitBrainGalera(Galera):
     def launch(self) -> None:
         start = self.start_procedure()
         start.bootstrap(start.position())
 
 
 if __name__ == "__main__":
-    sys.exit(run(SelfishGalera, sys.argv[1:], quorate.__version__))
+    sys.exit(run(SplitBrainGalera, sys.argv[1:], quorate.__version__))

@@ -17,7 +17,7 @@ MESSAGE_DIRS = ("msg_stores", "quorum")
 """The storage directories of classic and quorum queues."""
 
 
-class ForgetfulRabbitMQ(RabbitMQ):
+class LossyRabbitMQ(RabbitMQ):
     def launch(self) -> None:
         for directory in MESSAGE_DIRS:
             shutil.rmtree(f"{self.broker.env().directory}/{directory}", ignore_errors=True)
@@ -25,4 +25,4 @@ class ForgetfulRabbitMQ(RabbitMQ):
 
 
 if __name__ == "__main__":
-    sys.exit(run(ForgetfulRabbitMQ, sys.argv[1:], quorate.__version__))
+    sys.exit(run(LossyRabbitMQ, sys.argv[1:], quorate.__version__))

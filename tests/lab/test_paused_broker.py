@@ -8,7 +8,7 @@ import pytest
 
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from tests.support.lab.by_hand import pid_of
+from tests.support.lab.agent_actions import pid_of
 from tests.support.lab.queues import assert_one_broker_cluster, fill, message_count, publish
 from tests.support.lab.release import needs_mirrors
 

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
-from tests.support.lab.by_hand import exit_reason, pid_of, run_action
+from tests.support.lab.agent_actions import exit_reason, pid_of, run_action
 from tests.support.lab.queues import assert_one_broker_cluster, fill, members, message_count, mirrors, publish
 from tests.support.lab.release import HAS_MIRRORS, REPLICATED_TYPE
 
