@@ -320,7 +320,7 @@ def _connect_as_nobody(answers: multiprocessing.Queue[str]) -> None:
         answers.put(str(refusal))
 
 
-@pytest.mark.skipif(os.geteuid() != 0, exit_reason="switching to an unprivileged user requires root")
+@pytest.mark.skipif(os.geteuid() != 0, reason="switching to an unprivileged user requires root")
 def test_docker_permission_error_is_one_line(lab: Lab) -> None:
     context = multiprocessing.get_context("fork")
     answers: multiprocessing.Queue[str] = context.Queue()

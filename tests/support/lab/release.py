@@ -15,4 +15,4 @@ HAS_MIRRORS = TOPOLOGY == paths.DEFAULT_TOPOLOGY
 """Whether classic queues are mirrored. RabbitMQ 4 removed mirroring."""
 REPLICATED_TYPE = "classic" if HAS_MIRRORS else "quorum"
 """The queue type that is replicated to every broker."""
-needs_mirrors = pytest.mark.skipif(not HAS_MIRRORS, exit_reason="this release's RabbitMQ has no mirrored queues")
+needs_mirrors = pytest.mark.skipif(not HAS_MIRRORS, reason="this release's RabbitMQ has no mirrored queues")
