@@ -225,7 +225,7 @@ def planned(plan: Plan) -> Counter[Operation]:
 
 def without_guesses(found: Counter[Operation], plan: Plan) -> Counter[Operation]:
     """Omit role changes that the plan could only guess, because agents set promotion scores after they start."""
-    guessed = plan.prediction.guessed
+    guessed = plan.prediction.assumed_promotions
     return Counter({a: n for a, n in found.items() if not (a[0] in ("promote", "demote") and a[1] in guessed)})
 
 
@@ -244,9 +244,14 @@ class Deployment:
         change(new)
         return make_plan(parse(self.lab.cib()), new, read_reloadable_parameters(self.cluster))
 
-    def apply(self, plan: Plan, how: str = "crm", *, rollback: bool = False) -> Outcome:
+    def apply(self, plan: Plan, method: str = "crm", *, rollback: bool = False) -> Outcome:
         return apply(
-            plan, self.cluster, how=how, rollback=rollback, patience=SettleTimeout(DEADLINE), where=self.backup_dir
+            plan,
+            self.cluster,
+            method=method,
+            rollback=rollback,
+            timeout=SettleTimeout(DEADLINE),
+            backup_dir=self.backup_dir,
         )
 
     def reset(self) -> None:
@@ -280,12 +285,12 @@ def deployment(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Ite
 def test_executed_operations_match_the_plan(deployment: Deployment, kind: str) -> None:
     change, expected = KINDS[kind]
     # Alternate between the two loading tools.
-    how = ("crm", "cibadmin")[list(KINDS).index(kind) % 2]
+    method = ("crm", "cibadmin")[list(KINDS).index(kind) % 2]
     plan = deployment.plan(change)
     assert plan.changes, "the plan is empty"
     assert plan.prediction.fenced == ()
     log = Log(deployment.lab)
-    done = deployment.apply(plan, how)
+    done = deployment.apply(plan, method)
     assert done.differences == ()
     executed = log.operations()
     assert without_guesses(executed, plan) == without_guesses(planned(plan), plan)
@@ -295,15 +300,15 @@ def test_executed_operations_match_the_plan(deployment: Deployment, kind: str) -
     assert others == set(), "a real service was touched"
 
 
-@pytest.mark.parametrize("how", ["crm", "cibadmin"])
-def test_a_concurrent_change_is_refused(deployment: Deployment, how: str) -> None:
+@pytest.mark.parametrize("method", ["crm", "cibadmin"])
+def test_a_concurrent_change_is_refused(deployment: Deployment, method: str) -> None:
     plan = deployment.plan(put("plan-d-params-fake", "three"))
     attribute = ["crm_attribute", "--node", "n1", "--name", "plan-other", "--lifetime", "forever"]
     deployment.lab.exec("n1", [*attribute, "--update", "1"])
     try:
         before = normalize(deployment.lab.cib())
         with pytest.raises(StalePlan, match="the configuration changed since the plan was made"):
-            deployment.apply(plan, how)
+            deployment.apply(plan, method)
         assert normalize(deployment.lab.cib()) == before
     finally:
         deployment.lab.exec("n1", [*attribute, "--delete"])
@@ -314,7 +319,7 @@ def test_pacemaker_rejects_a_change_that_races_with_the_load(deployment: Deploym
     plan = deployment.plan(put("plan-d-params-fake", "four"))
     deployment.lab.exec("n2", ["cibadmin", "--bump"])
     before = normalize(deployment.lab.cib())
-    with pytest.raises(StalePlan, match="at the last moment; nothing was loaded"):
+    with pytest.raises(StalePlan, match="changed concurrently; nothing was loaded"):
         load(deployment.cluster, live, plan.configuration, plan.schema, "cibadmin")
     assert normalize(deployment.lab.cib()) == before
 
@@ -331,7 +336,7 @@ def test_failing_change_is_rolled_back(deployment: Deployment) -> None:
 
     plan = deployment.plan(change)
     assert [(each.kind, each.resource, each.node) for each in plan.prediction.effects] == [("start", "plan-bad", "n1")]
-    with pytest.raises(RolledBack, match=r"plan-bad on n1.*is in force again"):
+    with pytest.raises(RolledBack, match=r"plan-bad on n1.*rolled back"):
         deployment.apply(plan, rollback=True)
     assert normalize(deployment.lab.cib()) == normalize(etree.tostring(deployment.configured))
     assert "plan-bad" not in {each.resource for each in deployment.lab.health().instances}
@@ -393,13 +398,13 @@ def test_the_commands_work_on_the_lab(deployment: Deployment, tmp_path: Path, mo
     assert (rc, "~ plan-d: parameter fake: one → six" in output) == (0, True), output
     assert "the agent can reload it" in output
     rc, output = run("apply", file)
-    assert (rc, output.startswith("applied: all is as planned")) == (0, True), output
+    assert (rc, output.startswith("applied and verified")) == (0, True), output
     rc, output = run("drift", str(record.topology_file(deployment.lab.name)))
     assert rc == 1
     assert "+ resource plan-d: ocf:pacemaker:Dummy" in output
     (backup,) = Path(tmp_path, "quorate", "cib").glob("*.xml")
     started_at = time.monotonic()
     rc, output = run("rollback", str(backup))
-    assert (rc, output.startswith("rolled back: all is as it was")) == (0, True), output
+    assert (rc, output.startswith("rolled back and verified")) == (0, True), output
     assert time.monotonic() - started_at < DEADLINE
     assert run("diff", str(backup))[0] == 0

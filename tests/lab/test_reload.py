@@ -74,7 +74,7 @@ def prepared(lab: Lab) -> Iterator[Lab]:
 def load(lab: Lab, new: etree._Element, backup_dir: Path) -> list[str]:
     """Apply the CIB *new*, assert that the result matches the plan, and return the planned effects."""
     plan = make_plan(parse(lab.cib()), new)
-    assert apply(plan, LabCluster(lab), patience=SettleTimeout(60), where=backup_dir).differences == ()
+    assert apply(plan, LabCluster(lab), timeout=SettleTimeout(60), backup_dir=backup_dir).differences == ()
     return sorted(str(effect) for effect in plan.prediction.effects)
 
 
