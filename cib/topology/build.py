@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.cib import options
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.generate.model import (
     Cib,
     Clone,
@@ -22,8 +23,6 @@ from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
 from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
 from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
-
-PROVIDER = "quorate"
 
 
 def build(topology: Topology) -> Cib:
@@ -137,7 +136,7 @@ def _clone(service: Service, has_sentinel: bool, nodes: Nodes) -> Clone:
     primitive = Primitive(
         id=service.id,
         standard="ocf",
-        provider=PROVIDER,
+        provider=QUORATE_PROVIDER,
         type=service.name,
         parameters=service.parameters,
         operations=service.sentinel_operations if has_sentinel else service.operations,
