@@ -1,4 +1,7 @@
-"""Cycles and chains in what constraints say, in time linear in their number."""
+"""Find cycles and long chains in constraint graphs, in linear time and without recursion.
+
+:mod:`graphlib` is not sufficient: it reports only one cycle, and lint must report each independent one.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +10,16 @@ from typing import TypeVar
 
 T = TypeVar("T", bound=Hashable)
 
+MAX_CHAIN_LINKS = 30
+
 
 def cycles(edges: Mapping[T, Iterable[T]]) -> list[list[T]]:
-    """The strongly connected parts with more than one node, each in the order in which it was reached (Tarjan)."""
+    """Return the strongly connected components with more than one node, each in discovery order (Tarjan)."""
     index: dict[T, int] = {}
     low: dict[T, int] = {}
     stack: list[T] = []
     on_stack: set[T] = set()
-    found: list[list[T]] = []
+    components: list[list[T]] = []
     for root in edges:
         if root in index:
             continue
@@ -23,51 +28,55 @@ def cycles(edges: Mapping[T, Iterable[T]]) -> list[list[T]]:
         on_stack.add(root)
         work = [(root, iter(edges.get(root, ())))]
         while work:
-            node, following = work[-1]
-            for other in following:
-                if other not in index:
-                    index[other] = low[other] = len(index)
-                    stack.append(other)
-                    on_stack.add(other)
-                    work.append((other, iter(edges.get(other, ()))))
+            node, successors = work[-1]
+            for successor in successors:
+                if successor not in index:
+                    index[successor] = low[successor] = len(index)
+                    stack.append(successor)
+                    on_stack.add(successor)
+                    work.append((successor, iter(edges.get(successor, ()))))
                     break
-                if other in on_stack:
-                    low[node] = min(low[node], index[other])
+                if successor in on_stack:
+                    low[node] = min(low[node], index[successor])
             else:
                 work.pop()
                 if work:
                     low[work[-1][0]] = min(low[work[-1][0]], low[node])
                 if low[node] == index[node]:
-                    part = []
+                    component = []
                     while True:
-                        other = stack.pop()
-                        on_stack.discard(other)
-                        part.append(other)
-                        if other == node:
+                        successor = stack.pop()
+                        on_stack.discard(successor)
+                        component.append(successor)
+                        if successor == node:
                             break
-                    if len(part) > 1:
-                        found.append(part[::-1])
-    return found
+                    if len(component) > 1:
+                        components.append(component[::-1])
+    return components
 
 
-def longest(edges: Mapping[T, Iterable[T]], start: T, known: dict[T, list[T]]) -> list[T]:
-    """The longest chain from *start* on (edges into a cycle are not followed twice); *known* is kept between calls."""
+def longest_chain(edges: Mapping[T, Iterable[T]], start: T, cache: dict[T, list[T]]) -> list[T]:
+    """Return the longest path from *start*, truncated to MAX_CHAIN_LINKS edges. Edges that close a cycle are ignored.
+
+    *cache* maps nodes to their results. It is updated, and can be shared between calls on the same graph.
+    """
     work = [start]
     active: set[T] = set()
     while work:
         node = work[-1]
-        if node in known:
+        if node in cache:
             work.pop()
             continue
         active.add(node)
-        waiting = [other for other in edges.get(node, ()) if other not in known and other not in active]
-        if waiting:
-            work.extend(waiting)
+        unvisited = [
+            successor for successor in edges.get(node, ()) if successor not in cache and successor not in active
+        ]
+        if unvisited:
+            work.extend(unvisited)
             continue
-        chains = [known[other] for other in edges.get(node, ()) if other in known]
+        chains = [cache[successor] for successor in edges.get(node, ()) if successor in cache]
         best = max(chains, key=len, default=[])
-        # A chain is shown to people: its length beyond this says no more.
-        known[node] = [node, *best[:30]]
+        cache[node] = [node, *best[:MAX_CHAIN_LINKS]]
         active.discard(node)
         work.pop()
-    return known[start]
+    return cache[start]

@@ -1,4 +1,4 @@
-"""Changes that a rule proposes where they are safe: they keep what the CIB does, or only make it do what it says."""
+"""Edits that a rule can propose for ``--fix``. A repair must preserve behaviour or implement the evident intent."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from lxml import etree
 
 @dataclass(frozen=True)
 class SetAttribute:
-    """Give *element* another value of an attribute (None takes the attribute away)."""
+    """Set an XML attribute of *element*, or delete it if *value* is None."""
 
     element: etree._Element
     name: str
@@ -18,7 +18,7 @@ class SetAttribute:
 
 @dataclass(frozen=True)
 class SetMeta:
-    """Give the resource *element* a meta attribute, in its first set without a rule."""
+    """Set a meta attribute of the resource *element*, in its first nvpair set without a rule."""
 
     element: etree._Element
     name: str
@@ -27,7 +27,7 @@ class SetMeta:
 
 @dataclass(frozen=True)
 class Rename:
-    """Call *element* by another tag."""
+    """Change the XML tag of *element*."""
 
     element: etree._Element
     tag: str
@@ -35,7 +35,7 @@ class Rename:
 
 @dataclass(frozen=True)
 class Remove:
-    """Take *element* away."""
+    """Delete *element*."""
 
     element: etree._Element
 

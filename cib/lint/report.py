@@ -1,4 +1,4 @@
-"""Findings as text, JSON and SARIF."""
+"""Render findings as text, JSON or SARIF, and the rule reference as Markdown."""
 
 from __future__ import annotations
 
@@ -13,31 +13,30 @@ from quorate.cib.lint.rule import Rule, Severity
 from quorate.cib.lint.run import Finding
 
 _SARIF = "https://json.schemastore.org/sarif-2.1.0.json"
-_LEVELS = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.NOTE: "note"}
 
 
 def as_text(document: Document, findings: Iterable[Finding]) -> list[str]:
-    """``file:line: severity: rule: message; fix``, one line each."""
+    """Return one ``file:line: severity: rule: message; fix`` line per finding."""
     return [
-        f"{_place(document, finding)}: {finding.rule.severity.value}: {finding.rule.id}: {finding.message}; "
+        f"{_position(document, finding)}: {finding.rule.severity.value}: {finding.rule.id}: {finding.message}; "
         f"{finding.rule.fix}"
         for finding in findings
     ]
 
 
-def _place(document: Document, finding: Finding) -> str:
+def _position(document: Document, finding: Finding) -> str:
     return document.name if finding.line is None else f"{document.name}:{finding.line}"
 
 
 def summary(findings: Sequence[Finding]) -> str:
-    """``2 errors, 1 warning, 0 notes``."""
+    """Return the counts by severity, such as ``2 errors, 1 warning, 0 notes``."""
     counts = [(sum(finding.rule.severity is each for finding in findings), each.value) for each in Severity]
     return ", ".join(f"{count} {name}{'' if count == 1 else 's'}" for count, name in counts)
 
 
 def as_json(document: Document, findings: Iterable[Finding]) -> str:
-    """An object with the file and its findings."""
-    found = [
+    """Return a JSON object with the keys ``file`` and ``findings``."""
+    entries = [
         {
             "rule": finding.rule.id,
             "severity": finding.rule.severity.value,
@@ -50,17 +49,17 @@ def as_json(document: Document, findings: Iterable[Finding]) -> str:
         }
         for finding in findings
     ]
-    return json.dumps({"file": document.name, "findings": found}, indent=2)
+    return json.dumps({"file": document.name, "findings": entries}, indent=2)
 
 
 def as_sarif(document: Document, findings: Iterable[Finding], rules: Sequence[Rule]) -> str:
-    """A SARIF 2.1.0 log of one run; *rules* are those that were asked."""
+    """Return a SARIF 2.1.0 log. *rules* are the rules that were run."""
     index = {rule.id: number for number, rule in enumerate(rules)}
     results = [
         {
             "ruleId": finding.rule.id,
             "ruleIndex": index[finding.rule.id],
-            "level": _LEVELS[finding.rule.severity],
+            "level": finding.rule.severity.value,
             "message": {"text": f"{finding.message}; {finding.rule.fix}."},
             "locations": [_location(document, finding)],
         }
@@ -75,7 +74,7 @@ def as_sarif(document: Document, findings: Iterable[Finding], rules: Sequence[Ru
                 "shortDescription": {"text": rule.title},
                 "fullDescription": {"text": rule.why},
                 "help": {"text": f"{rule.fix}."},
-                "defaultConfiguration": {"level": _LEVELS[rule.severity]},
+                "defaultConfiguration": {"level": rule.severity.value},
             }
             for rule in rules
         ],
@@ -98,16 +97,15 @@ def _uri(name: str) -> str:
     return Path(name).as_uri() if Path(name).is_absolute() else quote(name)
 
 
-def as_markdown(themes: Iterable[tuple[str, Sequence[Rule]]], mendable: Iterable[str]) -> str:
-    """The rules' documentation; *mendable* are the ids of those that ``--fix`` can mend."""
-    safe = set(mendable)
+def as_markdown(themes: Iterable[tuple[str, Sequence[Rule]]]) -> str:
+    """Return the rule reference, with one section per (heading, rules) pair in *themes*."""
     lines: list[str] = []
     for theme, rules in themes:
         lines += [f"## {theme}", ""]
         for rule in rules:
             lines += [f"### {rule.id}", "", f"*{rule.severity.value}*: {rule.title}."]
             lines += ["", rule.why, "", f"**Fix**: {rule.fix}."]
-            if rule.id in safe:
-                lines[-1] += " `--fix` does it."
+            if rule.fixable:
+                lines[-1] += " `--fix` applies this automatically where it is safe."
             lines.append("")
     return "\n".join(lines).rstrip("\n") + "\n"

@@ -1,4 +1,4 @@
-"""What a rule is: a declaration for people, and a function from facts to what is wrong."""
+"""The types and the decorator for declaring a lint rule."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from enum import Enum
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue
+from quorate.cib.agent_metadata import Catalogue
 from quorate.cib.lint.repair import Repair
 from quorate.cib.query.cluster import CibView
 
 
 class Severity(Enum):
-    """How bad: an error breaks the cluster or its promise, a warning will hurt one day, a note is worth a look."""
+    """An error breaks the cluster or its availability, a warning is a likely problem, and a note is advisory."""
 
     ERROR = "error"
     WARNING = "warning"
@@ -27,33 +27,32 @@ class Severity(Enum):
 
 
 @dataclass(frozen=True)
-class Subject:
-    """What is judged: the facts of a CIB, and whoever knows agents."""
+class Context:
+    """The input of a rule: the CIB and a source of agent metadata."""
 
-    facts: CibView
+    cib: CibView
     agents: Catalogue
-
-    @classmethod
-    def of(cls, facts: CibView, agents: Catalogue | None = None) -> Subject:
-        """With our own agents known unless *agents* says otherwise."""
-        return cls(facts, agents or BuiltinCatalogue())
 
 
 @dataclass(frozen=True)
-class Hit:
-    """One place where a rule is broken: *message* is a sentence about it without a full stop."""
+class Violation:
+    """An element that violates a rule. *message* has no final full stop, because the fix text is appended."""
 
     element: etree._Element
     message: str
     repairs: tuple[Repair, ...] = ()
 
 
-Check = Callable[[Subject], Iterator[Hit]]
+Check = Callable[[Context], Iterator[Violation]]
 
 
 @dataclass(frozen=True)
 class Rule:
-    """A known mistake. *title* names it, *why* says what it does to a cluster, *fix* what to do instead."""
+    """A check for one known misconfiguration.
+
+    *title* names the problem, *why* explains its effect, and *fix* tells the operator what to do. *fixable* is true if
+    the check can propose repairs for ``--fix``.
+    """
 
     id: str
     severity: Severity
@@ -61,13 +60,16 @@ class Rule:
     why: str
     fix: str
     check: Check
+    fixable: bool
 
 
-def rule(id: str, severity: Severity, title: str, *, why: str, fix: str) -> Callable[[Check], Rule]:
-    """Make a :class:`Rule` of the function below it."""
+def rule(
+    id: str, severity: Severity, title: str, *, why: str, fix: str, fixable: bool = False
+) -> Callable[[Check], Rule]:
+    """Return a decorator that turns a check function into a :class:`Rule`."""
 
     def declare(check: Check) -> Rule:
-        return Rule(id, severity, title, why, fix, check)
+        return Rule(id, severity, title, why, fix, check, fixable)
 
     return declare
 

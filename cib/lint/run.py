@@ -1,4 +1,4 @@
-"""Runs the rules over a document."""
+"""Select lint rules and run them on a document."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import Catalogue
+from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue
 from quorate.cib.document import Document
 from quorate.cib.lint.repair import Repair
-from quorate.cib.lint.rule import Rule, Severity, Subject
+from quorate.cib.lint.rule import Context, Rule, Severity
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.secret import Redactor
@@ -20,7 +20,7 @@ from quorate.lib.errors import Problem
 
 @dataclass(frozen=True)
 class Finding:
-    """One broken rule at one place. *line* is None where the source has no lines (a topology)."""
+    """A rule violation with its location. *line* is None if the CIB was generated from a topology."""
 
     rule: Rule
     message: str
@@ -30,35 +30,41 @@ class Finding:
     repairs: tuple[Repair, ...]
 
 
-def choose(only: Collection[str] = (), ignore: Collection[str] = (), least: Severity = Severity.NOTE) -> list[Rule]:
-    """The rules in *only* (all, if empty) without those in *ignore*, of severity *least* or worse.
+def select_rules(
+    only: Collection[str] = (), ignore: Collection[str] = (), min_severity: Severity = Severity.NOTE
+) -> list[Rule]:
+    """Return the rules in *only* (all if empty) that are not in *ignore* and have at least *min_severity*.
 
-    Raises :class:`Problem` for an id that is no rule's.
+    Raises Problem for an unknown rule id.
     """
     for name in (*only, *ignore):
         if name not in BY_ID:
-            raise Problem(f"there is no rule {name!r}{suggest(name, BY_ID)}")
+            raise Problem(f"unknown rule {name!r}{suggest(name, BY_ID)}")
     return [
         rule
         for rule in RULES
-        if (not only or rule.id in only) and rule.id not in ignore and rule.severity.rank >= least.rank
+        if (not only or rule.id in only) and rule.id not in ignore and rule.severity.rank >= min_severity.rank
     ]
 
 
 def lint(document: Document, rules: Iterable[Rule] = RULES, agents: Catalogue | None = None) -> list[Finding]:
-    """What *rules* find in *document*, by line; *agents* knows agents beside our own."""
-    subject = Subject.of(read_cib(document.root), agents)
+    """Return the findings sorted by line, with secrets redacted. By default, *agents* covers only ``ocf:quorate``."""
+    context = Context(read_cib(document.root), agents or BuiltinCatalogue())
     redactor = Redactor([document.root])
-    found = []
+    findings = []
     for rule in rules:
-        for hit in rule.check(subject):
-            identifier, line = _nearest_id(hit.element), document.line(hit.element)
-            found.append(Finding(rule, redactor.redact(hit.message), hit.element, identifier, line, hit.repairs))
-    return sorted(found, key=lambda finding: finding.line or 0)
+        for violation in rule.check(context):
+            identifier, line = _nearest_id(violation.element), document.line(violation.element)
+            findings.append(
+                Finding(
+                    rule, redactor.redact(violation.message), violation.element, identifier, line, violation.repairs
+                )
+            )
+    return sorted(findings, key=lambda finding: finding.line or 0)
 
 
 def _nearest_id(element: etree._Element) -> str:
-    """The id of the element, or of what it is in."""
+    """Return the id of *element* or of its nearest ancestor that has one."""
     current: etree._Element | None = element
     while current is not None:
         if current.get("id"):

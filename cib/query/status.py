@@ -78,6 +78,11 @@ def recorded_resources(cib: CibView) -> Iterator[tuple[str, str]]:
             yield base_id(history.get("id", "")), node
 
 
+def recorded_tickets(cib: CibView) -> set[str]:
+    """Return the ids of the tickets that have a state, whether granted or revoked."""
+    return {state.get("id", "") for state in cib.root.iterfind("status/tickets/ticket_state")}
+
+
 def ticket_has_flag(cib: CibView, ticket: str, flag: str) -> bool:
     """Return whether *flag* (``granted`` or ``standby``) is set on *ticket*."""
     states = cib.root.iterfind("status/tickets/ticket_state")

@@ -1,17 +1,17 @@
-"""``quorate cib lint``: known mistakes in any CIB."""
+"""The ``quorate cib lint`` command."""
 
 from __future__ import annotations
 
 import click
 
-from quorate.cib.agent_metadata import BuiltinCatalogue, InstalledCatalogue
-from quorate.cib.document import LIVE, document_of_text, is_topology, read_source, source_name
+from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue, InstalledCatalogue
+from quorate.cib.document import LIVE, Document, document_of_text, is_topology, read_source, source_name
 from quorate.cib.files import write_atomically
 from quorate.cib.lint import report
-from quorate.cib.lint.autofix import mend
-from quorate.cib.lint.rule import Severity
+from quorate.cib.lint.autofix import apply_repairs
+from quorate.cib.lint.rule import Rule, Severity
 from quorate.cib.lint.rules import RULES
-from quorate.cib.lint.run import choose, lint
+from quorate.cib.lint.run import lint, select_rules
 from quorate.lib.errors import Problem
 
 _SEVERITIES = [severity.value for severity in Severity]
@@ -19,25 +19,36 @@ _SEVERITIES = [severity.value for severity in Severity]
 
 @click.command("lint")
 @click.argument("source", metavar="CIB|TOPOLOGY|live|-", required=False)
-@click.option("--format", "form", type=click.Choice(["text", "json", "sarif"]), default="text", show_default=True)
-@click.option("--only", metavar="A,B", help="Only these rules.")
-@click.option("--ignore", metavar="A,B", help="All rules but these.")
+@click.option(
+    "--format",
+    "output_format",
+    type=click.Choice(["text", "json", "sarif"]),
+    default="text",
+    show_default=True,
+    help="Output format.",
+)
+@click.option("--only", metavar="A,B", help="Run only these rules (comma-separated ids).")
+@click.option("--ignore", metavar="A,B", help="Skip these rules (comma-separated ids).")
 @click.option(
     "--severity",
     type=click.Choice(_SEVERITIES),
     default="note",
     show_default=True,
-    help="Leave out what is less severe than this.",
+    help="Minimum severity to report.",
 )
-@click.option("--agents/--no-agents", default=True, help="Ask the agents installed here for their metadata.")
-@click.option("--fix", is_flag=True, help="Mend what can be mended safely; in place, or to -o.")
-@click.option("-o", "--output", metavar="FILE", help="Where the mended CIB goes (- is standard output).")
-@click.option("--rules", "list_rules", is_flag=True, help="List the rules, and do nothing else.")
+@click.option(
+    "--agents/--no-agents",
+    default=True,
+    help="Check against the metadata of locally installed OCF agents (default), which runs them.",
+)
+@click.option("--fix", is_flag=True, help="Apply safe fixes, in place unless -o is given.")
+@click.option("-o", "--output", metavar="FILE", help="With --fix, write the result to FILE ('-' for standard output).")
+@click.option("--rules", "list_rules", is_flag=True, help="List all rules and exit.")
 @click.pass_context
 def lint_command(
     context: click.Context,
     source: str | None,
-    form: str,
+    output_format: str,
     only: str | None,
     ignore: str | None,
     severity: str,
@@ -46,21 +57,21 @@ def lint_command(
     output: str | None,
     list_rules: bool,
 ) -> None:
-    """Look for known mistakes in a CIB: XML, crmsh text, a topology, or that of the running cluster (live).
+    """Check CIB XML, crmsh text, a topology or the running cluster (live) for known misconfigurations.
 
     \b
     Examples:
       quorate cib lint cib.xml
       crm configure show | quorate cib lint - --severity warning
       quorate cib lint live --format sarif > lint.sarif
-      quorate cib lint cib.xml --fix -o better.xml
+      quorate cib lint cib.xml --fix -o fixed.xml
 
-    What is found goes to standard output, one line each: file, line, severity, rule, message, fix. Each rule is
-    described in docs/lint.md.
+    Prints one line per finding: file, line, severity, rule, message and fix. The lint reference in the documentation
+    explains each rule.
 
     \b
-    Exit codes: 0 no error and no warning (notes do not count); 1 there is an error or a warning; 2 bad input, an
-    unknown rule, or a file that cannot be mended; 3 no cluster answers.
+    Exit codes: 0 no errors or warnings; 1 errors or warnings found; 2 invalid input, unknown rule or --fix not
+    possible; 3 cluster unavailable.
     """
     if list_rules:
         for rule in RULES:
@@ -69,32 +80,21 @@ def lint_command(
     if source is None:
         raise click.UsageError("Missing argument 'CIB|TOPOLOGY|live|-'.")
     if output is not None and not fix:
-        raise click.UsageError("-o goes with --fix.")
-    rules = choose(_words(only), _words(ignore), Severity(severity))
+        raise click.UsageError("-o requires --fix.")
+    rules = select_rules(_split_ids(only), _split_ids(ignore), Severity(severity))
     catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
-    if fix and source in (LIVE, "-") and output is None:
-        raise Problem(f"{source_name(source)}: --fix mends a file; say with -o where the mended CIB shall go")
-    text = read_source(source)
-    document = document_of_text(text, source_name(source))
     if fix:
-        if is_topology(text):
-            raise Problem(f"{source}: --fix mends a CIB; a topology is changed by hand")
-        mended, done = mend(document, text, lint(document, rules, catalogue))
-        target = output or source
-        if target == "-":
-            click.echo(mended, nl=False)
-        elif done or output is not None:
-            write_atomically(target, mended)
-        click.echo(f"mended: {len(done)}", err=True)
-        document = document_of_text(mended, target)
+        document = _fix(source, output, rules, catalogue)
+    else:
+        document = document_of_text(read_source(source), source_name(source))
     findings = lint(document, rules, catalogue)
     if fix and output == "-":
-        # Standard output is the CIB.
+        # The fixed CIB went to standard output, so report on standard error.
         for line in report.as_text(document, findings):
             click.echo(line, err=True)
-    elif form == "json":
+    elif output_format == "json":
         click.echo(report.as_json(document, findings))
-    elif form == "sarif":
+    elif output_format == "sarif":
         click.echo(report.as_sarif(document, findings, rules))
     else:
         for line in report.as_text(document, findings):
@@ -103,5 +103,23 @@ def lint_command(
     context.exit(1 if any(finding.rule.severity is not Severity.NOTE for finding in findings) else 0)
 
 
-def _words(text: str | None) -> list[str]:
-    return [word.strip() for word in (text or "").split(",") if word.strip()]
+def _fix(source: str, output: str | None, rules: list[Rule], catalogue: Catalogue) -> Document:
+    """Repair *source*, write the result to *output* or in place, and return the repaired document."""
+    if source in (LIVE, "-") and output is None:
+        raise Problem(f"{source_name(source)}: cannot be fixed in place; specify an output file with -o")
+    text = read_source(source)
+    document = document_of_text(text, source_name(source))
+    if is_topology(text):
+        raise Problem(f"{source}: --fix supports only CIB XML and crmsh text; edit the topology manually")
+    fixed_text, repaired = apply_repairs(document, text, lint(document, rules, catalogue))
+    target = output or source
+    if target == "-":
+        click.echo(fixed_text, nl=False)
+    elif repaired or output is not None:
+        write_atomically(target, fixed_text)
+    click.echo(f"findings fixed: {len(repaired)}", err=True)
+    return document_of_text(fixed_text, target)
+
+
+def _split_ids(text: str | None) -> list[str]:
+    return [name.strip() for name in (text or "").split(",") if name.strip()]

@@ -1,4 +1,4 @@
-"""Every rule, in the order in which they are documented."""
+"""All lint rules, grouped and ordered as in the reference documentation."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from quorate.cib.lint.rules import (
 
 THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("Fencing", fencing.RULES),
-    ("Quorum and the whole cluster", cluster.RULES),
+    ("Quorum and cluster-wide settings", cluster.RULES),
     ("Clones, groups and bundles", clones.RULES),
     ("Operations", operations.RULES),
     ("Resources and their parameters", resources.RULES),

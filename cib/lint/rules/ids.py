@@ -1,4 +1,4 @@
-"""Rules about ids and names: what is there twice, what points nowhere."""
+"""Rules about duplicate or invalid ids and dangling references."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.cib.lint.repair import Remove
-from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
+from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 
-# Their id is a reference, or lives in a space of its own.
+# Elements whose id is a reference or belongs to a separate namespace.
 _NO_ID = ("resource_ref", "obj_ref", "role", "role_ref", "node", "crmsh-ref")
 _OBJECTS = (
     "primitive",
@@ -33,8 +33,8 @@ _OBJECTS = (
 _NCNAME = re.compile(r"[^\W\d][\w.-]*")
 
 
-def _identified(subject: Subject) -> Iterator[tuple[str, etree._Element]]:
-    for element in subject.facts.configuration.iter(etree.Element):
+def _elements_with_ids(context: Context) -> Iterator[tuple[str, etree._Element]]:
+    for element in context.cib.configuration.iter(etree.Element):
         identifier = element.get("id")
         if identifier is not None and element.tag not in _NO_ID:
             yield identifier, element
@@ -43,111 +43,109 @@ def _identified(subject: Subject) -> Iterator[tuple[str, etree._Element]]:
 @rule(
     "id-twice",
     ERROR,
-    "one id for two elements",
-    why="Pacemaker refuses the CIB, or a tool changes the first of the two when the second was meant.",
-    fix="give one of them another id",
+    "two elements have the same id",
+    why="Pacemaker rejects the CIB, or tools modify the wrong element.",
+    fix="make the ids unique",
 )
-def id_twice(subject: Subject) -> Iterator[Hit]:
+def id_twice(context: Context) -> Iterator[Violation]:
     seen: dict[str, etree._Element] = {}
-    for identifier, element in _identified(subject):
+    for identifier, element in _elements_with_ids(context):
         first = seen.setdefault(identifier, element)
         if first is not element and not (first.tag in _OBJECTS and element.tag in _OBJECTS):
-            yield Hit(element, f"the id {identifier} is there twice: <{first.tag!s}> and <{element.tag!s}>")
+            yield Violation(element, f"id {identifier} is used by both <{first.tag!s}> and <{element.tag!s}>")
 
 
 @rule(
     "id-masked",
     ERROR,
-    "one id for two objects",
-    why="crmsh keeps one of two objects with one id and drops the other without a word: 'crm configure load xml' then "
-    "loads less than the file says.",
-    fix="give one of them another id",
+    "two crmsh objects, such as resources or constraints, have the same id",
+    why="crmsh silently drops one of them, so `crm configure load xml` loads an incomplete configuration.",
+    fix="make the ids unique",
 )
-def id_masked(subject: Subject) -> Iterator[Hit]:
+def id_masked(context: Context) -> Iterator[Violation]:
     seen: dict[str, etree._Element] = {}
-    for identifier, element in _identified(subject):
+    for identifier, element in _elements_with_ids(context):
         if element.tag not in _OBJECTS:
             continue
         first = seen.setdefault(identifier, element)
         if first is not element:
-            yield Hit(element, f"{identifier} is a {first.tag!s} and a {element.tag!s}")
+            yield Violation(element, f"id {identifier} is used by both <{first.tag!s}> and <{element.tag!s}>")
 
 
 @rule(
     "id-bad",
     ERROR,
-    "an id that XML does not allow",
-    why="The schema refuses it: letters, digits, '_', '-' and '.', and no digit first.",
-    fix="choose another id",
+    "an id is not a valid XML name",
+    why="The schema allows only letters, digits, '_', '-' and '.', starting with a letter or '_'.",
+    fix="use only letters, digits, '_', '-' and '.', and start with a letter",
 )
-def id_bad(subject: Subject) -> Iterator[Hit]:
-    for identifier, element in _identified(subject):
+def id_bad(context: Context) -> Iterator[Violation]:
+    for identifier, element in _elements_with_ids(context):
         if not _NCNAME.fullmatch(identifier):
-            yield Hit(element, f"<{element.tag!s}> has the id {identifier!r}")
+            yield Violation(element, f"<{element.tag!s}> has the invalid id {identifier!r}")
 
 
 @rule(
     "reference-dangling",
     ERROR,
-    "a reference that points nowhere",
-    why="The values that it should bring in are missing.",
+    "an id-ref has no target",
+    why="The referenced settings are not applied.",
     fix="correct the id-ref",
 )
-def reference_dangling(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    for element in facts.configuration.iter(etree.Element):
-        if element.get("id-ref") is not None and facts.resolver.follow(element) is element:
-            yield Hit(element, f"there is no <{element.tag!s}> {element.get('id-ref')}")
+def reference_dangling(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    for element in cib.configuration.iter(etree.Element):
+        if element.get("id-ref") is not None and cib.resolver.follow(element) is element:
+            yield Violation(element, f"id-ref refers to unknown <{element.tag!s}> {element.get('id-ref')}")
 
 
 @rule(
     "template-unknown",
     ERROR,
-    "a template that is not there",
-    why="The resource has no agent, and the whole configuration is refused.",
-    fix="correct the name of the template",
+    "a resource uses an unknown template",
+    why="The resource has no agent, and Pacemaker rejects the configuration.",
+    fix="correct the template id",
 )
-def template_unknown(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    known = {template.get("id") for template in facts.configuration.iterfind("resources/template")}
-    for primitive in facts.primitives:
+def template_unknown(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    known = {template.get("id") for template in cib.configuration.iterfind("resources/template")}
+    for primitive in cib.primitives:
         if primitive.template is not None and primitive.template not in known:
-            yield Hit(
-                primitive.element, f"{primitive.id} is made of the template {primitive.template}, which is not there"
-            )
+            yield Violation(primitive.element, f"{primitive.id} uses unknown template {primitive.template}")
 
 
 @rule(
     "template-unused",
     NOTE,
-    "a template that nothing uses",
-    why="It has no effect: perhaps a resource should have been made of it.",
-    fix="use it, or remove it",
+    "a template is not used",
+    why="The template has no effect. A resource may be missing its template reference.",
+    fix="use the template, or remove it",
 )
-def template_unused(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    used = {primitive.template for primitive in facts.primitives}
-    for template in facts.configuration.iterfind("resources/template"):
+def template_unused(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    used = {primitive.template for primitive in cib.primitives}
+    for template in cib.configuration.iterfind("resources/template"):
         if template.get("id") not in used:
-            yield Hit(template, f"nothing is made of the template {template.get('id')}")
+            yield Violation(template, f"template {template.get('id')} is not used")
 
 
 @rule(
     "name-twice",
     WARNING,
-    "one name twice in one set",
-    why="Only the first value counts.",
-    fix="remove the one that is not meant",
+    "an nvpair set contains the same name twice",
+    why="Pacemaker uses only the first value.",
+    fix="remove one of the two nvpairs",
+    fixable=True,
 )
-def name_twice(subject: Subject) -> Iterator[Hit]:
+def name_twice(context: Context) -> Iterator[Violation]:
     for tag in ("instance_attributes", "meta_attributes", "cluster_property_set", "utilization"):
-        for holder in subject.facts.configuration.iter(tag):
+        for nvset in context.cib.configuration.iter(tag):
             seen: dict[str, str | None] = {}
-            for pair in holder.iterfind("nvpair"):
+            for pair in nvset.iterfind("nvpair"):
                 name = pair.get("name", "")
                 if name in seen:
                     same = seen[name] == pair.get("value")
-                    yield Hit(pair, f"{name} is there twice in {holder.get('id')}", (Remove(pair),) if same else ())
+                    yield Violation(pair, f"{name} is set twice in {nvset.get('id')}", (Remove(pair),) if same else ())
                 else:
                     seen[name] = pair.get("value")
 
@@ -155,16 +153,16 @@ def name_twice(subject: Subject) -> Iterator[Hit]:
 @rule(
     "resource-named-like-node",
     NOTE,
-    "a resource with the name of a node",
-    why="Tools that take both cannot tell which is meant, and a person neither.",
-    fix="give the resource another id",
+    "a resource has the same name as a node",
+    why="The name is ambiguous in logs and in commands that accept either.",
+    fix="rename the resource",
 )
-def resource_named_like_node(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    names = set(facts.members)
-    for primitive in facts.primitives:
+def resource_named_like_node(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    names = set(cib.members)
+    for primitive in cib.primitives:
         if primitive.id in names and primitive.agent != "ocf:pacemaker:remote":
-            yield Hit(primitive.element, f"{primitive.id} is a node and a resource")
+            yield Violation(primitive.element, f"{primitive.id} is both a node name and a resource id")
 
 
 RULES = (

@@ -1,4 +1,4 @@
-"""Rules about resources: their agents and parameters, and what was left on."""
+"""Rules about resource agents, parameters and meta attributes left over from maintenance."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from quorate.agents.registry import BY_NAME
 from quorate.cib.agent_metadata import QUORATE_PROVIDER, AgentParameter
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
-from quorate.cib.lint.rules.operations import ADDRESSES
+from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
+from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
 from quorate.cib.query.values import boolean
@@ -31,132 +31,132 @@ _DEPRECATED_AGENTS = {
     "ocf:pacemaker:ClusterMon": "an alert",
     "ocf:heartbeat:AudibleAlarm": "an alert",
 }
-# What Pacemaker and its tools pass to any agent.
-_ALWAYS = ("OCF_CHECK_LEVEL", "trace_ra", "trace_file", "trace_dir")
+# Parameters that Pacemaker and its tools can pass to any agent.
+_GENERIC_PARAMETERS = ("OCF_CHECK_LEVEL", "trace_ra", "trace_file", "trace_dir")
 
 
 @rule(
     "resource-unmanaged",
     WARNING,
-    "a resource is left alone",
-    why="With is-managed=false, it is monitored and never recovered.",
-    fix="set is-managed=true when the work is done",
+    "a resource is unmanaged",
+    why="With is-managed=false, the resource is monitored but never recovered.",
+    fix="set is-managed=true when maintenance is complete",
 )
-def resource_unmanaged(subject: Subject) -> Iterator[Hit]:
-    yield from _left(subject, "is-managed", False, "is not managed")
+def resource_unmanaged(context: Context) -> Iterator[Violation]:
+    yield from _find_meta_flag(context, "is-managed", False, "is not managed")
 
 
 @rule(
     "resource-maintenance",
     WARNING,
-    "a resource is in maintenance",
-    why="It is neither monitored nor recovered.",
-    fix="set maintenance=false when the work is done",
+    "a resource is in maintenance mode",
+    why="The resource is neither monitored nor recovered.",
+    fix="set maintenance=false when maintenance is complete",
 )
-def resource_maintenance(subject: Subject) -> Iterator[Hit]:
-    yield from _left(subject, "maintenance", True, "is in maintenance")
+def resource_maintenance(context: Context) -> Iterator[Violation]:
+    yield from _find_meta_flag(context, "maintenance", True, "is in maintenance")
 
 
-def _left(subject: Subject, name: str, wrong: bool, text: str) -> Iterator[Hit]:
-    facts = subject.facts
-    owners = [(container.id, container.own_meta) for container in facts.containers]
-    owners += [(primitive.id, primitive.own_meta) for primitive in facts.primitives]
-    for owner, meta in (*owners, ("every resource", facts.rsc_defaults)):
+def _find_meta_flag(context: Context, name: str, bad_value: bool, text: str) -> Iterator[Violation]:
+    cib = context.cib
+    owners = [(container.id, container.own_meta) for container in cib.containers]
+    owners += [(primitive.id, primitive.own_meta) for primitive in cib.primitives]
+    for owner, meta in (*owners, ("every resource", cib.rsc_defaults)):
         pair = meta.get(name)
-        if pair is not None and not pair.conditional and boolean(pair.value) is wrong:
-            yield Hit(pair.element, f"{owner} {text}")
+        if pair is not None and not pair.conditional and boolean(pair.value) is bad_value:
+            yield Violation(pair.element, f"{owner} {text}")
 
 
 @rule(
     "resource-stopped",
     NOTE,
-    "a resource is told to stay stopped",
-    why="target-role=Stopped is often what is left of a manual stop.",
-    fix="start it (crm resource start), or remove it",
+    "a resource is disabled",
+    why="target-role=Stopped is often left over from a manual stop.",
+    fix="run `crm resource start RESOURCE`, or remove the resource",
 )
-def resource_stopped(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    owners = [(container.id, container.own_meta) for container in facts.containers]
-    owners += [(primitive.id, primitive.own_meta) for primitive in facts.services]
+def resource_stopped(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    owners = [(container.id, container.own_meta) for container in cib.containers]
+    owners += [(primitive.id, primitive.own_meta) for primitive in cib.services]
     for owner, meta in owners:
         pair = meta.get("target-role")
         if pair is not None and pair.value.lower() == "stopped":
-            yield Hit(pair.element, f"{owner} has target-role=Stopped")
+            yield Violation(pair.element, f"{owner} has target-role=Stopped")
 
 
 @rule(
     "resource-never-promoted",
     WARNING,
-    "a promotable resource is told not to be promoted",
-    why="target-role=Unpromoted (Slave) keeps every instance unpromoted: often what is left of a manual demotion.",
+    "target-role prevents promotion",
+    why="target-role=Unpromoted (Slave) keeps every instance unpromoted. It is often left over from a manual demotion.",
     fix="remove target-role",
 )
-def resource_never_promoted(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    owners = [(container.id, container.own_meta) for container in facts.containers if container.promotable]
+def resource_never_promoted(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    owners = [(container.id, container.own_meta) for container in cib.containers if container.promotable]
     owners += [
         (primitive.id, primitive.own_meta)
-        for primitive in facts.services
-        if any(facts.container_by_id[name].promotable for name in primitive.containers)
+        for primitive in cib.services
+        if any(cib.container_by_id[name].promotable for name in primitive.containers)
     ]
     for owner, meta in owners:
         pair = meta.get("target-role")
         if pair is not None and pair.value.lower() in ("slave", "unpromoted"):
-            yield Hit(pair.element, f"{owner} has target-role={pair.value}")
+            yield Violation(pair.element, f"{owner} has target-role={pair.value}")
 
 
 @rule(
     "agent-unknown",
     ERROR,
-    "an agent that does not exist",
+    "an ocf:quorate agent does not exist",
     why="The resource fails on every node with 'not installed'.",
     fix="correct the name, or install the agent on every node",
 )
-def agent_unknown(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.services:
+def agent_unknown(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
         if primitive.standard == "ocf" and primitive.provider == QUORATE_PROVIDER and primitive.type not in BY_NAME:
-            yield Hit(
-                primitive.element, f"{primitive.id}: there is no {primitive.agent}{suggest(primitive.type, BY_NAME)}"
+            yield Violation(
+                primitive.element, f"{primitive.id}: unknown agent {primitive.agent}{suggest(primitive.type, BY_NAME)}"
             )
 
 
 @rule(
     "agent-not-installed",
     NOTE,
-    "an agent that is not installed here",
+    "an agent is not installed on this machine",
     why="Its parameters and timeouts cannot be checked. If this machine is a node, the resource cannot run on it.",
-    fix="install the agent, or lint where it is installed",
+    fix="install the agent, or run lint on a machine that has it",
 )
-def agent_not_installed(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.services:
+def agent_not_installed(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
         if (
             primitive.standard != "ocf"
             or primitive.provider == QUORATE_PROVIDER
             or primitive.agent == "ocf:pacemaker:remote"
         ):
             continue
-        found = subject.agents.find(primitive.standard, primitive.provider, primitive.type)
-        if found is None and subject.agents.provides(primitive.provider):
-            yield Hit(primitive.element, f"{primitive.id}: {primitive.agent} is not installed here")
+        metadata = context.agents.find(primitive.standard, primitive.provider, primitive.type)
+        if metadata is None and context.agents.provides(primitive.provider):
+            yield Violation(primitive.element, f"{primitive.id}: {primitive.agent} is not installed on this machine")
 
 
 @rule(
     "agent-deprecated",
     WARNING,
-    "an agent that has been replaced",
-    why="It is no longer maintained, and is missing in newer releases.",
-    fix="use the agent that replaces it",
+    "an agent is deprecated",
+    why="The agent is no longer maintained and is missing from newer releases.",
+    fix="migrate to the replacement",
 )
-def agent_deprecated(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.services:
-        better = _DEPRECATED_AGENTS.get(primitive.agent)
-        if better is not None:
-            yield Hit(primitive.element, f"{primitive.id}: {primitive.agent} is replaced by {better}")
+def agent_deprecated(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
+        replacement = _DEPRECATED_AGENTS.get(primitive.agent)
+        if replacement is not None:
+            yield Violation(primitive.element, f"{primitive.id}: {primitive.agent} is replaced by {replacement}")
 
 
-def _known(subject: Subject) -> Iterator[tuple[Primitive, dict[str, AgentParameter]]]:
-    for primitive in subject.facts.services:
-        metadata = subject.agents.find(primitive.standard, primitive.provider, primitive.type)
+def _with_agent_parameters(context: Context) -> Iterator[tuple[Primitive, dict[str, AgentParameter]]]:
+    for primitive in context.cib.services:
+        metadata = context.agents.find(primitive.standard, primitive.provider, primitive.type)
         if metadata is not None:
             yield primitive, dict(metadata.parameters)
 
@@ -164,61 +164,61 @@ def _known(subject: Subject) -> Iterator[tuple[Primitive, dict[str, AgentParamet
 @rule(
     "parameter-unknown",
     WARNING,
-    "a parameter that the agent does not know",
-    why="The agent never sees it: what was meant keeps its default.",
+    "a parameter is not in the agent's metadata",
+    why="The agent ignores it. If the name is misspelled, the intended parameter keeps its default.",
     fix="correct the name of the parameter",
 )
-def parameter_unknown(subject: Subject) -> Iterator[Hit]:
-    for primitive, known in _known(subject):
+def parameter_unknown(context: Context) -> Iterator[Violation]:
+    for primitive, known in _with_agent_parameters(context):
         for name, pair in primitive.parameters.items():
-            if name not in known and name not in _ALWAYS and not name.startswith(("CRM_", "OCF_")):
+            if name not in known and name not in _GENERIC_PARAMETERS and not name.startswith(("CRM_", "OCF_")):
                 text = f"{primitive.id}: {primitive.agent} has no parameter {name}{suggest(name, known)}"
-                yield Hit(pair.element, text)
+                yield Violation(pair.element, text)
 
 
 @rule(
     "parameter-missing",
     ERROR,
     "a required parameter is missing",
-    why="The agent refuses to start without it.",
+    why="The resource cannot start without the parameter.",
     fix="set the parameter",
 )
-def parameter_missing(subject: Subject) -> Iterator[Hit]:
-    for primitive, known in _known(subject):
+def parameter_missing(context: Context) -> Iterator[Violation]:
+    for primitive, known in _with_agent_parameters(context):
         for name, parameter in known.items():
             if parameter.required and name not in primitive.parameters and parameter.default is None:
-                yield Hit(primitive.element, f"{primitive.id}: {primitive.agent} needs the parameter {name}")
+                yield Violation(primitive.element, f"{primitive.id}: {primitive.agent} needs the parameter {name}")
 
 
 @rule(
     "parameter-bad-value",
     ERROR,
-    "a parameter with a value of the wrong kind",
-    why="The agent refuses it, or takes it for something else.",
-    fix="give it a value of the kind that the agent's metadata says",
+    "a parameter has an invalid value",
+    why="The agent rejects or misinterprets the value.",
+    fix="use a value that the agent's metadata allows",
 )
-def parameter_bad_value(subject: Subject) -> Iterator[Hit]:
-    for primitive, known in _known(subject):
+def parameter_bad_value(context: Context) -> Iterator[Violation]:
+    for primitive, known in _with_agent_parameters(context):
         agent = BY_NAME.get(primitive.type) if primitive.provider == QUORATE_PROVIDER else None
         declared = {each.name: each for each in agent.parameters} if agent else {}
         for name, pair in primitive.parameters.items():
             if name in declared:
                 # OCF metadata cannot express ranges, so use the agent's own check.
                 if pair.value not in ("", "#default") and (problem := problem_with(declared[name], pair.value)):
-                    yield Hit(pair.element, f"{primitive.id}: {name} {problem}")
+                    yield Violation(pair.element, f"{primitive.id}: {name} {problem}")
                 continue
             parameter = known.get(name)
-            wanted = _objection(parameter, pair.value) if parameter is not None else None
-            if wanted is not None:
-                yield Hit(pair.element, f"{primitive.id}: {name}={pair.value} must be {wanted}")
+            expected = _violated_type(parameter, pair.value) if parameter is not None else None
+            if expected is not None:
+                yield Violation(pair.element, f"{primitive.id}: {name}={pair.value} must be {expected}")
 
 
-def _objection(parameter: AgentParameter, text: str) -> str | None:
+def _violated_type(parameter: AgentParameter, text: str) -> str | None:
     if parameter.type == "boolean" and boolean(text) is None:
         return "true or false"
     if parameter.type == "integer" and not re.fullmatch(r"\s*[+-]?\d+\s*", text):
-        # Agents often call a time an integer.
-        return None if milliseconds(text) is not None else "a whole number"
+        # Many agents declare durations as integers.
+        return None if milliseconds(text) is not None else "an integer"
     if parameter.type == "select" and parameter.choices and text not in parameter.choices:
         return f"one of {', '.join(parameter.choices)}"
     return None
@@ -227,28 +227,28 @@ def _objection(parameter: AgentParameter, text: str) -> str | None:
 @rule(
     "parameter-deprecated",
     NOTE,
-    "a parameter that has been given up",
-    why="A later release of the agent will not know it.",
-    fix="see the agent's metadata for what replaces it",
+    "a parameter is deprecated",
+    why="A future release of the agent may remove it.",
+    fix="see the agent's metadata for the replacement",
 )
-def parameter_deprecated(subject: Subject) -> Iterator[Hit]:
-    for primitive, known in _known(subject):
+def parameter_deprecated(context: Context) -> Iterator[Violation]:
+    for primitive, known in _with_agent_parameters(context):
         for name, pair in primitive.parameters.items():
             if name in known and known[name].deprecated:
-                yield Hit(pair.element, f"{primitive.id}: {name} is deprecated")
+                yield Violation(pair.element, f"{primitive.id}: {name} is deprecated")
 
 
 @rule(
     "parameter-not-unique",
     WARNING,
-    "two resources with the same unique parameters",
-    why="They work on the same thing, a pid file or a device, and stop each other.",
-    fix="give each its own value",
+    "two resources share the value of a unique parameter",
+    why="They manage the same object, such as a PID file or device, and can stop each other.",
+    fix="use a different value for each resource",
 )
-def parameter_not_unique(subject: Subject) -> Iterator[Hit]:
+def parameter_not_unique(context: Context) -> Iterator[Violation]:
     seen: dict[tuple[str, ...], str] = {}
-    for primitive, known in _known(subject):
-        if primitive.type in ADDRESSES:
+    for primitive, known in _with_agent_parameters(context):
+        if primitive.type in ADDRESS_AGENTS:
             continue
         groups: dict[str, list[str]] = {}
         for name, parameter in known.items():
@@ -261,105 +261,103 @@ def parameter_not_unique(subject: Subject) -> Iterator[Hit]:
             key = (primitive.agent, group, *map(str, values))
             first = seen.setdefault(key, primitive.id)
             if first != primitive.id:
-                shown = ", ".join(f"{name}={given}" for name, given in zip(sorted(names), values, strict=True))
-                yield Hit(primitive.element, f"{primitive.id} has {shown}, as has {first}")
+                settings = ", ".join(
+                    f"{name}={configured}" for name, configured in zip(sorted(names), values, strict=True)
+                )
+                yield Violation(primitive.element, f"{primitive.id} and {first} both have {settings}")
 
 
 @rule(
     "address-twice",
     ERROR,
-    "one address in two resources",
-    why="Both can be up on different nodes: an address conflict. Stopping one takes the address from the other.",
-    fix="give each its own address",
+    "two resources use the same IP address",
+    why="On different nodes they cause an address conflict. On the same node, stopping one removes the address of the "
+    "other.",
+    fix="use a different address for each resource",
 )
-def address_twice(subject: Subject) -> Iterator[Hit]:
+def address_twice(context: Context) -> Iterator[Violation]:
     seen: dict[str, str] = {}
-    for primitive in subject.facts.services:
-        given = value(primitive.parameters, "ip", "ipv6addr") if primitive.type in ADDRESSES else None
-        if given is None or primitive.type == "IPsrcaddr":
+    for primitive in context.cib.services:
+        configured = value(primitive.parameters, "ip", "ipv6addr") if primitive.type in ADDRESS_AGENTS else None
+        if configured is None or primitive.type == "IPsrcaddr":
             continue
         try:
-            address = str(ipaddress.ip_address(given.partition("/")[0].strip()))
+            address = str(ipaddress.ip_address(configured.partition("/")[0].strip()))
         except ValueError:
             continue
         first = seen.setdefault(address, primitive.id)
         if first != primitive.id:
-            yield Hit(primitive.element, f"{primitive.id} has the address {address}, as has {first}")
+            yield Violation(primitive.element, f"{primitive.id} and {first} both use the address {address}")
 
 
 @rule(
     "address-bad",
     ERROR,
-    "an address that is none",
+    "an IP address is invalid",
     why="The resource cannot start.",
-    fix="write an IPv4 or IPv6 address, with cidr_netmask beside it",
+    fix="set ip to a plain IPv4 or IPv6 address, and put the prefix length in cidr_netmask",
 )
-def address_bad(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.services:
-        pair = primitive.parameters.get("ip") if primitive.type in ADDRESSES else None
+def address_bad(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
+        pair = primitive.parameters.get("ip") if primitive.type in ADDRESS_AGENTS else None
         if pair is None:
             continue
         try:
             ipaddress.ip_address(pair.value.strip())
         except ValueError:
-            yield Hit(pair.element, f"{primitive.id}: {pair.value!r} is no address")
+            yield Violation(pair.element, f"{primitive.id}: {pair.value!r} is not a valid IP address")
 
 
 @rule(
     "remote-parameter-unknown",
     ERROR,
-    "a remote node with a parameter that is none",
-    why="Only server, port and reconnect_interval are known: with a misspelt server, the cluster looks for a host "
-    "named "
-    "like the resource.",
-    fix="use server for the address",
+    "a remote node has an unknown parameter",
+    why="ocf:pacemaker:remote supports server, port and reconnect_interval. If server is misspelled, the cluster uses "
+    "the resource id as the host name.",
+    fix="use only server (the address), port and reconnect_interval",
 )
-def remote_parameter_unknown(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.services:
+def remote_parameter_unknown(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
         if primitive.agent != "ocf:pacemaker:remote":
             continue
         for name, pair in primitive.parameters.items():
-            if name not in ("server", "addr", "port", "reconnect_interval", *_ALWAYS):
-                yield Hit(
-                    pair.element, f"remote node {primitive.id}: there is no parameter {name}; the address is server"
-                )
+            if name not in ("server", "addr", "port", "reconnect_interval", *_GENERIC_PARAMETERS):
+                yield Violation(pair.element, f"remote node {primitive.id}: unknown parameter {name}")
 
 
 @rule(
     "remote-name-taken",
     ERROR,
-    "a remote node with the name of another node",
-    why="The cluster cannot tell the two apart: it fences, or refuses, the wrong one.",
-    fix="give the remote resource (or remote-node) a name of its own",
+    "the name of a remote or guest node is already in use",
+    why="The cluster cannot distinguish the two, and may reject or fence the wrong one.",
+    fix="use a unique resource id or remote-node name",
 )
-def remote_name_taken(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    members = {node.name for node in facts.nodes if not node.remote and not _made_by_remote(subject, node.id)}
-    for name, primitive in facts.remotes.items():
+def remote_name_taken(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    # Pacemaker uses a remote node's name as the id of its node entry.
+    members = {node.name for node in cib.nodes if not node.remote and node.id not in cib.remotes}
+    for name, primitive in cib.remotes.items():
         if name in members:
-            yield Hit(primitive.element, f"remote node {name} has the name of a member of the cluster")
-        elif name in facts.resource_ids and primitive.id != name:
-            yield Hit(primitive.element, f"guest node {name} has the id of a resource")
-
-
-def _made_by_remote(subject: Subject, identifier: str) -> bool:
-    # Pacemaker gives the nodes of remote resources their names as ids.
-    return identifier in subject.facts.remotes
+            yield Violation(primitive.element, f"remote node {name} has the same name as a cluster node")
+        elif name in cib.resource_ids and primitive.id != name:
+            yield Violation(primitive.element, f"guest node {name} has the id of a resource")
 
 
 @rule(
     "migration-agent-cannot",
     WARNING,
-    "live migration of an agent that cannot",
-    why="With allow-migrate=true the move is tried with migrate_to, fails, and the resource is stopped and started.",
+    "allow-migrate is set for an agent without live migration",
+    why="Every move attempts migrate_to, fails, and falls back to a stop and start.",
     fix="remove allow-migrate",
 )
-def migration_agent_cannot(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.services:
+def migration_agent_cannot(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
         pair = primitive.own_meta.get("allow-migrate")
-        metadata = subject.agents.find(primitive.standard, primitive.provider, primitive.type)
-        if pair is not None and boolean(pair.value) is True and metadata is not None and not metadata.has("migrate_to"):
-            yield Hit(pair.element, f"{primitive.id} has allow-migrate=true, {primitive.agent} has no migrate_to")
+        metadata = context.agents.find(primitive.standard, primitive.provider, primitive.type)
+        if pair is not None and pair.is_true and metadata is not None and not metadata.has("migrate_to"):
+            yield Violation(
+                pair.element, f"{primitive.id} has allow-migrate=true, but {primitive.agent} cannot migrate"
+            )
 
 
 RULES = (

@@ -1,4 +1,4 @@
-"""Rules about the schema, and about what newer versions of Pacemaker write otherwise or no longer know."""
+"""Rules about schema validation and about syntax that newer Pacemaker versions deprecate or remove."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.canonical.values import LEGACY_META_NAMES
 from quorate.cib.lint.repair import Rename, Repair, SetAttribute, SetMeta
-from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Hit, Subject, rule
+from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.values import score
 from quorate.cib.verify import SCHEMAS
 
@@ -41,77 +42,75 @@ OLD_PROPERTIES = {
     "default-migration-threshold": "rsc_defaults migration-threshold",
     "default-failure-timeout": "rsc_defaults failure-timeout",
 }
-"""Properties that Pacemaker knew, and what they are now."""
+"""Obsolete cluster properties and their replacements."""
 
 _OLD_CLASSES = {
     "upstart": "no distribution that Pacemaker supports has upstart; use systemd",
-    "nagios": "deprecated since Pacemaker 2.1.6, gone in 3.0; watch from outside the cluster",
-    "heartbeat": "gone since Pacemaker 2.0; use an OCF agent",
+    "nagios": "deprecated since Pacemaker 2.1.6 and removed in 3.0; use external monitoring",
+    "heartbeat": "removed in Pacemaker 2.0; use an OCF agent",
 }
-_OLD_META = {"master-max": "promoted-max", "master-node-max": "promoted-node-max"}
 _NEW_ROLES = {"Master": "Promoted", "Slave": "Unpromoted"}
 ROLE_SCHEMA = (3, 7)
-"""Since this version of the schema there are the roles Promoted and Unpromoted."""
+"""The first schema version with the roles Promoted and Unpromoted."""
 
 
 @rule(
     "schema-none",
     ERROR,
-    "a CIB that is not checked",
-    why="Without a schema, Pacemaker takes any mistake and finds out later.",
-    fix="cibadmin --upgrade, or set validate-with to a version",
+    "schema validation is disabled",
+    why="Pacemaker accepts invalid configuration, and errors appear only at run time.",
+    fix="run `cibadmin --upgrade`, or set validate-with to a schema version",
 )
-def schema_none(subject: Subject) -> Iterator[Hit]:
-    name = subject.facts.root.get("validate-with")
+def schema_none(context: Context) -> Iterator[Violation]:
+    name = context.cib.root.get("validate-with")
     if name in (None, "", "none"):
-        yield Hit(subject.facts.root, "validate-with names no schema")
+        yield Violation(context.cib.root, "validate-with is missing or none")
 
 
 @rule(
     "schema-old",
     WARNING,
-    "an old schema",
-    why="Pacemaker translates the CIB each time it reads it, does not offer what came later, and newer releases "
-    "drop the "
-    "translation.",
-    fix="cibadmin --upgrade --force",
+    "the schema is older than 2.0",
+    why="Pacemaker must transform the CIB on every read, newer features are unavailable, and newer releases drop the "
+    "transformation.",
+    fix="run `cibadmin --upgrade --force`",
 )
-def schema_old(subject: Subject) -> Iterator[Hit]:
-    version = subject.facts.schema
-    name = subject.facts.root.get("validate-with", "")
+def schema_old(context: Context) -> Iterator[Violation]:
+    version = context.cib.schema
+    name = context.cib.root.get("validate-with", "")
     if (version is not None and version < (2, 0)) or name in ("pacemaker-0.6", "transitional-0.6"):
-        yield Hit(subject.facts.root, f"validate-with={name}")
+        yield Violation(context.cib.root, f"validate-with={name} is obsolete")
 
 
 @rule(
     "schema-invalid",
     ERROR,
-    "not valid by its own schema",
-    why="Pacemaker refuses to load it.",
-    fix="correct what the schema objects to",
+    "the CIB does not conform to its schema",
+    why="Pacemaker refuses to load the CIB.",
+    fix="correct the reported element",
 )
-def schema_invalid(subject: Subject) -> Iterator[Hit]:
-    root = subject.facts.root
+def schema_invalid(context: Context) -> Iterator[Violation]:
+    root = context.cib.root
     grammar = _grammar(root.get("validate-with", ""))
-    if grammar is None or grammar.validate(_whole(root)):
+    if grammar is None or grammar.validate(_with_required_parts(root)):
         return
-    # What goes wrong far inside is reported again for all that it is in.
+    # An error is repeated for every ancestor element, so report the deepest one.
     error = max(grammar.error_log, key=lambda entry: (entry.path or "").count("/"))
-    found = root.getroottree().xpath(error.path) if error.path else []
-    element = found[0] if isinstance(found, list) and found and isinstance(found[0], etree._Element) else root
-    yield Hit(element, f"{root.get('validate-with')} objects: {' '.join(error.message.split())}")
+    matches = root.getroottree().xpath(error.path) if error.path else []
+    element = matches[0] if isinstance(matches, list) and matches and isinstance(matches[0], etree._Element) else root
+    yield Violation(element, f"invalid for schema {root.get('validate-with')}: {' '.join(error.message.split())}")
 
 
-def _whole(root: etree._Element) -> etree._Element:
-    """*root* with what a file may do without, because Pacemaker adds it."""
-    given = {name: "0" for name in ("admin_epoch", "epoch", "num_updates") if root.get(name) is None}
-    if not given and root.find("status") is not None:
+def _with_required_parts(root: etree._Element) -> etree._Element:
+    """Return *root*, or a copy with the missing epochs and status section that Pacemaker would add on loading."""
+    missing = {name: "0" for name in ("admin_epoch", "epoch", "num_updates") if root.get(name) is None}
+    if not missing and root.find("status") is not None:
         return root
-    whole = copy.deepcopy(root)
-    whole.attrib.update(given)
-    if whole.find("status") is None:
-        etree.SubElement(whole, "status")
-    return whole
+    completed = copy.deepcopy(root)
+    completed.attrib.update(missing)
+    if completed.find("status") is None:
+        etree.SubElement(completed, "status")
+    return completed
 
 
 @cache
@@ -125,125 +124,132 @@ def _grammar(name: str) -> etree.RelaxNG | None:
 @rule(
     "role-old-name",
     NOTE,
-    "the roles' old names",
-    why="Master and Slave are deprecated since schema 3.7 (Promoted, Unpromoted), and go away.",
-    fix="write Promoted and Unpromoted",
+    "a legacy role name is used",
+    why="Master and Slave are deprecated since schema 3.7 and will be removed.",
+    fix="use Promoted and Unpromoted",
+    fixable=True,
 )
-def role_old_name(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    if facts.schema is None or facts.schema < ROLE_SCHEMA:
+def role_old_name(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    if cib.schema is None or cib.schema < ROLE_SCHEMA:
         return
-    for element in facts.configuration.iter(
-        "op", "rsc_location", "rsc_colocation", "rsc_ticket", "resource_set", "rule"
-    ):
+    for element in cib.configuration.iter("op", "rsc_location", "rsc_colocation", "rsc_ticket", "resource_set", "rule"):
         for name in ("role", "rsc-role", "with-rsc-role"):
             new = _NEW_ROLES.get(element.get(name, ""))
             if new is not None:
-                yield Hit(element, f"{name}={element.get(name)}", (SetAttribute(element, name, new),))
-    for pair in facts.configuration.iter("nvpair"):
+                yield Violation(
+                    element, f"{name}={element.get(name)} is deprecated", (SetAttribute(element, name, new),)
+                )
+    for pair in cib.configuration.iter("nvpair"):
         new = _NEW_ROLES.get(pair.get("value", "")) if pair.get("name") == "target-role" else None
         if new is not None:
-            yield Hit(pair, f"target-role={pair.get('value')}", (SetAttribute(pair, "value", new),))
+            yield Violation(pair, f"target-role={pair.get('value')} is deprecated", (SetAttribute(pair, "value", new),))
 
 
 @rule(
     "master-element",
     WARNING,
-    "the old element for a promotable clone",
-    why="<master> (ms in crmsh) is deprecated since Pacemaker 2.0; the schema of 4.0 does not have it.",
-    fix="a clone with the meta attribute promotable=true",
+    "the legacy master element is used",
+    why="The master element (ms in crmsh) is deprecated since Pacemaker 2.0 and removed in schema 4.0.",
+    fix="use a clone with the meta attribute promotable=true",
+    fixable=True,
 )
-def master_element(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    modern = facts.schema is not None and facts.schema >= (3, 0)
-    for element in facts.configuration.iter("master"):
+def master_element(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    modern = cib.schema is not None and cib.schema >= (3, 0)
+    for element in cib.configuration.iter("master"):
         repairs: tuple[Repair, ...] = (SetMeta(element, "promotable", "true"), Rename(element, "clone"))
-        yield Hit(element, f"{element.get('id')} is a <master>", repairs if modern else ())
+        yield Violation(element, f"{element.get('id')} uses the deprecated <master> element", repairs if modern else ())
 
 
 @rule(
     "meta-old-name",
     NOTE,
-    "an old meta attribute",
-    why="The name is deprecated since Pacemaker 2.0, and goes away.",
-    fix="write the new name, or what replaces it",
+    "a meta attribute is deprecated",
+    why="The attribute is deprecated since Pacemaker 2.0 and will be removed.",
+    fix="use the replacement",
+    fixable=True,
 )
-def meta_old_name(subject: Subject) -> Iterator[Hit]:
-    for holder in subject.facts.configuration.iter("meta_attributes"):
-        names = {pair.get("name") for pair in holder.iterfind("nvpair")}
-        parent = holder.getparent()
-        for pair in holder.iterfind("nvpair"):
-            new = _OLD_META.get(pair.get("name", ""))
+def meta_old_name(context: Context) -> Iterator[Violation]:
+    for nvset in context.cib.configuration.iter("meta_attributes"):
+        names = {pair.get("name") for pair in nvset.iterfind("nvpair")}
+        parent = nvset.getparent()
+        for pair in nvset.iterfind("nvpair"):
+            new = LEGACY_META_NAMES.get(pair.get("name", ""))
             if new is not None:
                 repairs = () if new in names else (SetAttribute(pair, "name", new),)
-                yield Hit(pair, f"{pair.get('name')} is now {new}", repairs)
+                yield Violation(pair, f"{pair.get('name')} was renamed to {new}", repairs)
             elif parent is not None and parent.tag == "group" and pair.get("name") in ("ordered", "collocated"):
-                yield Hit(pair, f"{pair.get('name')} on a group is deprecated: use constraints with resource sets")
+                yield Violation(
+                    pair, f"{pair.get('name')} on a group is deprecated: use constraints with resource sets"
+                )
 
 
 @rule(
     "property-old-name",
     WARNING,
-    "a property that is called otherwise, or is gone",
-    why="Pacemaker 2.0 and later ignore most of the old names: the setting is not in force.",
-    fix="write the new name, or set the default where it belongs now",
+    "a cluster property was renamed or removed",
+    why="Pacemaker 2.0 and later ignore most legacy names, so the setting has no effect.",
+    fix="use the replacement",
 )
-def property_old_name(subject: Subject) -> Iterator[Hit]:
-    for name, pair in subject.facts.properties.items():
+def property_old_name(context: Context) -> Iterator[Violation]:
+    for name, pair in context.cib.properties.items():
         if name in OLD_PROPERTIES:
-            yield Hit(pair.element, f"{name} is now {OLD_PROPERTIES[name]}")
+            yield Violation(pair.element, f"{name} was replaced by {OLD_PROPERTIES[name]}")
 
 
 @rule(
     "class-deprecated",
     WARNING,
-    "a class of agents that is going away",
-    why="A newer Pacemaker does not know it, and cannot run the resource.",
+    "a resource class is deprecated",
+    why="Newer Pacemaker versions do not support the class and cannot run the resource.",
     fix="use an OCF agent or a systemd unit",
 )
-def class_deprecated(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.primitives:
+def class_deprecated(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.primitives:
         if primitive.standard in _OLD_CLASSES:
-            yield Hit(primitive.element, f"{primitive.id} is {primitive.agent}: {_OLD_CLASSES[primitive.standard]}")
+            yield Violation(
+                primitive.element, f"{primitive.id} uses {primitive.agent}: {_OLD_CLASSES[primitive.standard]}"
+            )
 
 
 @rule(
     "class-lsb",
     NOTE,
-    "an init script",
-    why="Few init scripts keep the exit codes that Pacemaker relies on: one that reports a stopped service as "
-    "failed, or "
-    "the reverse, brings the cluster into disorder.",
+    "a resource uses an LSB init script",
+    why="Many init scripts do not return the exit codes that LSB requires. Pacemaker then mistakes a stopped service "
+    "for a failed one, or the reverse.",
     fix="use a systemd unit or an OCF agent",
 )
-def class_lsb(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.primitives:
+def class_lsb(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.primitives:
         if primitive.standard == "lsb":
-            yield Hit(primitive.element, f"{primitive.id} is {primitive.agent}")
+            yield Violation(primitive.element, f"{primitive.id} uses the init script {primitive.agent}")
 
 
 @rule(
     "lifetime-element",
     WARNING,
-    "a lifetime on a constraint",
-    why="It was never well tested, is deprecated, and is gone in Pacemaker 3.0.",
+    "a constraint uses the lifetime element",
+    why="The element is poorly tested, deprecated, and removed in Pacemaker 3.0.",
     fix="use a rule with a date expression",
 )
-def lifetime_element(subject: Subject) -> Iterator[Hit]:
-    for element in subject.facts.configuration.iterfind("constraints/*/lifetime"):
+def lifetime_element(context: Context) -> Iterator[Violation]:
+    for element in context.cib.configuration.iterfind("constraints/*/lifetime"):
         parent = element.getparent()
-        yield Hit(element, f"{parent.get('id') if parent is not None else ''} has a lifetime")
+        yield Violation(element, f"{parent.get('id') if parent is not None else ''} uses the deprecated <lifetime>")
 
 
 @rule(
     "order-score-old",
     NOTE,
-    "a score on an order",
-    why="The score of an order is deprecated: only whether it is 0 counts.",
-    fix="write kind=Optional for 0, and kind=Mandatory otherwise",
+    "an order constraint uses score instead of kind",
+    why="The score attribute is deprecated. Pacemaker distinguishes only zero from non-zero.",
+    fix="use kind=Optional for score 0, and kind=Mandatory otherwise",
+    fixable=True,
 )
-def order_score_old(subject: Subject) -> Iterator[Hit]:
-    for element in subject.facts.configuration.iterfind("constraints/rsc_order"):
+def order_score_old(context: Context) -> Iterator[Violation]:
+    for element in context.cib.configuration.iterfind("constraints/rsc_order"):
         text = element.get("score")
         if text is None:
             continue
@@ -255,46 +261,51 @@ def order_score_old(subject: Subject) -> Iterator[Hit]:
             repairs = (SetAttribute(element, "kind", kind), SetAttribute(element, "score", None))
         else:
             repairs = ()
-        yield Hit(element, f"{element.get('id')} has the score {text}", repairs)
+        yield Violation(element, f"order {element.get('id')} uses the deprecated score={text}", repairs)
 
 
 @rule(
     "acl-user-old",
     WARNING,
-    "an access rule of the old kind",
-    why="<acl_user> is not known since schema 2.0: the user has no rights at all.",
-    fix="define an acl_role, and give it to an acl_target",
+    "the legacy acl_user element is used",
+    why="Schema 2.0 and later do not support acl_user, so the user has no permissions.",
+    fix="define an acl_role and assign it to an acl_target",
 )
-def acl_user_old(subject: Subject) -> Iterator[Hit]:
-    for element in subject.facts.configuration.iterfind("acls/acl_user"):
-        yield Hit(element, f"{element.get('id')} is an acl_user")
+def acl_user_old(context: Context) -> Iterator[Violation]:
+    for element in context.cib.configuration.iterfind("acls/acl_user"):
+        yield Violation(element, f"{element.get('id')} uses the obsolete <acl_user> element")
 
 
 @rule(
     "stonith-action-poweroff",
     NOTE,
-    "an old name of a fencing action",
-    why="poweroff is deprecated, and gone in Pacemaker 3.0.",
-    fix="write off",
+    "stonith-action uses the legacy value poweroff",
+    why="The value is deprecated, and removed in Pacemaker 3.0.",
+    fix="set stonith-action=off",
+    fixable=True,
 )
-def stonith_action_poweroff(subject: Subject) -> Iterator[Hit]:
-    pair = subject.facts.properties.get("stonith-action")
+def stonith_action_poweroff(context: Context) -> Iterator[Violation]:
+    pair = context.cib.properties.get("stonith-action")
     if pair is not None and pair.value.lower() == "poweroff":
-        yield Hit(pair.element, "stonith-action=poweroff", (SetAttribute(pair.element, "value", "off"),))
+        yield Violation(
+            pair.element, "stonith-action=poweroff is deprecated", (SetAttribute(pair.element, "value", "off"),)
+        )
 
 
 @rule(
     "operation-requires-old",
     WARNING,
-    "requires on an operation",
+    "requires is set on an operation",
     why="Since Pacemaker 1.1.9 requires is a meta attribute of the resource; on an operation it is deprecated or "
     "ignored.",
-    fix="set it as the resource's meta attribute, if at all",
+    fix="move it to the resource's meta attributes, or remove it",
 )
-def operation_requires_old(subject: Subject) -> Iterator[Hit]:
-    for element in subject.facts.configuration.iter("op"):
+def operation_requires_old(context: Context) -> Iterator[Violation]:
+    for element in context.cib.configuration.iter("op"):
         if element.get("requires") is not None or element.get("prereq") is not None:
-            yield Hit(element, f"{element.get('id')} has {'requires' if element.get('requires') else 'prereq'}")
+            yield Violation(
+                element, f"operation {element.get('id')} sets {'requires' if element.get('requires') else 'prereq'}"
+            )
 
 
 RULES = (

@@ -1,15 +1,15 @@
-"""Rules about secrets: the CIB is read by every node, by group haclient, and by everybody who gets a report."""
+"""Rules about secrets in the CIB, which is stored on every node, readable by haclient and included in reports."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from quorate.cib import secret
-from quorate.cib.lint.rule import ERROR, WARNING, Hit, Subject, rule
+from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import Pair
 from quorate.lib.redact import find_secrets
 
-_KNOWN = {
+_DEFAULT_PASSWORDS = {
     "password",
     "passwd",
     "pass",
@@ -37,8 +37,8 @@ _KNOWN = {
 }
 
 
-def _secrets(subject: Subject) -> Iterator[tuple[str, Pair]]:
-    for primitive in subject.facts.primitives:
+def _secrets(context: Context) -> Iterator[tuple[str, Pair]]:
+    for primitive in context.cib.primitives:
         for pair in primitive.parameters.values():
             if pair.value and secret.objection(pair.name, pair.value) is not None:
                 yield primitive.id, pair
@@ -47,37 +47,39 @@ def _secrets(subject: Subject) -> Iterator[tuple[str, Pair]]:
 @rule(
     "secret-in-parameter",
     WARNING,
-    "a secret in plain sight",
-    why="The CIB is on every node and in every report that is sent to somebody. Who reads it can use the secret.",
-    fix="keep it in a file on the node: passwd_script for fence agents, the service's own configuration otherwise",
+    "a resource parameter contains a secret",
+    why="The CIB is stored on every node and included in support reports. Anyone who can read it can use the secret.",
+    fix="store the secret in a file on the nodes: use passwd_script for fence agents, otherwise the service's "
+    "configuration",
 )
-def secret_in_parameter(subject: Subject) -> Iterator[Hit]:
-    for owner, pair in _secrets(subject):
-        yield Hit(pair.element, f"{owner}: {pair.name} is a secret in the CIB")
+def secret_in_parameter(context: Context) -> Iterator[Violation]:
+    for owner, pair in _secrets(context):
+        yield Violation(pair.element, f"{owner}: {pair.name} contains a plain-text secret")
 
 
 @rule(
     "secret-default",
     ERROR,
-    "a password that everybody knows",
-    why="It is the one that the maker delivers: whoever reaches the device in the network can switch the node off.",
-    fix="change it on the device, and keep the new one in a file on the nodes",
+    "a well-known default password is used",
+    why="Anyone with network access to the device or service can log in. With a fencing device, they can power off "
+    "nodes.",
+    fix="change the password, and store the new one in a file on the nodes",
 )
-def secret_default(subject: Subject) -> Iterator[Hit]:
-    for owner, pair in _secrets(subject):
-        if pair.value in _KNOWN or pair.value.lower() in _KNOWN:
-            yield Hit(pair.element, f"{owner}: {pair.name} is a password that everybody knows")
+def secret_default(context: Context) -> Iterator[Violation]:
+    for owner, pair in _secrets(context):
+        if pair.value in _DEFAULT_PASSWORDS or pair.value.lower() in _DEFAULT_PASSWORDS:
+            yield Violation(pair.element, f"{owner}: {pair.name} is a well-known default password")
 
 
 @rule(
     "secret-in-attribute",
     WARNING,
-    "a secret in a node's attributes, in defaults or in an alert",
-    why="The CIB is on every node and in every report that is sent to somebody.",
-    fix="keep it in a file on the node",
+    "a node attribute, property, default or alert contains a secret",
+    why="The CIB is stored on every node and included in support reports.",
+    fix="store the secret in a file on the nodes",
 )
-def secret_in_attribute(subject: Subject) -> Iterator[Hit]:
-    configuration = subject.facts.configuration
+def secret_in_attribute(context: Context) -> Iterator[Violation]:
+    configuration = context.cib.configuration
     for path in (
         "nodes//nvpair",
         "crm_config//nvpair",
@@ -89,23 +91,23 @@ def secret_in_attribute(subject: Subject) -> Iterator[Hit]:
         for element in configuration.iterfind(path):
             name, text = element.get("name", str(element.tag)), element.get("value", "")
             if text and secret.objection(name, text) is not None:
-                yield Hit(element, f"{name} is a secret in the CIB")
+                yield Violation(element, f"{name} contains a plain-text secret")
 
 
 @rule(
     "secret-in-container-options",
     WARNING,
-    "a secret in a bundle's options or environment",
-    why="It is in the CIB and on the command line of every replica, where every user of the host can read it.",
-    fix="mount a file with the secret (storage-mapping), or use the engine's secrets",
+    "a bundle's options or run command contain a secret",
+    why="The secret is in the CIB and on the command line of every replica, where any local user can read it.",
+    fix="mount a file with the secret (storage-mapping), or use the container engine's secret store",
 )
-def secret_in_container_options(subject: Subject) -> Iterator[Hit]:
-    for bundle in subject.facts.containers:
+def secret_in_container_options(context: Context) -> Iterator[Violation]:
+    for bundle in context.cib.containers:
         for child in bundle.element if bundle.kind == "bundle" else ():
             for name in ("options", "run-command"):
                 secrets = find_secrets(child.get(name, ""))
                 if secrets:
-                    yield Hit(child, f"bundle {bundle.id}: {name} has {secrets[0][0]} in it")
+                    yield Violation(child, f"bundle {bundle.id}: {name} contains a secret ({secrets[0][0]})")
 
 
 RULES = (secret_in_parameter, secret_default, secret_in_attribute, secret_in_container_options)

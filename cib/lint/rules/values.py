@@ -1,4 +1,4 @@
-"""Rules about names and values of options: what Pacemaker ignores without a word."""
+"""Rules about unknown option names and invalid values, which Pacemaker mostly ignores silently."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 
 from quorate.cib import options
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.rule import ERROR, WARNING, Hit, Subject, rule
+from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.schema import OLD_PROPERTIES
 from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
-from quorate.cib.query.nvpairs import Pair
+from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, Pair
 from quorate.cib.query.values import boolean, score
 from quorate.cib.yaml_source import suggest
 
@@ -59,8 +59,8 @@ _CLONE_ONLY = ("interleave", "ordered", "globally-unique", "promotable", "clone-
 _ON_FAIL = ("ignore", "block", "stop", "restart", "standby", "fence", "demote", "restart-container")
 
 
-def fits(kind: Kind, text: str) -> bool:
-    """Whether *text* is a value of *kind*, as Pacemaker reads it."""
+def _is_valid(kind: Kind, text: str) -> bool:
+    """Return whether Pacemaker accepts *text* as a value of type *kind*."""
     if kind is FLAG:
         return boolean(text) is not None
     if kind is TIME:
@@ -73,165 +73,165 @@ def fits(kind: Kind, text: str) -> bool:
 @rule(
     "property-unknown",
     WARNING,
-    "a cluster property that does not exist",
-    why="Pacemaker ignores it without a word: what was meant keeps its default.",
-    fix="correct the name, or remove it",
+    "a cluster property is unknown",
+    why="Pacemaker silently ignores it. If the name is misspelled, the intended property keeps its default.",
+    fix="correct the name, or remove the property",
 )
-def property_unknown(subject: Subject) -> Iterator[Hit]:
-    for name, pair in _properties(subject):
+def property_unknown(context: Context) -> Iterator[Violation]:
+    for name, pair in _properties(context):
         if name not in PROPERTIES and name not in OLD_PROPERTIES:
-            yield Hit(pair.element, f"there is no property {name}{suggest(name, PROPERTIES)}")
+            yield Violation(pair.element, f"unknown cluster property {name}{suggest(name, PROPERTIES)}")
 
 
 @rule(
     "property-bad-value",
     ERROR,
-    "a cluster property with a value of the wrong kind",
-    why="Pacemaker takes its default instead, and says so only in its log.",
-    fix="give it a value of the right kind",
+    "a cluster property has an invalid value",
+    why="Pacemaker uses the default instead and reports this only in its log.",
+    fix="set a valid value",
 )
-def property_bad_value(subject: Subject) -> Iterator[Hit]:
-    for name, pair in _properties(subject):
+def property_bad_value(context: Context) -> Iterator[Violation]:
+    for name, pair in _properties(context):
         kind = PROPERTIES.get(name)
-        if kind is not None and not fits(kind, pair.value):
-            yield Hit(pair.element, f"{name}={pair.value} must be {kind.description}")
+        if kind is not None and not _is_valid(kind, pair.value):
+            yield Violation(pair.element, f"{name}={pair.value} must be {kind.description}")
 
 
-def _properties(subject: Subject) -> Iterator[tuple[str, Pair]]:
-    """The cluster's options. Agents keep their own values in sets of other names."""
-    facts = subject.facts
-    first = next(facts.configuration.iterfind("crm_config/cluster_property_set"), None)
+def _properties(context: Context) -> Iterator[tuple[str, Pair]]:
+    """Yield the properties of the first set and of cib-bootstrap-options. Agents store private data in other sets."""
+    cib = context.cib
+    first = next(cib.configuration.iterfind("crm_config/cluster_property_set"), None)
     sets = [
         each
-        for each in facts.configuration.iterfind("crm_config/cluster_property_set")
-        if each is first or each.get("id") == "cib-bootstrap-options"
+        for each in cib.configuration.iterfind("crm_config/cluster_property_set")
+        if each is first or each.get("id") == BOOTSTRAP_OPTIONS
     ]
-    for pair in facts.resolver.pairs(sets):
+    for pair in cib.resolver.pairs(sets):
         yield pair.name, pair
 
 
 @rule(
     "meta-unknown",
     WARNING,
-    "a meta attribute that does not exist",
-    why="Pacemaker ignores it without a word.",
-    fix="correct the name; a parameter of the agent belongs into params",
+    "a meta attribute is unknown",
+    why="Pacemaker silently ignores it.",
+    fix="correct the name, or move it to params if it is an agent parameter",
 )
-def meta_unknown(subject: Subject) -> Iterator[Hit]:
-    for owner, pair in _metas(subject):
+def meta_unknown(context: Context) -> Iterator[Violation]:
+    for owner, pair in _meta_attributes(context):
         if pair.name not in META and not pair.name.startswith(("$", "#")):
-            yield Hit(pair.element, f"{owner}: there is no meta attribute {pair.name}{suggest(pair.name, META)}")
+            yield Violation(pair.element, f"{owner}: unknown meta attribute {pair.name}{suggest(pair.name, META)}")
 
 
 @rule(
     "meta-bad-value",
     ERROR,
-    "a meta attribute with a value of the wrong kind",
-    why="Pacemaker takes its default instead, or what it can make of it, and says so only in its log.",
-    fix="give it a value of the right kind",
+    "a meta attribute has an invalid value",
+    why="Pacemaker uses the default or a partially parsed value, and reports this only in its log.",
+    fix="set a valid value",
 )
-def meta_bad_value(subject: Subject) -> Iterator[Hit]:
-    for owner, pair in _metas(subject):
+def meta_bad_value(context: Context) -> Iterator[Violation]:
+    for owner, pair in _meta_attributes(context):
         kind = META.get(pair.name)
-        if kind is not None and not fits(kind, pair.value):
-            yield Hit(pair.element, f"{owner}: {pair.name}={pair.value} must be {kind.description}")
+        if kind is not None and not _is_valid(kind, pair.value):
+            yield Violation(pair.element, f"{owner}: {pair.name}={pair.value} must be {kind.description}")
 
 
-def _metas(subject: Subject) -> Iterator[tuple[str, Pair]]:
-    facts = subject.facts
+def _meta_attributes(context: Context) -> Iterator[tuple[str, Pair]]:
+    cib = context.cib
     for tag in ("primitive", "template", "group", "clone", "master", "bundle"):
-        for element in facts.configuration.iter(tag):
-            for pair in facts.resolver.pairs(element.iterfind("meta_attributes")):
+        for element in cib.configuration.iter(tag):
+            for pair in cib.resolver.pairs(element.iterfind("meta_attributes")):
                 yield element.get("id", ""), pair
-    for pair in facts.resolver.pairs(facts.configuration.iterfind("rsc_defaults/meta_attributes")):
+    for pair in cib.resolver.pairs(cib.configuration.iterfind("rsc_defaults/meta_attributes")):
         yield "rsc_defaults", pair
 
 
 @rule(
     "meta-among-parameters",
     WARNING,
-    "a meta attribute among the parameters",
-    why="Pacemaker looks for it among the meta attributes, and does not find it.",
-    fix="write it under meta",
+    "a meta attribute is set as an instance attribute",
+    why="Pacemaker reads this option only from the meta attributes, so it has no effect.",
+    fix="move it from params to meta",
 )
-def meta_among_parameters(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    for container in facts.containers:
-        for pair in facts.resolver.pairs(container.element.iterfind("instance_attributes")):
+def meta_among_parameters(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    for container in cib.containers:
+        for pair in cib.resolver.pairs(container.element.iterfind("instance_attributes")):
             if pair.name in META:
-                yield Hit(pair.element, f"{container.id}: {pair.name} is a meta attribute")
-    for primitive in facts.services:
+                yield Violation(pair.element, f"{container.id}: meta attribute {pair.name} is set as a parameter")
+    for primitive in cib.services:
         for name, pair in primitive.parameters.items():
             if name in ("is-managed", "target-role", "migration-threshold", "failure-timeout", "resource-stickiness"):
-                yield Hit(pair.element, f"{primitive.id}: {name} is a meta attribute")
+                yield Violation(pair.element, f"{primitive.id}: meta attribute {name} is set as a parameter")
 
 
 @rule(
     "meta-of-clone-on-primitive",
     WARNING,
-    "a clone's meta attribute where there is no clone",
-    why="It means something on a clone only; here it does nothing.",
-    fix="write it on the clone",
+    "a clone option is set on a resource that is not cloned",
+    why="The meta attribute has no effect outside a clone.",
+    fix="set it on a clone, or remove it",
 )
-def meta_of_clone_on_primitive(subject: Subject) -> Iterator[Hit]:
-    facts = subject.facts
-    for primitive in facts.primitives:
-        if facts.clone_of(primitive.id) is not None:
+def meta_of_clone_on_primitive(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    for primitive in cib.primitives:
+        if cib.clone_of(primitive.id) is not None:
             continue
         for name in _CLONE_ONLY:
             pair = primitive.own_meta.get(name)
             if pair is not None:
-                yield Hit(pair.element, f"{primitive.id} is in no clone, and has {name}={pair.value}")
+                yield Violation(pair.element, f"{primitive.id} has {name}={pair.value} but is not cloned")
 
 
 @rule(
     "operation-bad-value",
     ERROR,
-    "an operation with a value of the wrong kind",
-    why="An interval that cannot be read is taken for 0: the monitor never runs. A timeout becomes the default.",
-    fix="write times as 20s or 2min, and on-fail as one of Pacemaker's words",
+    "an operation has an invalid value",
+    why="An invalid interval counts as 0, so the monitor does not recur. An invalid timeout is replaced by the "
+    "default.",
+    fix="use durations such as 20s or 2min, and an on-fail value that Pacemaker supports",
 )
-def operation_bad_value(subject: Subject) -> Iterator[Hit]:
-    for primitive in subject.facts.primitives:
+def operation_bad_value(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.primitives:
         for operation in primitive.operations:
             for name in ("interval", "timeout", "start-delay"):
                 text = operation.element.get(name)
                 if text is not None and milliseconds(text) is None:
-                    yield Hit(
-                        operation.element, f"{primitive.id}: {operation.name} has {name}={text}, which is no time"
-                    )
+                    yield Violation(operation.element, f"{primitive.id}: {operation.name} has invalid {name}={text}")
             if operation.on_fail and operation.on_fail not in _ON_FAIL:
-                shown = operation.on_fail
-                yield Hit(operation.element, f"{primitive.id}: {operation.name} has on-fail={shown}, which is none")
+                yield Violation(
+                    operation.element, f"{primitive.id}: {operation.name} has invalid on-fail={operation.on_fail}"
+                )
 
 
 @rule(
     "score-bad",
     ERROR,
-    "a score that is none",
-    why="Pacemaker takes it for 0: the constraint has no effect.",
-    fix="write a whole number, INFINITY or -INFINITY",
+    "a score is invalid",
+    why="Pacemaker treats the score as 0, so the constraint has no effect.",
+    fix="use an integer, INFINITY or -INFINITY",
 )
-def score_bad(subject: Subject) -> Iterator[Hit]:
+def score_bad(context: Context) -> Iterator[Violation]:
     for tag in ("rsc_location", "rsc_colocation", "rsc_order", "rule"):
-        for element in subject.facts.configuration.iter(tag):
+        for element in context.cib.configuration.iter(tag):
             text = element.get("score")
             if text is not None and score(text) is None:
-                yield Hit(element, f"{element.get('id')} has the score {text!r}")
+                yield Violation(element, f"{element.get('id')} has the invalid score {text!r}")
 
 
 @rule(
     "defaults-unknown",
     WARNING,
-    "a default of operations that does not exist",
-    why="Pacemaker ignores it without a word.",
+    "op_defaults contains an unknown option",
+    why="Pacemaker silently ignores it.",
     fix="correct the name",
 )
-def defaults_unknown(subject: Subject) -> Iterator[Hit]:
+def defaults_unknown(context: Context) -> Iterator[Violation]:
     known = ("timeout", "interval", "on-fail", "record-pending", "start-delay", "enabled", "role", "requires")
-    for name, pair in subject.facts.op_defaults.items():
+    for name, pair in context.cib.op_defaults.items():
         if name not in (*known, "interval-origin", "description"):
-            yield Hit(pair.element, f"op_defaults: there is no {name}{suggest(name, known)}")
+            yield Violation(pair.element, f"op_defaults: unknown option {name}{suggest(name, known)}")
 
 
 RULES = (

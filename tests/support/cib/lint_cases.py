@@ -1,4 +1,4 @@
-"""For each rule of ``quorate cib lint``: a CIB that breaks it, and one beside it that does not."""
+"""Examples for each lint rule: (a CIB that violates it, a similar CIB that does not)."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ PROMOTABLE = (
 )
 
 
-def prop(text: str) -> str:
+def with_property(text: str) -> str:
     return f"{N3}{FENCE}{A}property {text}\n"
 
 
-def one_of_n1(extra: str = "") -> str:
+def device_for_n1(extra: str = "") -> str:
     return f"{N3}primitive f1 stonith:fence_x params pcmk_host_list=n1 op monitor interval=60s\n{extra}"
 
 
 def xml(resources: str = "", constraints: str = "", config: str = "", **attributes: str) -> str:
-    """A CIB in XML, for what crmsh text cannot say. *config* stands between the constraints and the end."""
+    """Return CIB XML, for cases that crmsh text cannot express. *config* is inserted after the constraints."""
     root = {"validate-with": "pacemaker-3.7"} | {name.replace("_", "-"): value for name, value in attributes.items()}
-    shown = " ".join(f'{name}="{value}"' for name, value in root.items() if value)
+    header = " ".join(f'{name}="{value}"' for name, value in root.items() if value)
     return (
-        f'<cib {shown}><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>'
+        f'<cib {header}><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes>'
         f"<resources>{resources}</resources><constraints>{constraints}</constraints>{config}</configuration><status/>"
         "</cib>"
     )
@@ -39,14 +39,14 @@ PA, PB = DUMMY.format("a"), DUMMY.format("b")
 
 PAIRS: dict[str, tuple[str, str]] = {
     # fencing
-    "fencing-off": (prop("stonith-enabled=false"), prop("stonith-enabled=true")),
+    "fencing-off": (with_property("stonith-enabled=false"), with_property("stonith-enabled=true")),
     "fencing-no-device": (f"{N3}{A}", f"{N3}{A}{FENCE}"),
-    "fencing-node-unreachable": (one_of_n1(), f"{N3}{FENCE}"),
+    "fencing-node-unreachable": (device_for_n1(), f"{N3}{FENCE}"),
     "fencing-device-for-nobody": (f"{N3}{FENCE.replace('n1 n2 n3', 'x1 x2')}", f"{N3}{FENCE}"),
     "fencing-host-unknown": (f"{N3}{FENCE.replace('n3', 'm3')}", f"{N3}{FENCE}"),
     "fencing-level-unknown-device": (f"{N3}{FENCE}fencing_topology n1: f,g", f"{N3}{FENCE}fencing_topology n1: f"),
     "fencing-level-unknown-target": (f"{N3}{FENCE}fencing_topology n9: f", f"{N3}{FENCE}fencing_topology n1: f"),
-    "fencing-level-wrong-device": (one_of_n1("fencing_topology n2: f1"), one_of_n1("fencing_topology n1: f1")),
+    "fencing-level-wrong-device": (device_for_n1("fencing_topology n2: f1"), device_for_n1("fencing_topology n1: f1")),
     "fencing-level-twice": (
         f"{N3}{FENCE}"
         'xml <fencing-topology><fencing-level id="x" index="1" target="n1" devices="f"/>'
@@ -57,7 +57,7 @@ PAIRS: dict[str, tuple[str, str]] = {
         f"{N3}{FENCE}{FENCE.replace('primitive f', 'primitive g')}",
         f"{N3}{FENCE}{FENCE.replace('primitive f', 'primitive g')}fencing_topology n1: f g n2: f g n3: f g",
     ),
-    "fencing-on-its-victim": (one_of_n1(), one_of_n1("location l f1 -inf: n1")),
+    "fencing-on-its-victim": (device_for_n1(), device_for_n1("location l f1 -inf: n1")),
     "fencing-device-unmonitored": (f"{N3}{FENCE.replace(' op monitor interval=60s', '')}", f"{N3}{FENCE}"),
     "fencing-device-cloned": (f"{N3}{FENCE}clone fc f", f"{N3}{FENCE}"),
     "fencing-device-stopped": (
@@ -67,54 +67,54 @@ PAIRS: dict[str, tuple[str, str]] = {
     "fencing-agent-for-tests": (f"{N3}{FENCE.replace('fence_x', 'external/ssh')}", f"{N3}{FENCE}"),
     "fencing-race": (f"{N2}{FENCE}", f"{N2}{FENCE.replace('params', 'params pcmk_delay_max=10')}"),
     "fencing-watchdog-missing": (
-        prop("stonith-watchdog-timeout=10s have-watchdog=false"),
-        prop("stonith-watchdog-timeout=10s have-watchdog=true"),
+        with_property("stonith-watchdog-timeout=10s have-watchdog=false"),
+        with_property("stonith-watchdog-timeout=10s have-watchdog=true"),
     ),
-    "fencing-startup-off": (prop("startup-fencing=false"), prop("startup-fencing=true")),
+    "fencing-startup-off": (with_property("startup-fencing=false"), with_property("startup-fencing=true")),
     "fencing-not-required": (
         f"{N3}{FENCE}{A.replace('meta', 'meta requires=nothing')}",
         f"{N3}{FENCE}{A.replace('meta', 'meta requires=fencing')}",
     ),
     "fencing-on-fail-without": (
-        prop("stonith-enabled=false").replace("timeout=20s", "timeout=20s on-fail=fence"),
-        prop("stonith-enabled=true").replace("timeout=20s", "timeout=20s on-fail=fence"),
+        with_property("stonith-enabled=false").replace("timeout=20s", "timeout=20s on-fail=fence"),
+        with_property("stonith-enabled=true").replace("timeout=20s", "timeout=20s on-fail=fence"),
     ),
     "fencing-action-parameter": (f"{N3}{FENCE.replace('params', 'params action=off')}", f"{N3}{FENCE}"),
     "fencing-host-map-bad": (
         f"{N3}{FENCE.replace('params', 'params pcmk_host_map=n1:1;n2')}",
         f"{N3}{FENCE.replace('params', 'params pcmk_host_map=n1:1;n2:2,3')}",
     ),
-    # the whole cluster
-    "quorum-ignored": (prop("no-quorum-policy=ignore"), prop("no-quorum-policy=stop")),
+    # cluster-wide settings
+    "quorum-ignored": (with_property("no-quorum-policy=ignore"), with_property("no-quorum-policy=stop")),
     "quorum-even-nodes": (f"{N2}{FENCE}", f"{N3}{FENCE}"),
-    "maintenance-mode-left": (prop("maintenance-mode=true"), prop("maintenance-mode=false")),
-    "stop-all-left": (prop("stop-all-resources=yes"), prop("stop-all-resources=no")),
+    "maintenance-mode-left": (with_property("maintenance-mode=true"), with_property("maintenance-mode=false")),
+    "stop-all-left": (with_property("stop-all-resources=yes"), with_property("stop-all-resources=no")),
     "node-standby-left": (f"node n1 attributes standby=on\n{A}", f"node n1 attributes standby=off\n{A}"),
     "node-maintenance-left": (f"node n1 attributes maintenance=on\n{A}", f"node n1 attributes maintenance=off\n{A}"),
-    "probes-off": (prop("enable-startup-probes=false"), prop("enable-startup-probes=true")),
-    "orphans-kept": (prop("stop-orphan-resources=false"), prop("stop-orphan-resources=true")),
-    "remove-after-stop": (prop("remove-after-stop=true"), prop("remove-after-stop=false")),
+    "probes-off": (with_property("enable-startup-probes=false"), with_property("enable-startup-probes=true")),
+    "orphans-kept": (with_property("stop-orphan-resources=false"), with_property("stop-orphan-resources=true")),
+    "remove-after-stop": (with_property("remove-after-stop=true"), with_property("remove-after-stop=false")),
     "opt-in-without-location": (
-        prop("symmetric-cluster=false") + "location l f 0: n1",
-        prop("symmetric-cluster=false") + "location l f 0: n1\nlocation m a 1: n1",
+        with_property("symmetric-cluster=false") + "location l f 0: n1",
+        with_property("symmetric-cluster=false") + "location l f 0: n1\nlocation m a 1: n1",
     ),
     "recheck-off": (
-        prop("cluster-recheck-interval=0") + "location l a rule -inf: date spec hours=9-16",
-        prop("cluster-recheck-interval=5min") + "location l a rule -inf: date spec hours=9-16",
+        with_property("cluster-recheck-interval=0") + "location l a rule -inf: date spec hours=9-16",
+        with_property("cluster-recheck-interval=5min") + "location l a rule -inf: date spec hours=9-16",
     ),
-    "batch-limit-low": (prop("batch-limit=1"), prop("batch-limit=30")),
-    "dc-deadtime-short": (prop("dc-deadtime=1s"), prop("dc-deadtime=20s")),
+    "batch-limit-low": (with_property("batch-limit=1"), with_property("batch-limit=30")),
+    "dc-deadtime-short": (with_property("dc-deadtime=1s"), with_property("dc-deadtime=20s")),
     "stickiness-zero": (f"{N3}{A.replace('stickiness=100', 'stickiness=0')}", f"{N3}{A}"),
     "utilization-without-placement": (
-        prop("placement-strategy=default") + "primitive u Dummy utilization cpu=1",
-        prop("placement-strategy=balanced") + "primitive u Dummy utilization cpu=1",
+        with_property("placement-strategy=default") + "primitive u Dummy utilization cpu=1",
+        with_property("placement-strategy=balanced") + "primitive u Dummy utilization cpu=1",
     ),
     "utilization-too-big": (
         "node n1 utilization cpu=4\nprimitive u Dummy utilization cpu=5\nproperty placement-strategy=balanced",
         "node n1 utilization cpu=4\nprimitive u Dummy utilization cpu=4\nproperty placement-strategy=balanced",
     ),
     "node-name-twice": ("node 1: n1\nnode 2: n1\n", N2),
-    "alert-relative-path": ("alert x tell.sh", "alert x /bin/tell.sh"),
+    "alert-relative-path": ("alert x notify.sh", "alert x /bin/notify.sh"),
     "acl-role-unknown": ("role r read cib\nacl_target u s", "role r read cib\nacl_target u r"),
     "acl-target-without-role": ("role r read cib\nacl_target u", "role r read cib\nacl_target u r"),
     "acl-off": ("role r read cib", "role r read cib\nproperty enable-acl=true"),
@@ -356,8 +356,8 @@ PAIRS: dict[str, tuple[str, str]] = {
         FENCE.replace("params", "params passwd=Xk4-unguessable"),
     ),
     "secret-in-attribute": (
-        "alert x /bin/tell attributes api_token=Xk4",
-        "alert x /bin/tell attributes token_file=/etc/token",
+        "alert x /bin/notify attributes api_token=Xk4",
+        "alert x /bin/notify attributes token_file=/etc/token",
     ),
     "secret-in-container-options": (
         xml('<bundle id="b"><podman image="i" options="-e DB_PASSWORD=Xk4"/></bundle>'),
@@ -388,8 +388,8 @@ PAIRS: dict[str, tuple[str, str]] = {
     ),
     "resource-named-like-node": (f"{N3}{A.replace('primitive a', 'primitive n1')}", f"{N3}{A}"),
     # names and values
-    "property-unknown": (prop("stonith-timeot=60s"), prop("stonith-timeout=60s")),
-    "property-bad-value": (prop("no-quorum-policy=ignor"), prop("no-quorum-policy=Stop")),
+    "property-unknown": (with_property("stonith-timeot=60s"), with_property("stonith-timeout=60s")),
+    "property-bad-value": (with_property("no-quorum-policy=ignor"), with_property("no-quorum-policy=Stop")),
     "meta-unknown": (A.replace("meta", "meta is-mangled=true"), A.replace("meta", "meta is-managed=true")),
     "meta-bad-value": (A.replace("meta", "meta priority=high"), A.replace("meta", "meta priority=10")),
     "meta-among-parameters": (f"{A}clone c a params interleave=true", f"{A}clone c a meta interleave=true"),
@@ -419,7 +419,7 @@ PAIRS: dict[str, tuple[str, str]] = {
         f"{PROMOTABLE}clone m a meta promotable=true master-max=1",
         f"{PROMOTABLE}clone m a meta promotable=true promoted-max=1",
     ),
-    "property-old-name": (prop("default-resource-stickiness=1"), "rsc_defaults resource-stickiness=1"),
+    "property-old-name": (with_property("default-resource-stickiness=1"), "rsc_defaults resource-stickiness=1"),
     "class-deprecated": ("primitive a upstart:x", "primitive a systemd:x"),
     "class-lsb": ("primitive a lsb:x", "primitive a systemd:x"),
     "lifetime-element": (
@@ -431,7 +431,7 @@ PAIRS: dict[str, tuple[str, str]] = {
         xml(PA + PB, '<rsc_order id="o" first="a" then="b" kind="Optional"/>'),
     ),
     "acl-user-old": ("user u role:r\nrole r read cib", "acl_target u r\nrole r read cib"),
-    "stonith-action-poweroff": (prop("stonith-action=poweroff"), prop("stonith-action=off")),
+    "stonith-action-poweroff": (with_property("stonith-action=poweroff"), with_property("stonith-action=off")),
     "operation-requires-old": (
         xml(
             PA.replace(

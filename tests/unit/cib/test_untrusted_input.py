@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cib.document import parse_document
-from quorate.cib.lint.run import choose, lint
+from quorate.cib.lint.run import lint, select_rules
 from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import verify
@@ -89,4 +89,4 @@ def test_proposed_commands_are_quoted_for_the_shell() -> None:
 @pytest.mark.parametrize(("setting", "findings"), [("check_timeout=48h", 1), ("port=70000", 1), ("port=3307", 0)])
 def test_lint_checks_the_ranges_of_our_parameters(setting: str, findings: int) -> None:
     document = parse_document(f"primitive g ocf:quorate:galera params {setting}", "input")
-    assert len(lint(document, choose(["parameter-bad-value"]))) == findings
+    assert len(lint(document, select_rules(["parameter-bad-value"]))) == findings

@@ -1,4 +1,4 @@
-"""``quorate cib lint``: choosing rules, its forms of output, and what it mends."""
+"""``quorate cib lint``: rule selection, output formats and ``--fix``."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from quorate.cib.agent_metadata import InstalledCatalogue
 from quorate.cib.canonical.exact import difference
 from quorate.cib.document import parse_document
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.autofix import mend
-from quorate.cib.lint.graph import cycles, longest
+from quorate.cib.lint.autofix import apply_repairs
+from quorate.cib.lint.graph import cycles, longest_chain
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import BY_ID, RULES
-from quorate.cib.lint.run import choose, lint
+from quorate.cib.lint.run import lint, select_rules
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import score
@@ -63,7 +63,7 @@ XML = """<?xml version='1.0'?>
 </cib>
 <!-- the end -->
 """
-MENDED_XML = """<?xml version='1.0'?>
+FIXED_XML = """<?xml version='1.0'?>
 <!-- </cib> is not the end -->
 <cib validate-with="pacemaker-3.7" admin_epoch="0" epoch="1" num_updates="0">
   <configuration>
@@ -117,7 +117,7 @@ order gone a nowhere \\
 	symmetrical=true
 colocation q inf: b:Master a
 """
-MENDED_CRM = """\
+FIXED_CRM = """\
 node 1: n1
 primitive x ocf:pacemaker:Dummy
 primitive y ocf:pacemaker:Stateful op monitor interval=10s role=Promoted \\
@@ -138,34 +138,34 @@ def run(*arguments: str, text: str | None = None) -> Result:
     return CliRunner().invoke(lint_command, [*arguments, "--no-agents"], input=text)
 
 
-def test_a_line_names_file_line_severity_rule_and_fix(write: Write) -> None:
+def test_text_output_has_file_line_severity_rule_and_fix(write: Write) -> None:
     path = write("node n1\nnode n2\nproperty \\\n stonith-enabled=false\n", "c.crm")
-    done = run(str(path), "--ignore", "quorum-even-nodes")
-    assert done.exit_code == 1
-    assert done.stdout == (
+    result = run(str(path), "--ignore", "quorum-even-nodes")
+    assert result.exit_code == 1
+    assert result.stdout == (
         f"{path}:4: error: fencing-off: stonith-enabled=false: no node can be fenced; "
         "configure a fencing device for every node and set stonith-enabled=true\n"
     )
-    assert done.stderr == f"{path}: 1 error, 0 warnings, 0 notes\n"
+    assert result.stderr == f"{path}: 1 error, 0 warnings, 0 notes\n"
 
 
-def test_notes_do_not_fail_and_are_left_out_by_severity(write: Write) -> None:
+def test_notes_exit_with_0_and_can_be_filtered(write: Write) -> None:
     path = str(write("node n1\nnode n2\nproperty stonith-enabled=true\n", "c.crm"))
-    done = run(path)
-    assert (done.exit_code, "note: quorum-even-nodes" in done.stdout) == (0, True)
+    result = run(path)
+    assert (result.exit_code, "note: quorum-even-nodes" in result.stdout) == (0, True)
     assert run(path, "--severity", "warning").stdout == ""
 
 
-def test_rules_are_chosen() -> None:
-    assert choose() == list(RULES)
-    assert [rule.id for rule in choose(only=["fencing-off"])] == ["fencing-off"]
-    assert BY_ID["fencing-off"] not in choose(ignore=["fencing-off"])
-    assert {rule.severity for rule in choose(least=Severity.WARNING)} == {Severity.WARNING, Severity.ERROR}
-    with pytest.raises(Problem, match="there is no rule 'fencing-of'; did you mean 'fencing-off'"):
-        choose(only=["fencing-of"])
+def test_rule_selection() -> None:
+    assert select_rules() == list(RULES)
+    assert [rule.id for rule in select_rules(only=["fencing-off"])] == ["fencing-off"]
+    assert BY_ID["fencing-off"] not in select_rules(ignore=["fencing-off"])
+    assert {rule.severity for rule in select_rules(min_severity=Severity.WARNING)} == {Severity.WARNING, Severity.ERROR}
+    with pytest.raises(Problem, match="unknown rule 'fencing-of'; did you mean 'fencing-off'"):
+        select_rules(only=["fencing-of"])
 
 
-def test_json_and_sarif_say_the_same(write: Write) -> None:
+def test_json_and_sarif_report_the_same_findings(write: Write) -> None:
     path = write(XML, "cib.xml")
     findings = json.loads(run(str(path), "--format", "json").stdout)["findings"]
     log = json.loads(run(str(path), "--format", "sarif").stdout)
@@ -176,51 +176,51 @@ def test_json_and_sarif_say_the_same(write: Write) -> None:
     results = sarif["results"]
     assert [result["ruleId"] for result in results] == [finding["rule"] for finding in findings]
     assert all(rules[result["ruleIndex"]]["id"] == result["ruleId"] for result in results)
-    place = results[0]["locations"][0]["physicalLocation"]
-    assert place == {"artifactLocation": {"uri": path.as_uri()}, "region": {"startLine": findings[0]["line"]}}
+    location = results[0]["locations"][0]["physicalLocation"]
+    assert location == {"artifactLocation": {"uri": path.as_uri()}, "region": {"startLine": findings[0]["line"]}}
     assert {result["level"] for result in results} == {"error", "warning", "note"}
     interleave = next(finding for finding in findings if finding["rule"] == "clone-order-without-interleave")
     assert (interleave["id"], interleave["line"], interleave["fixable"]) == ("b", 12, True)
 
 
 def test_a_topology_and_standard_input_are_read(write: Write) -> None:
-    done = run(str(write(starter())), "--severity", "warning")
-    assert (done.exit_code, done.stdout) == (0, "")
-    done = run("-", "--only", "monitor-missing", text="primitive a Dummy\n")
-    assert done.stdout.startswith("standard input:1: warning: monitor-missing: a has no recurring monitor")
+    result = run(str(write(starter())), "--severity", "warning")
+    assert (result.exit_code, result.stdout) == (0, "")
+    result = run("-", "--only", "monitor-missing", text="primitive a Dummy\n")
+    assert result.stdout.startswith("standard input:1: warning: monitor-missing: a has no recurring monitor")
 
 
 def test_the_rules_are_listed() -> None:
-    done = CliRunner().invoke(lint_command, ["--rules"])
-    assert (done.exit_code, len(done.stdout.splitlines())) == (0, len(RULES))
+    result = CliRunner().invoke(lint_command, ["--rules"])
+    assert (result.exit_code, len(result.stdout.splitlines())) == (0, len(RULES))
 
 
-@pytest.mark.parametrize(("before", "after", "name"), [(XML, MENDED_XML, "c.xml"), (CRM, MENDED_CRM, "c.crm")])
-def test_what_is_safe_is_mended_in_place_and_all_else_stays(write: Write, before: str, after: str, name: str) -> None:
+@pytest.mark.parametrize(("before", "after", "name"), [(XML, FIXED_XML, "c.xml"), (CRM, FIXED_CRM, "c.crm")])
+def test_fix_edits_in_place_and_preserves_the_rest(write: Write, before: str, after: str, name: str) -> None:
     path = write(before, name)
     run(str(path), "--fix")
     assert path.read_text() == after
     again = run(str(path), "--fix")
-    assert "mended: 0" in again.stderr
+    assert "findings fixed: 0" in again.stderr
     assert path.read_text() == after
 
 
-def test_the_mended_cib_goes_to_another_file_or_to_standard_output(write: Write, tmp_path: Path) -> None:
+def test_fix_writes_to_a_file_or_standard_output(write: Write, tmp_path: Path) -> None:
     path = write(CRM, "c.crm")
     run(str(path), "--fix", "-o", str(tmp_path / "new.crm"))
-    assert (path.read_text(), (tmp_path / "new.crm").read_text()) == (CRM, MENDED_CRM)
-    done = run("-", "--fix", "-o", "-", text=CRM)
-    assert done.stdout == MENDED_CRM
-    assert "monitor-missing" in done.stderr
+    assert (path.read_text(), (tmp_path / "new.crm").read_text()) == (CRM, FIXED_CRM)
+    result = run("-", "--fix", "-o", "-", text=CRM)
+    assert result.stdout == FIXED_CRM
+    assert "monitor-missing" in result.stderr
 
 
-def test_only_the_chosen_rules_are_mended(write: Write) -> None:
+def test_fix_applies_only_the_selected_rules(write: Write) -> None:
     path = write(CRM, "c.crm")
     run(str(path), "--fix", "--only", "operation-interval")
     assert path.read_text() == CRM.replace("interval=5s", "interval=0")
 
 
-MENDABLE = (
+FIXABLE = (
     "clone-order-without-interleave",
     "clone-colocation-without-interleave",
     "master-element",
@@ -232,57 +232,57 @@ MENDABLE = (
 )
 
 
-@pytest.mark.parametrize("name", MENDABLE)
-def test_a_repair_repairs(name: str) -> None:
+@pytest.mark.parametrize("name", FIXABLE)
+def test_repair_removes_the_finding(name: str) -> None:
     broken, _ = PAIRS[name]
     document = parse_document(broken, "cib")
     findings = lint(document, [BY_ID[name]])
-    mended, done = mend(document, broken, findings)
-    assert done == findings != []
-    after = parse_document(mended, "cib")
+    fixed, repaired = apply_repairs(document, broken, findings)
+    assert repaired == findings != []
+    after = parse_document(fixed, "cib")
     assert lint(after, [BY_ID[name]]) == []
-    # The same CIB in XML, mended, is the same again.
-    twin = parse_document(document.xml(), "cib")
-    other, _ = mend(twin, document.xml(), lint(twin, [BY_ID[name]]))
-    assert difference(without_ids(other), without_ids(after.xml())) == ""
+    # Repairing the XML form of the same CIB gives the same result.
+    xml_document = parse_document(document.xml(), "cib")
+    fixed_xml, _ = apply_repairs(xml_document, document.xml(), lint(xml_document, [BY_ID[name]]))
+    assert difference(without_ids(fixed_xml), without_ids(after.xml())) == ""
 
 
 def without_ids(text: str) -> str:
-    """Ids of operations and pairs follow from what they had in the text, and stay as they are in XML."""
+    """Strip the ids that are derived from the repaired values in crmsh text but stay unchanged in XML."""
     return re.sub(r'(<(?:op|nvpair|meta_attributes)) id="[^"]*"', r"\1", text)
 
 
 @pytest.mark.parametrize(
-    ("text", "sentence"),
+    ("text", "message"),
     [
-        ('xml <rsc_order id="o" first="a" then="b" score="0"/>\n', "c.crm:1: cannot be mended in crmsh text"),
-        ("primitive a Dummy meta $id=m target-role=Master x=y target-role=Master\n", "c.crm:1: cannot be mended"),
+        ('xml <rsc_order id="o" first="a" then="b" score="0"/>\n', "c.crm:1: cannot be fixed automatically in crmsh"),
+        ("primitive a Dummy meta $id=m target-role=Master x=y target-role=Master\n", "c.crm:1: cannot be fixed"),
     ],
 )
-def test_crm_text_that_is_not_simple_is_refused_whole(write: Write, text: str, sentence: str) -> None:
+def test_unsupported_crmsh_repair_leaves_the_file_unchanged(write: Write, text: str, message: str) -> None:
     path = write(text, "c.crm")
-    done = run(str(path), "--fix")
-    assert isinstance(done.exception, Problem)
-    assert sentence in str(done.exception)
+    result = run(str(path), "--fix")
+    assert isinstance(result.exception, Problem)
+    assert message in str(result.exception)
     assert path.read_text() == text
 
 
 @pytest.mark.parametrize(
-    ("arguments", "sentence"),
+    ("arguments", "message"),
     [
-        (["live", "--fix"], "live: --fix mends a file"),
-        (["-", "--fix"], "standard input: --fix mends a file"),
+        (["live", "--fix"], "live: cannot be fixed in place"),
+        (["-", "--fix"], "standard input: cannot be fixed in place"),
     ],
 )
-def test_fix_needs_a_file(arguments: list[str], sentence: str) -> None:
-    assert sentence in str(run(*arguments).exception)
+def test_fix_needs_a_file(arguments: list[str], message: str) -> None:
+    assert message in str(run(*arguments).exception)
 
 
-def test_a_topology_is_not_mended(write: Write) -> None:
-    assert "a topology is changed by hand" in str(run(str(write(starter())), "--fix").exception)
+def test_fix_rejects_a_topology(write: Write) -> None:
+    assert "edit the topology manually" in str(run(str(write(starter())), "--fix").exception)
 
 
-def test_no_cluster_no_lint(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_live_requires_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "/nonexistent")
     assert isinstance(run("live").exception, Unavailable)
 
@@ -292,10 +292,10 @@ def test_usage() -> None:
     assert run("x", "-o", "y").exit_code == 2
 
 
-def test_installed_agents_are_asked_once(tmp_path: Path) -> None:
-    folder = tmp_path / "resource.d" / "test"
-    folder.mkdir(parents=True)
-    agent = folder / "one"
+def test_metadata_of_installed_agents_is_cached(tmp_path: Path) -> None:
+    directory = tmp_path / "resource.d" / "test"
+    directory.mkdir(parents=True)
+    agent = directory / "one"
     agent.write_text(
         f"#!/bin/sh\necho called >> {tmp_path}/calls\n"
         """echo '<resource-agent><parameters><parameter name="p" required="1"><content type="string"/></parameter>'
@@ -303,11 +303,11 @@ echo '</parameters><actions><action name="start" timeout="90"/></actions></resou
 """
     )
     agent.chmod(0o755)
-    (folder / "broken").write_text("#!/bin/sh\necho nonsense\n")
-    (folder / "broken").chmod(0o755)
+    (directory / "broken").write_text("#!/bin/sh\necho nonsense\n")
+    (directory / "broken").chmod(0o755)
     agents = InstalledCatalogue(tmp_path)
     text = "primitive a ocf:test:one\nprimitive b ocf:test:one\nprimitive c ocf:test:broken\nprimitive d ocf:gone:x\n"
-    rules = choose(only=["parameter-missing", "timeout-below-advice", "agent-not-installed"])
+    rules = select_rules(only=["parameter-missing", "timeout-below-advice", "agent-not-installed"])
     findings = lint(parse_document(text, "c"), rules, agents)
     assert [(finding.rule.id, finding.id) for finding in findings] == [
         ("timeout-below-advice", "a"),
@@ -338,7 +338,7 @@ def test_values_are_read_as_pacemaker_does() -> None:
     assert score("much") is None
 
 
-def test_the_higher_score_wins_and_rules_stand_aside() -> None:
+def test_highest_scoring_unconditional_set_wins() -> None:
     document = parse_document(
         "primitive a Dummy params 1: x=low params 5: x=high params rule #uname eq n1 x=there y=there", "c"
     )
@@ -349,14 +349,14 @@ def test_the_higher_score_wins_and_rules_stand_aside() -> None:
 
 def test_cycles_and_chains() -> None:
     assert cycles({"a": ["b"], "b": ["c"], "c": ["b"]}) == [["b", "c"]]
-    assert longest({"a": ["b", "c"], "b": ["c"], "c": ["d"]}, "a", {}) == ["a", "b", "c", "d"]
+    assert longest_chain({"a": ["b", "c"], "b": ["c"], "c": ["d"]}, "a", {}) == ["a", "b", "c", "d"]
     line = {number: [number + 1] for number in range(5000)}
     assert cycles({**line, 5000: [0]})[0] == list(range(5001))
-    assert len(longest(line, 0, {})) == 31
+    assert len(longest_chain(line, 0, {})) == 31
 
 
 @pytest.mark.slow
-def test_lint_of_pacemaker_s_own_scheduler_tests() -> None:
+def test_lint_handles_the_pacemaker_scheduler_corpus() -> None:
     files = corpus()
     assert len(files) > 500
     broken = []

@@ -1,9 +1,8 @@
-"""Every rule finds what it is there for, and leaves the CIB beside it alone."""
+"""Each rule reports its violating example and accepts the similar valid one."""
 
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 from lxml import etree
@@ -17,7 +16,9 @@ from quorate.cib.topology.starter import starter
 from tests.support.cib.lint_cases import N3, PAIRS, A, B, xml
 
 _ACTIONS = "".join(f'<action name="{name}" timeout="40s"/>' for name in ("start", "stop", "monitor"))
-_MORE = "".join(f'<action name="{name}" timeout="9s"/>' for name in ("promote", "demote", "notify", "migrate_to"))
+_OPTIONAL_ACTIONS = "".join(
+    f'<action name="{name}" timeout="9s"/>' for name in ("promote", "demote", "notify", "migrate_to")
+)
 _PARAMETERS = """
 <parameter name="file" required="1" unique-group="file"><content type="string"/></parameter>
 <parameter name="size"><content type="integer"/></parameter>
@@ -27,32 +28,33 @@ _PARAMETERS = """
 """
 
 
-class Known(BuiltinCatalogue):
-    """Our own agents, and two of the provider test."""
+class FakeCatalogue(BuiltinCatalogue):
+    """The built-in agents plus ocf:test:plain and ocf:test:db."""
 
     def provides(self, provider: str) -> bool:
         return provider == "test" or super().provides(provider)
 
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
-        actions = {"plain": _ACTIONS, "db": _ACTIONS + _MORE}.get(type)
+        actions = {"plain": _ACTIONS, "db": _ACTIONS + _OPTIONAL_ACTIONS}.get(type)
         if provider != "test" or actions is None:
             return super().find(standard, provider, type)
         text = f"<resource-agent><parameters>{_PARAMETERS}</parameters><actions>{actions}</actions></resource-agent>"
         return parse_metadata(etree.fromstring(text))
 
 
-def found(text: str, *rules: str) -> list[Finding]:
-    return lint(parse_document(text, "cib"), [BY_ID[name] for name in rules] or RULES, Known())
+def run_rules(text: str, *rules: str) -> list[Finding]:
+    return lint(parse_document(text, "cib"), [BY_ID[name] for name in rules] or RULES, FakeCatalogue())
 
 
 @pytest.mark.parametrize("name", list(PAIRS))
-def test_the_rule_finds_its_mistake_and_nothing_beside_it(name: str) -> None:
+def test_rule_reports_only_the_violating_example(name: str) -> None:
     broken, good = PAIRS[name]
-    hits = found(broken, name)
-    assert hits
-    assert all(hit.message and not hit.message.endswith(".") for hit in hits)
-    assert all(hit.line is not None for hit in hits)
-    assert found(good, name) == []
+    findings = run_rules(broken, name)
+    assert findings
+    assert all(finding.message and not finding.message.endswith(".") for finding in findings)
+    assert all(finding.line is not None for finding in findings)
+    assert BY_ID[name].fixable or not any(finding.repairs for finding in findings)
+    assert run_rules(good, name) == []
 
 
 @pytest.mark.parametrize(
@@ -63,71 +65,68 @@ def test_the_rule_finds_its_mistake_and_nothing_beside_it(name: str) -> None:
         ("on-fail-block", "primitive a Dummy op stop on-fail=block\nproperty stonith-enabled=false"),
     ],
 )
-def test_what_changes_nothing_is_no_mistake(rule: str, text: str) -> None:
-    """One node cannot be split, a disabled monitor cannot fail, and without fencing a failed stop blocks anyhow."""
-    assert found(text, rule) == []
+def test_settings_without_effect_are_not_reported(rule: str, text: str) -> None:
+    """One node cannot be partitioned, a disabled monitor cannot fail, and without fencing a failed stop blocks."""
+    assert run_rules(text, rule) == []
 
 
-def test_every_rule_has_a_pair_and_its_own_id() -> None:
+def test_every_rule_has_examples_and_a_unique_id() -> None:
     assert len(RULES) >= 150
     assert [rule.id for rule in RULES] == list(dict.fromkeys(rule.id for rule in RULES))
     assert {rule.id for rule in RULES} == set(PAIRS)
 
 
 @pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.id)
-def test_a_rule_is_declared_for_people(rule) -> None:  # type: ignore[no-untyped-def]
+def test_rule_texts_follow_the_conventions(rule) -> None:  # type: ignore[no-untyped-def]
     assert re.fullmatch(r"[a-z]+(-[a-z]+)+", rule.id)
     assert rule.why.endswith(".")
     assert not rule.title.endswith(".")
     assert not rule.fix.endswith(".")
 
 
-def mendable() -> set[str]:
-    return {name for name, (broken, _) in PAIRS.items() if any(hit.repairs for hit in found(broken, name))}
+def test_reference_lists_every_rule_and_marks_fixable_ones() -> None:
+    page = as_markdown(THEMES)
+    assert re.findall(r"^### (.+)", page, re.MULTILINE) == [rule.id for rule in RULES]
+    assert page.count("`--fix`") == sum(rule.fixable for rule in RULES)
 
 
-def test_the_documentation_is_what_the_rules_say() -> None:
-    page = (Path(__file__).parents[4] / "docs" / "lint.md").read_text()
-    assert page.endswith(as_markdown(THEMES, mendable()))
-
-
-def test_a_rule_changes_nothing() -> None:
+def test_rules_do_not_modify_the_document() -> None:
     for broken, _ in PAIRS.values():
         document = parse_document(broken, "cib")
         before = document.xml()
-        lint(document, RULES, Known())
+        lint(document, RULES, FakeCatalogue())
         assert document.xml() == before
 
 
 def test_the_starter_topology_has_no_error_and_no_warning() -> None:
     findings = lint(document_of_text(starter(), "topology.yaml"))
-    assert [hit.rule.id for hit in findings if hit.rule.severity.rank] == []
+    assert [finding.rule.id for finding in findings if finding.rule.severity.rank] == []
 
 
-def test_a_template_operation_is_replaced_by_one_of_its_name_and_role() -> None:
+def test_template_operation_is_overridden_by_name_and_role() -> None:
     template = "rsc_template t Dummy op monitor interval=10s timeout=0 op start timeout=0\n"
-    assert len(found(template + "primitive a @t", "timeout-zero")) == 2
-    assert len(found(template + "primitive a @t op monitor interval=20s", "timeout-zero")) == 1
-    assert len(found(template + "primitive a @t op monitor interval=20s role=Promoted", "timeout-zero")) == 2
+    assert len(run_rules(template + "primitive a @t", "timeout-zero")) == 2
+    assert len(run_rules(template + "primitive a @t op monitor interval=20s", "timeout-zero")) == 1
+    assert len(run_rules(template + "primitive a @t op monitor interval=20s role=Promoted", "timeout-zero")) == 2
 
 
 def test_meta_attributes_come_from_template_container_and_defaults() -> None:
-    asked = "failure-timeout-missing"
+    rule_id = "failure-timeout-missing"
     plain = "primitive a Dummy meta migration-threshold=3\n"
-    assert found(plain, asked)
-    assert not found(plain + "rsc_defaults failure-timeout=60s", asked)
-    assert not found(plain + "group g a meta failure-timeout=60s", asked)
+    assert run_rules(plain, rule_id)
+    assert not run_rules(plain + "rsc_defaults failure-timeout=60s", rule_id)
+    assert not run_rules(plain + "group g a meta failure-timeout=60s", rule_id)
     template = "rsc_template t Dummy meta failure-timeout=60s\n"
-    assert not found(template + "primitive a @t meta migration-threshold=3", asked)
+    assert not run_rules(template + "primitive a @t meta migration-threshold=3", rule_id)
 
 
-def test_sets_relate_what_two_by_two_would() -> None:
-    assert found(f"{A}{B}order o a b\norder p ( b ) ( a )", "order-cycle")
+def test_order_cycle_is_found_through_resource_sets() -> None:
+    assert run_rules(f"{A}{B}order o a b\norder p ( b ) ( a )", "order-cycle")
     many = [f"r{number}" for number in range(6)]
     text = "".join(f"primitive {name} Dummy\n" for name in many)
     cycle = f"order o ( {' '.join(many[:3])} ) ( {' '.join(many[3:])} )\norder p r5 r0"
-    hits = found(text + cycle, "order-cycle")
-    assert [hit.message for hit in hits] == ["circle: r0 -> r5 -> r0"]
+    findings = run_rules(text + cycle, "order-cycle")
+    assert [finding.message for finding in findings] == ["ordering cycle: r0 -> r5 -> r0"]
 
 
 @pytest.mark.parametrize(
@@ -139,39 +138,41 @@ def test_sets_relate_what_two_by_two_would() -> None:
         "order o [ ac ] bc",
     ],
 )
-def test_an_order_that_restarts_nobody_needs_no_interleave(constraint: str) -> None:
+def test_order_that_causes_no_restart_needs_no_interleave(constraint: str) -> None:
     text = f"{N3}{A}{B}clone ac a\nclone bc b\n{constraint}"
-    assert found(text, "clone-order-without-interleave") == []
+    assert run_rules(text, "clone-order-without-interleave") == []
 
 
 @pytest.mark.parametrize("limit", ["", "location l bc -inf: n1", "location l ac 1: n1", "location l /a.*/ 1: n1"])
 def test_interleave_is_set_only_where_both_clones_run_everywhere(limit: str) -> None:
-    """On a node without the other clone's instance, one would never start."""
-    (hit,) = found(f"{N3}{A}{B}clone ac a\nclone bc b\norder o ac bc\n{limit}", "clone-order-without-interleave")
-    assert bool(hit.repairs) is (limit == "")
+    """An interleaved instance would never start on a node that has no instance of the other clone."""
+    (finding,) = run_rules(
+        f"{N3}{A}{B}clone ac a\nclone bc b\norder o ac bc\n{limit}", "clone-order-without-interleave"
+    )
+    assert bool(finding.repairs) is (limit == "")
 
 
-def test_a_monitor_for_instances_that_are_just_started_watches_no_promotable_one() -> None:
+def test_started_monitor_covers_neither_promotable_role() -> None:
     text = "primitive a ocf:pacemaker:Stateful op monitor interval=10s role=Started\nclone ac a meta promotable=true"
-    hits = found(text, "monitor-missing-role")
-    assert [hit.message.rpartition(" ")[2] for hit in hits] == ["Promoted", "Unpromoted"]
+    findings = run_rules(text, "monitor-missing-role")
+    assert [finding.message.rpartition(" ")[2] for finding in findings] == ["Promoted", "Unpromoted"]
 
 
-def test_whom_a_device_can_fence_is_unknown_without_a_list() -> None:
+def test_dynamic_or_mapped_fencing_targets_are_accepted() -> None:
     device = "primitive f stonith:fence_x op monitor interval=60s\n"
     rules = ("fencing-node-unreachable", "fencing-device-for-nobody", "fencing-on-its-victim")
-    assert found(N3 + device, *rules) == []
+    assert run_rules(N3 + device, *rules) == []
     mapped = device.replace("fence_x", "fence_x params pcmk_host_map='n1:1;n2:2;n3:3'")
-    assert found(N3 + mapped, *rules) == []
+    assert run_rules(N3 + mapped, *rules) == []
     checked = device.replace("fence_x", "fence_x params pcmk_host_list=n1 pcmk_host_check=dynamic-list")
-    assert found(N3 + checked, *rules) == []
+    assert run_rules(N3 + checked, *rules) == []
 
 
-def test_an_unknown_name_comes_with_a_likely_one() -> None:
-    (hit,) = found(f"{A}order o a aa", "constraint-unknown-resource")
-    assert hit.message == "o speaks of aa, which is not there; did you mean 'a'?"
+def test_unknown_resource_gets_a_suggestion() -> None:
+    (finding,) = run_rules(f"{A}order o a aa", "constraint-unknown-resource")
+    assert finding.message == "o refers to unknown resource aa; did you mean 'a'?"
 
 
-def test_the_schema_objects_at_the_place() -> None:
-    (hit,) = found(xml('<primitive\nid="a" class="ocf"/>'), "schema-invalid")
-    assert (hit.id, hit.line) == ("a", 2)
+def test_schema_error_points_to_the_invalid_element() -> None:
+    (finding,) = run_rules(xml('<primitive\nid="a" class="ocf"/>'), "schema-invalid")
+    assert (finding.id, finding.line) == ("a", 2)
