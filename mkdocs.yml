@@ -1,0 +1,54 @@
+site_name: Quorate
+site_dir: build/docs
+# The site works offline, straight from the file system.
+use_directory_urls: false
+theme:
+  name: readthedocs
+  highlightjs: false
+extra_css: [style.css]
+hooks: [docs/hooks.py]
+exclude_docs: |
+  hooks.py
+  __pycache__/
+
+strict: true
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+nav:
+  - Overview: README.md
+  - Guides:
+      - guides/lab.md
+      - guides/deploy.md
+      - guides/check-cib.md
+      - guides/change-cib.md
+      - guides/sentinel.md
+      - guides/galera.md
+      - guides/ndb.md
+      - guides/ndb-schemas.md
+      - guides/recovery.md
+      - guides/rabbitmq.md
+      - guides/rabbitmq-recovery.md
+      - guides/chaos.md
+      - guides/benchmarks.md
+  - Reference:
+      - reference/agents.md
+      - reference/agent-behaviour.md
+      - reference/topology.md
+      - reference/cli.md
+      - reference/lint-rules.md
+      - reference/ndb-rules.md
+  - Results:
+      - results/recovery.md
+      - results/chaos.md
+      - results/ndb.md
+      - results/overhead.md
+      - results/scale.md
+  - Project:
+      - architecture.md
+      - SECURITY.md
+      - CONTRIBUTING.md
+      - CHANGELOG.md
