@@ -9,17 +9,17 @@ SITE := $(DESTDIR)/usr/lib/python3/dist-packages
 VENV := .venv
 BIN := $(VENV)/bin
 QUORATE := $(BIN)/quorate
-# Which lab: two can exist side by side, as in `make lab LAB=second SUBNET=172.30.78.0/24`.
+# The lab's name. For a second lab: `make lab LAB=second SUBNET=172.30.78.0/24`.
 LAB ?= quorate
 SUBNET ?=
 RELEASE ?= 12
-# Its database: galera, or ndb (MySQL Cluster, built from source the first time).
+# The lab's database: galera, or ndb (MySQL Cluster, built from source on first use).
 DB ?= galera
-# What `make chaos` runs, and the folder that its report goes to.
+# The scenarios for `make chaos`, and the report directory.
 SCENARIOS ?= all
 REPORT ?=
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
-OTHER := lab/topologies/heartbeat.yaml
+HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat.yaml
 # Benchmarks: failures per service (bench-detection), length factor (bench-false-positives), duration (bench-idle-cpu),
 # and the output directory.
 ROUNDS ?= 20
@@ -29,7 +29,7 @@ RESULTS ?=
 RESULTS := $(or $(RESULTS),bench-$(shell date +%Y%m%d-%H%M%S))
 BENCH = $(QUORATE) lab bench
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) $(if $(SUBNET),--subnet $(SUBNET))
-# A file's tests stay in one process: they share what is slow to make.
+# The tests of one file run in one process, because they share expensive fixtures.
 OFFLINE = $(BIN)/pytest --numprocesses auto --maxprocesses 4 --dist loadfile tests/unit tests/conformance
 ON_LAB = $(BIN)/pytest --verbose --durations 15 tests/lab
 UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
@@ -84,24 +84,28 @@ test-heartbeat: engine lab-down ## Remove the default lab and run the tests on t
 	$(ON_LAB) -m heartbeat
 
 .PHONY: check
-check: $(VENV)/.installed ## Lint, types, import direction
+check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 
+.PHONY: docs
+docs: $(VENV)/.installed ## Build the documentation in build/docs and check its links
+	$(BIN)/mkdocs build --strict
+
 .PHONY: chaos
-chaos: engine $(VENV)/.installed ## Break the lab in every way, judge what clients saw, write a report (SCENARIOS, REPORT)
+chaos: engine $(VENV)/.installed ## Run fault scenarios under client load and write a report (SCENARIOS, REPORT)
 	$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --release $(RELEASE) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
 
 .PHONY: chaos-compare
-chaos-compare: engine $(VENV)/.installed ## The same scenarios on our agents and on the other provider's, side by side
-# One after the other: two labs at once would take the machine from each other. A verdict that is not as expected
-# ends neither run: it is what the comparison is there to show.
+chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, REPORT)
+# The labs run one at a time, so that they do not compete for CPU.
+# Exit codes are ignored, because invalid verdicts belong in the comparison.
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	-$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --seed 1 --report $(REPORT)/quorate
 	$(QUORATE) lab down --name $(LAB)
-	-$(QUORATE) chaos run $(SCENARIOS) --name $(LAB)-heartbeat --topology $(OTHER) --seed 1 --report $(REPORT)/heartbeat
+	-$(QUORATE) chaos run $(SCENARIOS) --name $(LAB)-heartbeat --topology $(HEARTBEAT_TOPOLOGY) --seed 1 --report $(REPORT)/heartbeat
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 
@@ -121,7 +125,7 @@ bench-detection: engine $(VENV)/.installed ## Measure failure detection with the
 bench-detection-all: bench-detection ## Also remove the default lab and measure the ocf:heartbeat agents
 	$(QUORATE) lab down --name $(LAB)
 	$(QUORATE) lab down --name $(LAB)-heartbeat
-	$(QUORATE) lab up --name $(LAB)-heartbeat --release $(RELEASE) --topology $(OTHER)
+	$(QUORATE) lab up --name $(LAB)-heartbeat --release $(RELEASE) --topology $(HEARTBEAT_TOPOLOGY)
 	$(BENCH) detection --name $(LAB)-heartbeat --rounds $(ROUNDS) --polling --label heartbeat --save $(RESULTS)/heartbeat.json \
 	  --compare-with $(RESULTS)/sentinel.json --compare-with $(RESULTS)/polling.json --markdown $(RESULTS)/detection.md
 	$(QUORATE) lab down --name $(LAB)-heartbeat
@@ -138,16 +142,16 @@ bench-idle-cpu: engine $(VENV)/.installed ## Measure idle CPU usage with the sen
 	$(BENCH) idle-cpu --name $(LAB) --seconds $(IDLE_SECONDS) --polling --markdown $(RESULTS)/idle-polling.md
 
 .PHONY: prove
-prove: packages $(VENV)/.installed ## Prove the lab's CIBs whole: every failed start, and sequences of three (PROVE adds options)
+prove: packages $(VENV)/.installed ## Simulate failures on every lab topology (PROVE adds options)
 	set -e; for file in lab/topology.yaml lab/topologies/*.yaml; do $(QUORATE) cib prove -q $(PROVE) $$file; done
 
 .PHONY: corpus
-corpus: packages $(VENV)/.installed ## Prove, explain and write again every CIB of Pacemaker's own scheduler tests (a quarter of an hour)
+corpus: packages $(VENV)/.installed ## Test prove, why and the crmsh round trip on Pacemaker's scheduler test cases (about 15 minutes)
 	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -m '' -n auto --dist worksteal --timeout 7200 tests/unit/cib/crmsh/test_round_trip.py \
 	  tests/unit/cib/why/test_corpus.py tests/unit/cib/prove/test_corpus.py
 
 .PHONY: engine
-engine: ## Install what is missing and start a Docker engine if none answers
+engine: ## Install the missing packages and start Docker if it is not running
 	@lab/setup.sh engine
 
 .PHONY: packages
@@ -162,14 +166,14 @@ constraints: $(VENV)/.installed ## Pin the installed versions of the development
 $(VENV)/.installed: pyproject.toml constraints.txt
 	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || lab/setup.sh packages
 	@echo "setup: Python environment in $(VENV) ..."
-# A second make in this checkout waits here, and finds it done.
+# The lock serialises concurrent runs of make in this checkout.
 	@set -e; exec 9<pyproject.toml; flock 9; if [ $@ -nt pyproject.toml ] && [ $@ -nt constraints.txt ]; then exit; fi; \
 	  $(BIN)/python -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv --clear $(VENV); \
 	  $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable '.[dev]'; \
 	  touch $@
 
 .PHONY: install
-install: ## Lay out a node under DESTDIR: the OCF agents, the sentinel and the packages they need
+install: ## Install the agents, quorate-sentinel, quorate-recover and the NDB plugin (DESTDIR)
 	install -d $(OCF)/resource.d/quorate $(OCF)/lib/quorate $(DESTDIR)/usr/sbin
 	install -m 0644 .src/quorate/__init__.py $(OCF)/lib/quorate/
 	for package in $$(find agents lib -path lib/admin -prune -o -name __init__.py -printf '%h\n'); do \
@@ -177,14 +181,14 @@ install: ## Lay out a node under DESTDIR: the OCF agents, the sentinel and the p
 	for agent in $(AGENTS); do install -m 0755 agents/launcher $(OCF)/resource.d/quorate/$$agent || exit 1; done
 	install -m 0755 agents/node-command $(DESTDIR)/usr/sbin/quorate-sentinel
 	install -m 0755 agents/recover-command $(DESTDIR)/usr/sbin/quorate-recover
-# A plugin for the services' SQLAlchemy, which finds it by its name: `?plugin=quorate_ndb` (docs/ndb.md).
+# The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb-schemas.md).
 	install -D -m 0644 lib/admin/ndb_schema/plugin.py $(SITE)/quorate_ndb.py
 	install -d $(SITE)/quorate_ndb-1.dist-info
 	printf 'Metadata-Version: 2.1\nName: quorate-ndb\nVersion: 1\n' \
 	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/METADATA
 	printf '[sqlalchemy.plugins]\nquorate_ndb = quorate_ndb:NdbPlugin\nquorate_ndb_durable = quorate_ndb:DurableNdbPlugin\n' \
 	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/entry_points.txt
-# Byte code that names the path it will run from. PYTHON must be the version that the node has.
+# Compile with the final paths, without DESTDIR. PYTHON must match the node's Python version.
 	$(PYTHON) -m compileall -q -f -s "$(DESTDIR)" -p / $(OCF)/lib/quorate
 
 .PHONY: clean

@@ -161,7 +161,8 @@ def running_nodes(host: Host, resource: str) -> dict[str, str]:
     return {node: state for node, state in states.items() if state.partition(":")[0] == "run"}
 
 
-def _parser() -> argparse.ArgumentParser:
+def argument_parser() -> argparse.ArgumentParser:
+    """Return the command-line parser, from which the command reference is also generated."""
     parser = argparse.ArgumentParser(
         prog=COMMAND,
         description="Show each node's position for a Galera or NDB cluster that does not start and, after "
@@ -247,7 +248,7 @@ def _recover(host: Host, options: argparse.Namespace) -> None:
 
 def run(argv: Sequence[str], host: Host) -> int:
     """Run the command with the arguments *argv* and return its exit code."""
-    parser = _parser()
+    parser = argument_parser()
     options = parser.parse_args(argv)
     if not 0 < options.timeout <= 86400:
         parser.error("--timeout must be between 1 and 86400")
