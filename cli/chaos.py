@@ -183,7 +183,7 @@ def report(folder: Path, file: str | None) -> None:
     Examples:
       quorate chaos report out/
       quorate chaos report out/ --markdown -
-      quorate chaos report out/ --markdown docs/measured.md
+      quorate chaos report out/ --markdown results.md
     """
     if file is None:
         write.rebuild(folder)

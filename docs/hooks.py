@@ -18,6 +18,7 @@ from mkdocs.structure.pages import Page
 
 from quorate.agents import recover_command
 from quorate.agents.registry import AGENTS
+from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import THEMES
 from quorate.cli.main import quorate_command
 from quorate.lib.admin.ndb_schema import rules as ndb_rules
@@ -83,13 +84,7 @@ def _cli() -> Iterator[str]:
 
 
 def _lint_rules() -> Iterator[str]:
-    for category, rules in THEMES:
-        yield f"## {category}"
-        for rule in rules:
-            yield f"### {rule.id}"
-            yield f"**{rule.severity.value.capitalize()}:** {_escape(rule.title)}."
-            yield _escape(rule.why)
-            yield f"**Fix:** {_escape(rule.fix)}."
+    yield as_markdown(THEMES).replace("<", "&lt;")
 
 
 def _ndb_rules() -> Iterator[str]:

@@ -43,7 +43,7 @@ def why_command(
     Examples:
       quorate cib why keystone n2
       quorate cib why vip --cib cib.xml --json
-      quorate cib why galera-clone --lab default
+      quorate cib why galera-clone --lab quorate
 
     \b
     Exit codes: 0 success; 2 unknown resource or node, or invalid input; 3 cluster unreachable or crm_simulate missing.

@@ -35,7 +35,7 @@ mariadb --socket={BACKUP}/sock -NBe 'SELECT COUNT(*) FROM {DATABASE}.rows_writte
 kill $(cat {BACKUP}/pid)
 """
 
-# The procedure from docs/databases.md.
+# The procedure from docs/guides/galera.md.
 RESTORE_BACKUP = f"""\
 set -eu
 find /var/lib/mysql -mindepth 1 -delete

@@ -28,7 +28,7 @@ LOG = "/var/log/mysql/error.log"
 
 PROVIDER = f"socket.ssl_ca={TLS_DIR}/ca.pem;socket.ssl_cert={TLS_DIR}/node.pem;socket.ssl_key={TLS_DIR}/node.key"
 
-# The configuration from docs/databases.md.
+# The configuration from docs/guides/galera.md.
 SETTINGS = f"""\
 [mysqld]
 ssl_ca = {TLS_DIR}/ca.pem

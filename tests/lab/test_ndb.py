@@ -160,7 +160,7 @@ def test_only_system_root_can_log_in_as_database_root(cluster: Lab) -> None:
     assert "Access denied" in refused.err
 
 
-# The procedure from docs/databases.md.
+# The procedure from docs/guides/ndb.md.
 INSTALL_CERTIFICATES = f"""\
 set -eu
 cd /var/lib/mysql-cluster/sql
@@ -182,7 +182,7 @@ def test_sql_clients_can_verify_server_certificates(cluster: Lab, tmp_path: Path
 
 @pytest.mark.timeout(900)
 def test_nova_works_without_savepoint_support(cluster: Lab) -> None:
-    """Run each Nova code path listed in docs/ndb.md twice, so that its duplicate-key handling runs too."""
+    """Run each Nova code path with a savepoint twice, so that its duplicate-key handling runs too."""
     node = cluster.nodes[0]
     output = cluster.exec(
         node,
@@ -252,7 +252,7 @@ def query(lab: Lab, node: str, statement: str, *, check: bool = True) -> str:
 
 @pytest.mark.timeout(1800)
 def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab) -> None:
-    """Follow docs/databases.md. Each running data node backs up its share of the rows."""
+    """Follow docs/guides/ndb.md. Each running data node backs up its share of the rows."""
     lab, (first, *_, absent) = cluster, cluster.nodes
     connect_option = f"--ndb-connectstring={lab.address(first)}:1186"
     query(lab, first, "CREATE DATABASE saved; CREATE TABLE saved.t (id INT PRIMARY KEY, words TEXT) ENGINE=NDB")
@@ -356,7 +356,7 @@ def set_tls_mode(lab: Lab, tls: str) -> None:
 
 @pytest.mark.timeout(3000)
 def test_running_cluster_switches_to_tls(cluster: Lab) -> None:
-    """Follow docs/databases.md. TLS stays required afterwards, so this test must be the last in the module."""
+    """Follow docs/guides/ndb.md. TLS stays required afterwards, so this test must be the last in the module."""
     lab, (first, *others) = cluster, cluster.nodes
     lab.exec(first, ["mkdir", "-p", "/root/ndb-ca"])
     lab.exec(first, [f"{PROGRAMS}/ndb_sign_keys", "--create-CA", "--passphrase=lab", "--to-dir=/root/ndb-ca"])
