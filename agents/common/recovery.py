@@ -162,7 +162,7 @@ class RecoveryState:
         return min(self._copies(), key=lambda copy: copy == timelines.DAMAGED, default=())
 
     def empty_state(self) -> DataState:
-        """Describe a datadir without data. A former member's data may only be on a volume that is not mounted."""
+        """Describe a datadir without data. If the node has joined before, its volume may just be unmounted."""
         erased = self._read(self._inner_path) is None and self._read(self._outer_path) is not None
         return DataState(Condition.ERASED if erased else Condition.EMPTY)
 

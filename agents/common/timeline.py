@@ -7,7 +7,8 @@ therefore recorded as a *fork*, and a node's *timeline* is the list of forks tha
 Invariants:
     * Two timelines share their transactions up to the earliest fork that only one of them contains.
     * A node switches to another timeline only if its data ends within that shared part, or was discarded.
-    * A forced start is on the disk of every participating node before the database accepts writes.
+    * A forced start (one without a node that may have newer data) is recorded on the disk of every participating
+      node before the database accepts writes.
 
 Everything here is pure. :mod:`quorate.agents.common.recovery` stores and publishes timelines.
 """
@@ -68,9 +69,9 @@ class Survey:
 
     Args:
         peer_count: Number of configured nodes.
-        timelines: Timeline of every former member that has published one, whether or not it is starting.
+        timelines: Timeline of every node that has ever joined and has published one, whether or not it is starting.
         positions: Position of every node that is starting and has usable data.
-        erased: Former members whose datadir is now empty.
+        erased: Nodes that have joined before, but whose datadir is now empty.
 
     Attributes:
         timeline: The timeline to continue: the latest one on which any of these nodes has written.

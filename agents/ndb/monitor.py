@@ -81,11 +81,11 @@ def _expires_within(context: Context, path: str, days: int, user: str, deadline:
     try:
         certificate = context.host.files.read(path)
     except OSError as error:
-        context.log.info(f"monitor: {path} cannot be checked: {error.strerror}")
+        context.log.info(f"monitor: cannot check the expiry of certificate {path}: {error.strerror}")
         return False
     argv = ["openssl", "x509", "-noout", "-checkend", str(days * SECONDS_PER_DAY)]
     result = context.host.run(argv, timeout=deadline.at_most(5.0), user=user, stdin=certificate)
     if result.rc and "will expire" not in result.out:
-        context.log.info(f"monitor: {path} cannot be checked: {result.last_line()}")
+        context.log.info(f"monitor: cannot check the expiry of certificate {path}: {result.last_line()}")
         return False
     return result.rc != 0

@@ -1,6 +1,7 @@
 """Follow a booting broker's progress in its log, and detect what blocks it.
 
-*log* is always the list of lines that the broker has written since it was spawned.
+*log* is always the list of lines that the broker has written since it was spawned. *states* maps node names to the
+values described in :mod:`quorate.agents.rabbitmq.state`. A paused broker is one that ``pause_minority`` has suspended.
 """
 
 from __future__ import annotations
@@ -19,8 +20,9 @@ if TYPE_CHECKING:
 STALLED_BOOT_THRESHOLD = 8.0
 # Seconds to wait instead if the log is empty, as the broker may be logging elsewhere.
 EMPTY_LOG_TIMEOUT = 30.0
-# Seconds into a start before checking for hung peers, and for which a peer must be unresponsive to count as hung.
+# Seconds into a start before checking for hung peers.
 HUNG_PEER_CHECK_DELAY = 12.0
+# Seconds for which a peer must be unresponsive to count as hung.
 HUNG_PEER_THRESHOLD = 5.0
 AMQP_HANDSHAKE_TIMEOUT = 1.0
 

@@ -115,7 +115,7 @@ class Broker:
         return self._membership
 
     def synchronise_membership(self) -> None:
-        """Exchange the membership record with the peers. Raises OcfError."""
+        """Exchange the membership record (Erlang node names and removed nodes) with the peers. Raises OcfError."""
         # A booting broker may have copied an outdated list of members from a peer.
         booting = self.state.is_booting()
         try:
@@ -174,7 +174,7 @@ class Broker:
         connected = tcp_check(self.host, (address, self.params.number("port")), CONNECT_TIMEOUT)
         if connected is not False:
             return RUN if connected else DOWN
-        # A paused broker refuses AMQP connections, but its Erlang VM still listens for peers.
+        # A broker paused by pause_minority refuses AMQP connections, but its Erlang VM still listens for peers.
         vm_alive = accepts(self.host, (address, self.params.number("distribution_port")), CONNECT_TIMEOUT)
         return PAUSED if vm_alive else DOWN
 

@@ -114,7 +114,7 @@ def load(file: str) -> Plan:
     except OSError as error:
         raise Problem(f"{file}: cannot be read: {error.strerror or error}") from None
     except ValueError:
-        raise Problem(f"{file}: is not a plan: not JSON") from None
+        raise Problem(f"{file}: is not a plan (not JSON); create one with `quorate cib plan --save`") from None
     if not isinstance(data, dict) or "format" not in data or "configuration" not in data:
         raise Problem(f"{file}: is not a plan; create one with `quorate cib plan --save`")
     if data["format"] != FORMAT:

@@ -38,7 +38,7 @@ class BankChecker:
 
     def check(self, history: History) -> Verdict:
         if self.total % self.accounts:
-            raise ValueError(f"{self.total} cannot be shared equally between {self.accounts} accounts")
+            raise ValueError(f"total balance {self.total} is not divisible by the number of accounts ({self.accounts})")
         ops = history.of(self.workload)
         transfers = [op for op in ops if op.f == "transfer" and op.outcome != FAIL]
         reads = [op for op in ops if op.f == "read" and op.outcome == OK]

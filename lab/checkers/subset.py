@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from itertools import islice
 
 Move = tuple[str, str, int]
-"""From, to, amount."""
+"""A transfer of the bank workload: source account, destination account, amount."""
 
 MAX_MOVES = 400
 """With more transfers than this, the search is not attempted."""
@@ -25,29 +25,29 @@ def explain(delta: Mapping[str, int], moves: Sequence[Move]) -> bool | None:
     target = tuple(delta.get(account, 0) for account in accounts)
     # Finish one account after another, so that impossible states are pruned early.
     steps = sorted((min(index[a], index[b]), max(index[a], index[b]), index[a], index[b], n) for a, b, n in moves)
-    overall = [_SubsetSums() for _ in accounts]
+    all_sums = [_SubsetSums() for _ in accounts]
     for *_, start, end, amount in steps:
-        overall[start], overall[end] = overall[start].plus(-amount), overall[end].plus(amount)
-    if not all(reach.has(value) for reach, value in zip(overall, target, strict=True)):
+        all_sums[start], all_sums[end] = all_sums[start].plus(-amount), all_sums[end].plus(amount)
+    if not all(sums.has(value) for sums, value in zip(all_sums, target, strict=True)):
         return False
     if len(steps) > MAX_MOVES:
         return None
-    # left[i]: the changes that the moves after step i can still make to the two accounts of step i.
-    reach, left = [_SubsetSums() for _ in accounts], []
+    # remaining[i]: the changes that the moves after step i can still make to the two accounts of step i.
+    sums, remaining = [_SubsetSums() for _ in accounts], []
     for *_, start, end, amount in reversed(steps):
-        left.append((reach[start], reach[end]))
-        reach[start], reach[end] = reach[start].plus(-amount), reach[end].plus(amount)
-    left.reverse()
+        remaining.append((sums[start], sums[end]))
+        sums[start], sums[end] = sums[start].plus(-amount), sums[end].plus(amount)
+    remaining.reverse()
     limit = max(1, MAX_STATES // (len(steps) + 1))
     states, exhaustive = {target}, True
-    for (*_, start, end, amount), (from_left, to_left) in zip(steps, left, strict=True):
+    for (*_, start, end, amount), (source_sums, destination_sums) in zip(steps, remaining, strict=True):
         next_states: set[tuple[int, ...]] = set()
         for state in states:
             applied = list(state)
             applied[start] += amount
             applied[end] -= amount
             for after in (state, tuple(applied)):
-                if from_left.has(after[start]) and to_left.has(after[end]):
+                if source_sums.has(after[start]) and destination_sums.has(after[end]):
                     next_states.add(after)
         if len(next_states) > limit:
             next_states, exhaustive = set(islice(next_states, limit)), False

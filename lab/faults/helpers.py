@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
 NodeSelection = int | tuple[int, ...]
-"""A number of randomly chosen nodes, or a tuple of 1-based positions in node list."""
+"""A number of randomly chosen nodes, or a tuple of 1-based positions in ``lab.nodes``."""
 ALL = 0
 """Selects every node."""
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
@@ -106,7 +106,7 @@ def wait_until(description: str, condition: Callable[[], bool], timeout: float, 
 def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], timeout: float = HEALING_TIMEOUT) -> None:
     """Retry *step* until it succeeds or *node* is powered off. Re-raises after *timeout* seconds.
 
-    A power loss clears in-memory faults by itself, and a booting node responds late.
+    Use it to undo a fault that does not survive a power-off. *step* may fail while the node is still booting.
     """
 
     def unless_off() -> None:

@@ -94,7 +94,7 @@ class Params:
                 raise OcfError(ERR_CONFIGURED, f"parameter {parameter.name} {problem}")
             if problem and parameter.safest is not None:
                 self.ignored.append(f"parameter {parameter.name} {problem}; using the safest value, {parameter.safest}")
-                # Store it in self.given, so that the sentinel also uses the safest value and not the default.
+                # Store it in self.given, so that the sentinel (the health check daemon) also uses the safest value.
                 text, problem = parameter.safest, ""
             if problem:
                 self.ignored.append(f"parameter {parameter.name} {problem}; using the default")

@@ -46,7 +46,7 @@ class Connection:
         except OSError as error:
             if error.errno in LOCAL_ERRORS:
                 raise OcfError(
-                    ERR_GENERIC, f"{self.label} cannot be checked: {(error.strerror or '').lower()}"
+                    ERR_GENERIC, f"Cannot open a socket to check {self.label}: {(error.strerror or '').lower()}"
                 ) from None
             timed_out = error.errno in (errno.ETIMEDOUT, errno.EAGAIN)
             reason = "did not accept the connection in time" if timed_out else (error.strerror or str(error)).lower()

@@ -17,6 +17,7 @@ import stat
 Principal = tuple[int, int]
 UNSET = -1
 MAX_SYMLINKS = 40
+# Open flags that hold an inode without opening it for I/O or following a symbolic link.
 PIN = os.O_PATH | os.O_NOFOLLOW
 # Permissions here depend on who opens a file, not only on its mode.
 KERNEL_FILE_SYSTEMS = ("/proc", "/sys")
@@ -66,7 +67,9 @@ class Resolved:
         """Raise UnsafePathError unless every controller owns the inode."""
         for principal in self.controllers:
             if principal[0] != self.status.st_uid:
-                raise UnsafePathError(self.path, f"{_describe(principal)} controls it but does not own its target")
+                raise UnsafePathError(
+                    self.path, f"{_describe(principal)} can redirect this path but does not own its target"
+                )
 
     def require_file(self, access: int) -> None:
         """Raise UnsafePathError unless this is a regular file to which every controller has *access*."""
@@ -80,7 +83,7 @@ def resolve(path: str, *, trust_root_entries: bool = False) -> Resolved:
 
     Args:
         path: Absolute, or relative to the working directory. A trailing slash says that a directory is expected.
-        trust_root_entries: Assume that root's files and links have the names that root gave them.
+        trust_root_entries: Assume that no other user has renamed the files and links that root owns.
 
     Raises:
         UnsafePathError: The path leads through a directory that one of its controllers cannot enter.
@@ -169,7 +172,7 @@ def _require_access(path: str, status: os.stat_result, principals: set[Principal
     for principal in principals:
         if not _has_access(principal, status, access):
             verb = "write to" if access & os.W_OK else "read"
-            raise UnsafePathError(path, f"{_describe(principal)} controls it but cannot {verb} its target")
+            raise UnsafePathError(path, f"{_describe(principal)} can redirect this path but cannot {verb} its target")
 
 
 def _has_access(principal: Principal, status: os.stat_result, access: int) -> bool:

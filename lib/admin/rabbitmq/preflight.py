@@ -193,6 +193,7 @@ def _check_queues(broker: Broker) -> Iterator[Finding]:
 
 
 def _check_channels(broker: Broker) -> Iterator[Finding]:
+    # The snapshot lists only the channels that have a global prefetch limit.
     for channel in broker.channels:
         yield Finding(
             BLOCK,
@@ -220,6 +221,7 @@ def _check_policies(broker: Broker) -> Iterator[Finding]:
                 "applies only to classic queues",
                 "change apply-to if it should cover the migrated queues",
             )
+    # Runtime parameters, such as shovels and federation upstreams.
     for parameter in broker.parameters:
         yield Finding(
             WARN,

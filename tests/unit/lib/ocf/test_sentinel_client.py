@@ -456,7 +456,7 @@ def test_local_resource_shortage_is_not_a_service_failure(host: FakeHost, monkey
         raise OSError(errno.EMFILE, "Too many open files")
 
     monkeypatch.setattr(host, "connect", out_of_descriptors)
-    with pytest.raises(OcfError, match="cannot be checked: too many open files"):
+    with pytest.raises(OcfError, match=r"Cannot open a socket to check .*: too many open files"):
         sentinel_check(Service, host)
 
 
