@@ -30,7 +30,7 @@ RESULTS := $(or $(RESULTS),bench-$(shell date +%Y%m%d-%H%M%S))
 BENCH = $(QUORATE) lab bench
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
-OFFLINE = $(BIN)/pytest --numprocesses auto --maxprocesses 4 --dist loadfile tests/unit tests/conformance
+OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance
 ON_LAB = $(BIN)/pytest --verbose --durations 15 tests/lab
 UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
 export QUORATE_LAB = $(LAB)
@@ -60,7 +60,12 @@ test: engine check ## Run the checks, the unit tests and the representative lab 
 
 .PHONY: test-unit
 test-unit: $(VENV)/.installed ## Run the fast tests that need neither root nor Docker
-	$(OFFLINE)
+ifeq ($(shell PATH="$$PATH:/usr/sbin" command -v crm_simulate),)
+	@echo "Not running the CIB tests: they need Pacemaker's command-line tools, which 'make packages' installs."
+	$(OFFLINE) --ignore tests/unit/cib --ignore tests/unit/lab/cluster/test_topologies.py
+else
+	PATH="$$PATH:/usr/sbin" $(OFFLINE)
+endif
 
 .PHONY: test-all
 test-all: check test-offline test-lab test-ndb test-heartbeat ## Run every test: the checks and the next four targets

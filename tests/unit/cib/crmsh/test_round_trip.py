@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import copy
 import re
-import shutil
 
 import pytest
 from lxml import etree
@@ -22,7 +21,6 @@ from tests.support.cib.corpus import PORTIONS, sample
 SAMPLE = 12
 
 
-@pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
 @pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_the_scheduler_sees_no_difference(portion: int) -> None:

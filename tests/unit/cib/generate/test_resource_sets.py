@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterable
 
 import pytest
@@ -47,7 +46,6 @@ def _stopped_by_scheduler(constraint: str, stopped: str) -> set[str]:
     return set(NAMES) - {each.resource for each in settle(text)[-1].active}
 
 
-@pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
 @pytest.mark.parametrize("stopped", NAMES)
 @pytest.mark.parametrize("sets", SETS.values(), ids=SETS)
 def test_scheduler_stops_exactly_the_dependents(sets: str, stopped: str) -> None:

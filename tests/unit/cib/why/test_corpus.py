@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
-
 import pytest
 
 from quorate.cib.document import load_document
@@ -11,8 +9,6 @@ from quorate.cib.why import why
 from tests.support.cib.corpus import PORTIONS, sample
 
 FILES = 10
-
-pytestmark = pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
 
 
 @pytest.mark.slow

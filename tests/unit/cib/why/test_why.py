@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 from dataclasses import dataclass
 
 import pytest
@@ -21,8 +20,6 @@ from quorate.cli.main import main, quorate_command
 from tests.support.cib.builders import cib, clone, history, meta, primitive, state
 from tests.support.cib.topologies import LAB, VIP
 from tests.unit.cib.conftest import Write
-
-pytestmark = pytest.mark.skipif(shutil.which("crm_simulate") is None, reason="pacemaker-cli-utils is not installed")
 
 
 @dataclass(frozen=True)

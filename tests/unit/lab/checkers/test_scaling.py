@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import VALID, Checker, run_checker
@@ -103,6 +105,7 @@ def checking_time(path: Path) -> float:
     return seconds
 
 
+@pytest.mark.slow
 def test_time_is_linear_for_a_valid_history(tmp_path: Path) -> None:
     small, large = write(tmp_path / "small", 20_000), write(tmp_path / "large", 100_000)
     assert large > 95_000

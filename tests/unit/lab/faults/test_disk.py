@@ -31,6 +31,7 @@ def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[disks.Disk
     small.unmount()
 
 
+@pytest.mark.root
 def test_filled_disk_rejects_writes_until_it_is_freed(disk: disks.Disk) -> None:
     kept = disk.data / "kept"
     kept.write_bytes(b"1")
@@ -59,6 +60,7 @@ def test_disks_are_removed_for_node_names_with_dots(tmp_path: Path, monkeypatch:
     assert not created[0].image.parent.exists()
 
 
+@pytest.mark.root
 def test_data_survives_a_remount(disk: disks.Disk) -> None:
     (disk.data / "kept").write_text("here")
     disk.unmount()

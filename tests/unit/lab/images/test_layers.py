@@ -100,7 +100,7 @@ def test_sentinel_is_installed_in_the_image() -> None:
     files = layers.installed()
     assert files["rootfs/usr/sbin/quorate-sentinel"][1] == 0o755
     assert files["rootfs/usr/lib/ocf/resource.d/quorate/sentinel"][1] == 0o755
-    assert files["rootfs/usr/lib/ocf/lib/quorate/lib/sentinel/records.py"][1] == 0o644
+    assert files["rootfs/usr/lib/ocf/lib/quorate/lib/sentinel/daemon.py"][1] == 0o644
     assert not any("__pycache__" in path for path in files), "bytecode must be compiled on the node"
 
 
