@@ -23,12 +23,12 @@ def objection(key: str, value: str) -> str | None:
     """Return why *key* with *value* must not be stored in the CIB, or None if it may."""
     if is_secret(key, value):
         return _refusal_message(f"{key!r} is a secret")
-    return _embedded_objection(key, value)
+    return _embedded_secret_error(key, value)
 
 
 def refuse_embedded(entry: Entry, key: str) -> None:
     """Raise :class:`Problem` if any value at or below the topology's *entry* contains a secret."""
-    if message := _embedded_objection(key, entry.text):
+    if message := _embedded_secret_error(key, entry.text):
         raise entry.place.problem(message)
     for name, child in (*entry.items.items(), *((key, element) for element in entry.elements)):
         refuse_embedded(child, name)
@@ -49,6 +49,7 @@ class Redactor:
     def __init__(self, cibs: Iterable[etree._Element]) -> None:
         elements = [element for cib in cibs for element in cib.iter("*")]
         pairs = {pair for element in elements for pair in named_values(element)}
+        # (text to replace, regular expression that must precede it, replacement)
         self._replacements: list[tuple[str, str, str]] = []
         secrets = set()
         for name, value in sorted(pairs, key=lambda pair: (-len(pair[1]), pair)):
@@ -81,7 +82,7 @@ class Redactor:
         return item
 
 
-def _embedded_objection(key: str, value: str) -> str | None:
+def _embedded_secret_error(key: str, value: str) -> str | None:
     found = find_secrets(value)
     return _refusal_message(f"the value of {key!r} contains a password ({found[0][0]})") if found else None
 

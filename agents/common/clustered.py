@@ -121,6 +121,6 @@ class Clustered(Daemon):
         return rc
 
     def is_healthy(self) -> bool:
-        # Withhold the sentinel's health lease while a real monitor still has something to publish.
+        # Monitors are skipped while the sentinel reports healthy, but one must run to publish this node's state.
         store = StateStore(self.context)
         return super().is_healthy() and not store.is_publish_pending() and not store.is_disconnected()

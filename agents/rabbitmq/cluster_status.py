@@ -64,7 +64,7 @@ def majority_without(me: str, status: Status, peer_status: Status) -> list[str]:
     """Return the brokers that run as a majority without *me*, given our status and one from the other side.
 
     The result is empty if another live broker is also outside that majority. All minority brokers must stop before any
-    restarts, or Mnesia would bring the remaining ones into the cluster together with the one that rejoins.
+    restarts. Otherwise, when one rejoins, Mnesia also reconnects the minority brokers that have not restarted.
     """
     members = {me, *members_of(status)}
     running = string_list(peer_status.get("running_nodes"))

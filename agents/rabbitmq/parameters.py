@@ -131,8 +131,8 @@ PARAMETERS = (
         "pause_timeout",
         "Time a broker may stay paused",
         "How long a broker that is paused by partition handling is reported as degraded before its monitor fails. "
-        "It resumes by itself when it can reach a majority. The time is doubled while a majority of the brokers is "
-        "paused or booting.",
+        "The broker resumes by itself when it can reach a majority. This timeout is doubled while a majority of the "
+        "brokers is paused or booting.",
     ),
     Parameter(
         "stop_sync_timeout",

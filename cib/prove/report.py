@@ -17,6 +17,7 @@ def document(proof: Proof) -> dict[str, object]:
         "invariants": {
             "active": proof.invariants.active,
             "services": dict(proof.invariants.services),
+            # NAMES[0] is "active", which is a count. The other invariants are on or off.
             **{name: proof.invariants.is_enabled(name) for name in NAMES[1:]},
             "even_split": proof.invariants.even_split,
         },
@@ -56,7 +57,7 @@ def summary(proof: Proof) -> str:
     """Return a one-line verdict. It reports success only if every selected case was checked."""
     scope = f"{proof.selected} cases (covering {proof.covered} by symmetry; {proof.simulations} simulations)"
     unknown = proof.tally(UNKNOWN)
-    notes = f"; notes on unchecked faults: {len(proof.not_checked)}" if proof.not_checked else ""
+    notes = "; some faults were not checked" if proof.not_checked else ""
     if proof.counterexamples:
         unchecked = f", {unknown} not checked" if unknown else ""
         count = len(proof.counterexamples)

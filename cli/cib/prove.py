@@ -54,7 +54,11 @@ _MAX_ACTIONS_SHOWN = 12
 )
 @click.option("--no-symmetry", is_flag=True, help="Simulate faults on every node, even interchangeable ones.")
 @click.option("-j", "--jobs", type=click.IntRange(1), help="Number of parallel simulations.  [default: one per CPU]")
-@click.option("--limit", type=click.IntRange(1), help="Stop after this many simulations. Remaining cases are unknown.")
+@click.option(
+    "--limit",
+    type=click.IntRange(1),
+    help="Stop after this many simulations. Remaining cases are reported as not checked.",
+)
 @click.option("--time-limit", type=click.FloatRange(1), metavar="SECONDS", help="Start no new case after SECONDS.")
 @click.option("--json", "as_json", is_flag=True, help="Print the full result as JSON.")
 @click.option("--html", metavar="FILE", help="Also write a self-contained HTML report to FILE.")

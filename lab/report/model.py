@@ -247,8 +247,8 @@ def read_report(folder: Path) -> Report:
     except OSError as error:
         raise Problem(f"{path}: cannot be read: {error.strerror or error}") from None
     except UnicodeDecodeError:
-        raise Problem(f"{path}: not a report: not UTF-8 text") from None
+        raise Problem(f"{path}: invalid chaos report: not UTF-8 text") from None
     except json.JSONDecodeError as error:
         raise Problem(f"{path}:{error.lineno}: not JSON: {error.msg}") from None
     except RecursionError:
-        raise Problem(f"{path}: not a report: nested too deeply") from None
+        raise Problem(f"{path}: invalid chaos report: nested too deeply") from None

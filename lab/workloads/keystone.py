@@ -27,12 +27,12 @@ _MIN_LIVE_TOKENS = 4
 
 
 class Keystone:
-    """Operations: ``issue`` N, ``validate`` N and ``revoke`` N. The history holds only numbers, never tokens."""
+    """Issues, validates and revokes tokens. The history identifies each token by a number, never by its value."""
 
     name = "keystone"
     description = "issue, validate and revoke tokens; every node must accept a token until it is revoked"
     service = "keystone"
-    # A token that the client never received has no effect.
+    # Operations that have no effect if they fail: nobody can use a token that the client never received.
     pure = frozenset({"issue", "validate"})
     # Password hashing makes each token cost about 0.3 s of CPU time.
     profile = LoadProfile(rate=3, workers=4)
@@ -83,10 +83,10 @@ class Keystone:
     def checkers(self) -> tuple[Checker, ...]:
         return (TokenChecker(self.name),)
 
-    def _on_other_node(self, f: str, number: int) -> Call:
+    def _on_other_node(self, operation: str, number: int) -> Call:
         """Return a call that prefers a node other than the token's issuer."""
         others = [node for node in self._nodes if node != self._issuer[number]]
-        return Call(f, number, node=self._random.choice(others or list(self._nodes)))
+        return Call(operation, number, node=self._random.choice(others or list(self._nodes)))
 
     # -- for the sessions --------------------------------------------------------------------------------
 

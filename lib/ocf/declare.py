@@ -8,6 +8,7 @@ if TYPE_CHECKING:
 
     ParameterType = Literal["string", "integer", "boolean", "time", "select"]
 
+# Default monitor intervals in seconds while the sentinel watches the service: at depth 0, and at greater depths.
 WATCHED_INTERVAL, WATCHED_DEEP_INTERVAL = 30, 60
 
 

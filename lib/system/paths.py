@@ -2,6 +2,7 @@
 
 A user who can write to a directory decides what its names refer to: a symbolic link, a hard link, a FIFO, or a file of
 root's that was renamed. The rule is that root accesses such a file only if that user could access it too.
+Such a user is called a *controller* of the path.
 
 Each component is opened with ``O_PATH | O_NOFOLLOW`` relative to the previous one. Checks and I/O use those
 descriptors, so replacing a component between a check and its use has no effect. Only mode bits grant access, not ACLs.
@@ -160,6 +161,7 @@ def _entry_controllers(parent: os.stat_result, entry: os.stat_result, last: bool
     if stat.S_ISLNK(entry.st_mode) and not privileged:
         return owner | {(entry.st_uid, UNSET)}
     shared = shared_writer(parent)
+    # A hard link does not record who created it, so count everyone who could have.
     if entry.st_nlink > 1 and (privileged or not owner):
         return (owner | {shared}) if shared else (owner or {(UNSET, UNSET)})
     if privileged and trust_root:

@@ -24,7 +24,10 @@ class Call(NamedTuple):
 
 
 class ConnectionEvent(NamedTuple):
-    """A connection of service *host* came up or was lost. Conductors have negative numbers."""
+    """A connection to the broker on *node* came up or was lost.
+
+    *host* is the number of the simulated hypervisor, or negative for a conductor. *role* is one of ``settings.ROLES``.
+    """
 
     host: int
     role: str

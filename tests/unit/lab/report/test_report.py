@@ -107,8 +107,8 @@ def test_broken_json(tmp_path: Path) -> None:
     assert read_error(tmp_path, '{\n"format": 1,\n') == (
         "report.json:3: not JSON: Expecting property name enclosed in double quotes"
     )
-    assert read_error(tmp_path, b"\xff\xfe") == "report.json: not a report: not UTF-8 text"
-    assert read_error(tmp_path, "[" * 100_000).startswith("report.json: not a report: ")
+    assert read_error(tmp_path, b"\xff\xfe") == "report.json: invalid chaos report: not UTF-8 text"
+    assert read_error(tmp_path, "[" * 100_000).startswith("report.json: invalid chaos report: ")
     assert read_error(tmp_path, "[]") == "report.json: Expected `object`, got `array`"
 
 
