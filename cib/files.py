@@ -51,3 +51,10 @@ def _umask() -> int:
     current = os.umask(0o022)
     os.umask(current)
     return current
+
+
+def refuse_overwriting(output: str | Path | None, *inputs: str | Path) -> None:
+    """Raise :class:`Problem` if *output* is the same file as one of *inputs*."""
+    for source in inputs:
+        if output and os.path.isfile(output) and os.path.isfile(source) and os.path.samefile(output, source):
+            raise Problem(f"{output}: the output would overwrite the input file; choose another name")

@@ -84,10 +84,11 @@ def generate_command(
       quorate cib generate topology.yaml --scope constraints | cibadmin --replace --scope constraints --xml-pipe
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
-    from quorate.cib.files import write_atomically
+    from quorate.cib.files import refuse_overwriting, write_atomically
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
+    refuse_overwriting(output, topology, *overlays)
     if scope is not None and output_format != "xml":
         raise click.UsageError("--scope requires --format xml")
     parsed = read_topology(topology, overlays)

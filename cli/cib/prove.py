@@ -12,7 +12,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from quorate.cib.document import LIVE, Document, document_of
-from quorate.cib.files import write_atomically
+from quorate.cib.files import refuse_overwriting, write_atomically
 from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html
@@ -96,6 +96,7 @@ def prove_command(
     \b
     Exit codes: 0 all invariants hold; 1 violation or unknown verdict; 2 invalid input; 3 crm_simulate missing.
     """
+    refuse_overwriting(html, file)
     document = document_of(file)
     invariants = _apply_overrides(_declared_invariants(file, document), active, services, without, even_split)
     options = Options(depth, samples, seed, jobs or 0, limit, time_limit, only=only, symmetry=not no_symmetry)

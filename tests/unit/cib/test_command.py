@@ -134,3 +134,11 @@ def test_help_shows_examples(command: tuple[str, ...]) -> None:
     if command:
         assert f"quorate cib {command[0]}" in result.stdout
         assert "Example" in result.stdout
+
+
+@pytest.mark.parametrize(("command", "option"), [("generate", "-o"), ("prove", "--html")])
+def test_the_output_never_overwrites_the_input(write: Write, command: str, option: str) -> None:
+    text = quorate("init").stdout
+    topology = write(text)
+    assert quorate(command, topology, option, topology).returncode == 2
+    assert topology.read_text() == text

@@ -334,6 +334,7 @@ RICH = LAB.replace(
 
 
 @pytest.mark.parametrize("text", [LAB, RICH], ids=["lab", "rich"])
+@pytest.mark.root  # crmsh always writes to /var/log/crmsh
 def test_xml_and_crmsh_text_load_as_the_same_cib(tmp_path: Path, text: str) -> None:
     cib = build(parse_topology(text))
     generated = render_cib(cib)

@@ -84,12 +84,12 @@ def test_configuration_change_keeps_the_package_layers(copied: Path) -> None:
 def test_no_file_of_the_image_names_a_mirror() -> None:
     for path in paths.IMAGE.rglob("*"):
         if path.is_file():
-            assert "http://deb." not in path.read_text(), path
+            assert b"http://deb." not in path.read_bytes(), path
 
 
 def test_subpackages_and_scripts_affect_the_tag(copied: Path) -> None:
     before = tags()
-    (copied / "lib" / "sentinel" / "records.py").write_text("# changed")
+    (copied / "lib" / "sentinel" / "daemon.py").write_text("# changed")
     assert changed(before) == ["node"]
     before = tags()
     (copied / "agents" / "node-command").write_text("# changed")
