@@ -128,7 +128,9 @@ class Situation:
                 f"After a split brain, choose the side to give up and {self.discard_hint()}"
             )
         names, data = ", ".join(excluded), self.data(source)
-        after = f" after position {data.position}" if data.condition is Condition.USABLE else ""
+        shared = [timelines.branch_point(self.reports[node].timeline, self._timeline) for node in self._survey.diverged]
+        kept = min([data.position, *(position for position in shared if position is not None)])
+        after = f" after position {kept}" if data.condition is Condition.USABLE else ""
         warning = (
             f"The cluster can start from the data of {source}, without {names}.\n"
             f"MAY BE LOST: every transaction committed on {names}{after}.\n"

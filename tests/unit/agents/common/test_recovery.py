@@ -207,3 +207,12 @@ def test_a_returning_volume_keeps_its_own_timeline(cluster: FakeCluster) -> None
     node.host.files.put("/var/lib/mysql/quorate.timeline", "[]")
     peer_runs(node, WITHOUT_N1)
     assert node.act("start")[1].startswith("Data diverged")
+
+
+def test_the_warning_covers_everything_that_a_diverged_node_has_alone(cluster: FakeCluster) -> None:
+    for name, own, position in (("n1", WITHOUT_N3, 90), ("n3", (), 50)):
+        cluster.write(
+            name, "quorate-galera-data", Report(NODES, own, DataState(Condition.USABLE, U, position)).encode()
+        )
+    _, _, warning = recover_command.Situation(GaleraNode(cluster).host, "galera").plan_start()
+    assert "after position 42" in warning
