@@ -71,11 +71,13 @@ def test_the_policy_mirrors_queues_on_all_nodes(lab: Lab, messages: int) -> None
 @pytest.mark.timeout(900)
 def test_the_smoke_scenarios_pass(lab: Lab, tmp_path: Path) -> None:
     """This is the command that ``make lab`` runs. Its checkers assert what the clients may notice."""
+    unaffected = instances(lab, lab.nodes[1:])
     report = tmp_path / "report"
     arguments = ["chaos", "run", "smoke", "--name", lab.name, "--release", str(RELEASE), "--report", str(report)]
     result = CliRunner().invoke(quorate_command, arguments)
     assert result.exit_code == 0, result.output
     assert str(report / "index.html") in result.output.splitlines()[-1]
+    assert instances(lab, lab.nodes[1:]) == unaffected
     assert_one_broker_cluster(lab)
     assert_one_primary_component(lab)
 
