@@ -1,4 +1,4 @@
-# Debian, told where this machine gets its packages and that nothing starts at installation.
+# Debian with the host's APT sources, and a policy-rc.d that keeps packages from starting their services.
 ARG BASE
 FROM ${BASE}
 COPY files/ /

@@ -1,4 +1,4 @@
-# Identity and compute API. No database is configured here: the lab does that against its own Galera.
+# Keystone and nova-api. Their databases are configured later, when a lab is provisioned.
 ARG BASE
 FROM ${BASE}
 RUN printf '%s\n' \

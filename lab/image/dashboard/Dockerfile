@@ -1,8 +1,8 @@
 # Horizon under Apache.
 ARG BASE
 FROM ${BASE}
-# pyScss misreads a style sheet at random when its scanner in C is used (https://github.com/Kronuz/pyScss/issues/323):
-# the package is installed then, and only its configuration fails; done again, it succeeds.
+# The C scanner of pyScss randomly misparses style sheets (https://github.com/Kronuz/pyScss/issues/323). That fails only
+# the package's configure step, so retry that step.
 RUN apt-get -q update && { apt-get -q -y install openstack-dashboard openstack-dashboard-apache apache2 \
       || dpkg --configure --pending; } \
  && rm -rf /var/log/apache2/* \

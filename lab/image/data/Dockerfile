@@ -1,5 +1,5 @@
-# The stateful services. Whatever their packages generated for one machine (cookie, passwords, databases'
-# identity) is removed: it would be the same secret on every node of every lab.
+# RabbitMQ and MariaDB. The Erlang cookie, passwords and databases that the packages generate are deleted, because every
+# node of every lab would otherwise share them.
 ARG BASE
 FROM ${BASE}
 RUN apt-get -q update && apt-get -q -y install rabbitmq-server mariadb-server mariadb-backup galera-4 rsync \

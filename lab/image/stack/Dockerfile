@@ -1,4 +1,4 @@
-# The cluster stack and the tools that a person and the tests need in a node.
+# Pacemaker, Corosync, and the tools needed for debugging and tests.
 ARG BASE
 FROM ${BASE}
 RUN apt-get -q update && apt-get -q -y install \
