@@ -94,6 +94,8 @@ check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and buil
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+	$(BIN)/vermin --target=3.9- --violations --no-tips agents lib
+	$(BIN)/python -I tests/support/python39.py agents lib
 
 .PHONY: docs
 docs: $(VENV)/.installed ## Build the documentation in build/docs and check its links

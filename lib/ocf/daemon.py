@@ -6,6 +6,7 @@ from quorate.lib.ocf.agent import Agent
 from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system import process as processes
+from quorate.lib.system.addresses import covers
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import TAG, PidRecord, Process
 
@@ -396,7 +397,7 @@ class Daemon(Agent):
         listeners = self.host.listeners(port)
         # The kernel prefers an exact address to the wildcard.
         owners = {each.uid for each in listeners if each.address == address}
-        owners = owners or {each.uid for each in listeners if each.address == "0.0.0.0"}
+        owners = owners or {each.uid for each in listeners if covers(each.address, address)}
         if owners and not owners & {0, *processes.user_ids(self.host, record.pid)} and not owners & self._member_uids():
             raise HealthCheckError(
                 f"port {port} on {address} is held by another program (uid {min(owners)})", refused=True

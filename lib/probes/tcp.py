@@ -5,9 +5,11 @@ A failure of the service raises :class:`HealthCheckError`. A local lack of descr
 
 from __future__ import annotations
 
+import _socket
 import errno
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.system.addresses import with_port
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,7 +41,7 @@ class Connection:
     __slots__ = ("_deadline", "_socket", "label")
 
     def __init__(self, host: Host, address: str | tuple[str, int], deadline: Deadline) -> None:
-        self.label = address if isinstance(address, str) else f"{address[0]}:{address[1]}"
+        self.label = address if isinstance(address, str) else with_port(*address)
         self._deadline = deadline
         try:
             self._socket: Socket = host.connect(address, deadline.at_most(deadline.length))
@@ -89,7 +91,8 @@ class Connection:
         return data
 
     def _failed(self, error: OSError) -> HealthCheckError:
-        if isinstance(error, TimeoutError):
+        # These are different classes before Python 3.10.
+        if isinstance(error, (TimeoutError, _socket.timeout)):
             return HealthCheckError(
                 f"{self.label} accepted the connection but did not answer within {self._deadline.length:.1f} s",
                 timed_out=True,
@@ -124,7 +127,7 @@ def amqp_start(host: Host, address: tuple[str, int], deadline: Deadline) -> None
         frame = connection.exactly(11)
         class_id, method_id = int.from_bytes(frame[7:9], "big"), int.from_bytes(frame[9:11], "big")
         if frame[0] != METHOD_FRAME or (class_id, method_id) != (CONNECTION, START):
-            raise HealthCheckError(f"{address[0]}:{address[1]} did not reply with AMQP Connection.Start")
+            raise HealthCheckError(f"{connection.label} did not reply with AMQP Connection.Start")
 
 
 def tcp_check(host: Host, address: tuple[str, int], timeout: float) -> bool | None:

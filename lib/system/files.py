@@ -48,7 +48,7 @@ class RealFiles:
     def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
         with _writable_parent(path) as parent:
             uid, gid, mode = (*_ids(user), mode) if user else _inherited_access(parent.status, mode)
-            temporary = f".{int.from_bytes(os.urandom(8))}.new"
+            temporary = f".{int.from_bytes(os.urandom(8), 'big')}.new"
             fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=parent.fd)
             try:
                 while data:

@@ -5,10 +5,12 @@ Heavy modules such as ``subprocess`` and ``pwd`` are imported where they are use
 
 from __future__ import annotations
 
+import _socket
 import errno
 import os
 import time
 
+from quorate.lib.system import addresses
 from quorate.lib.system.files import RealFiles, open_log
 from quorate.lib.system.paths import resolve
 
@@ -147,7 +149,7 @@ if TYPE_CHECKING:
             """Call *function* in the main thread. Interrupt it and raise TimeoutError after *seconds*."""
 
         def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
-            """Connect to a UNIX socket path or an (IPv4 address, port) pair. Raises OSError."""
+            """Connect to a UNIX socket path or a (host, port) pair, over IPv4 or IPv6. Raises OSError."""
 
 
 class Result:
@@ -336,30 +338,34 @@ class RealHost:
             signal.setitimer(signal.ITIMER_REAL, *timer)
 
     def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
-        # Importing the C module `_socket` costs a sixth as much as importing `socket`.
-        import _socket
+        if isinstance(address, str):
+            with resolve(address) as server:
+                # The server sees root's credentials, so a link must not lead to another user's server.
+                server.require_ownership()
+                return _connect(_socket.AF_UNIX, server.alias, timeout)
+        candidates = addresses.lookup(address[0])
+        errors = []
+        for candidate in candidates:
+            try:
+                return _connect(addresses.family(candidate), (candidate, address[1]), timeout / len(candidates))
+            except OSError as error:
+                errors.append(error)
+        raise errors[0]
 
-        family = _socket.AF_UNIX if isinstance(address, str) else _socket.AF_INET
-        sock = _socket.socket(family, _socket.SOCK_STREAM)
-        try:
-            sock.settimeout(timeout)
-            if isinstance(address, str):
-                with resolve(address) as server:
-                    # The server sees root's credentials, so a link must not lead to another user's server.
-                    server.require_ownership()
-                    sock.connect(server.alias)
-            else:
-                sock.connect(address)
-        except TimeoutError:
-            sock.close()
-            raise OSError(errno.ETIMEDOUT, "connection timed out") from None
-        except (TypeError, ValueError):
-            sock.close()
-            raise OSError(errno.EINVAL, "invalid address") from None
-        except BaseException:
-            sock.close()
-            raise
-        return sock
+
+def _connect(family: int, address: str | tuple[str, int], timeout: float) -> Socket:
+    # Importing the C module `_socket` costs a sixth as much as importing `socket`.
+    sock = _socket.socket(family, _socket.SOCK_STREAM)
+    try:
+        sock.settimeout(timeout)
+        sock.connect(address)
+    except _socket.timeout:
+        sock.close()
+        raise OSError(errno.ETIMEDOUT, "connection timed out") from None
+    except BaseException:
+        sock.close()
+        raise
+    return sock
 
 
 def _as_user(user: str) -> _Identity:

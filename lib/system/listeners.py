@@ -8,11 +8,11 @@ from __future__ import annotations
 import _socket
 import sys
 
-ANY_IPV4, ANY_IPV6 = "0.0.0.0", "::"
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, format_address
+
 NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, DUMP_REQUEST = 4, 20, 0x301
 TCP_LISTEN, INET_DIAG_SKV6ONLY = 10, 11
 HEADER_SIZE, REQUEST_SIZE, REPLY_SIZE = 16, 56, 72
-IPV4_MAPPED = bytes(10) + b"\xff\xff"
 
 
 class Listener:
@@ -24,26 +24,6 @@ class Listener:
         self.address = address
         self.uid = uid
         self.inode = inode
-
-
-def format_address(packed: bytes) -> str:
-    """Format an address of 4 or 16 bytes. An IPv4-mapped address is returned as IPv4."""
-    packed = packed.removeprefix(IPV4_MAPPED)
-    return _socket.inet_ntop(_socket.AF_INET if len(packed) == 4 else _socket.AF_INET6, packed)
-
-
-def is_ipv4(text: str) -> bool:
-    """Return whether *text* is a numeric IPv4 address."""
-    try:
-        _socket.inet_pton(_socket.AF_INET, text)
-    except (OSError, ValueError):
-        return False
-    return True
-
-
-def covers(bound: str, address: str) -> bool:
-    """Return whether a socket bound to *bound* can receive connections to *address*."""
-    return bound in (address, ANY_IPV6 if ":" in address else ANY_IPV4)
 
 
 def query(port: int) -> list[Listener]:

@@ -10,11 +10,9 @@ found by the resource name in their comment, so a stop removes them even if the 
 
 from __future__ import annotations
 
-import sys
-
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, covers, from_proc, is_ipv6, numeric
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import TIMED_OUT
-from quorate.lib.system.listeners import ANY_IPV4, ANY_IPV6, covers, format_address, is_ipv4
 from quorate.lib.system.ownership import open_files
 
 TYPE_CHECKING = False
@@ -53,7 +51,7 @@ class PortBlock:
         self._host = host
         self._log = log
         self._port = port
-        self._bind = bind
+        self._bind = numeric(bind)
         self._comment = f"quorate:{instance}"
         self._addresses: set[str] = set()
         self._inserted: dict[str, list[list[str]]] = {}
@@ -70,7 +68,7 @@ class PortBlock:
         descriptors = open_files(self._host, pid) if pid and listeners else []
         own = [each for each in listeners if f"socket:[{each.inode}]" in descriptors]
         foreign = [each.address for each in listeners if each not in own]
-        addresses = {each.address for each in own} or ({self._bind} if is_ipv4(self._bind) else set())
+        addresses = {each.address for each in own} or ({self._bind} if self._bind else set())
         for address in sorted(addresses - self._addresses):
             if not any(covers(address, other) or covers(other, address) for other in foreign):
                 self._block(address, deadline)
@@ -78,7 +76,7 @@ class PortBlock:
 
     def _block(self, address: str, deadline: Deadline) -> None:
         self._addresses.add(address)
-        program = "ip6tables" if ":" in address else "iptables"
+        program = "ip6tables" if is_ipv6(address) else "iptables"
         rule = ["INPUT"] if address in (ANY_IPV4, ANY_IPV6) else ["INPUT", "-d", address]
         rule += ["-p", "tcp", "--dport", str(self._port), "--syn", "!", "-i", "lo"]
         rule += ["-m", "comment", "--comment", self._comment, "-j", "REJECT", "--reject-with", "tcp-reset"]
@@ -153,8 +151,6 @@ def established(lines: list[str], port: int, addresses: Collection[str]) -> int:
     count = 0
     for fields in map(str.split, lines):
         if len(fields) > 3 and fields[1].endswith(f":{port:04X}") and fields[3] == ESTABLISHED:
-            digits = fields[1].partition(":")[0]
-            words = (int(digits[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(digits), 8))
-            local = format_address(b"".join(words))
+            local, _ = from_proc(fields[1])
             count += any(covers(address, local) for address in addresses)
     return count

@@ -76,7 +76,7 @@ def _replace_column(table: Table, name: str, new: Column) -> tuple[Column, ...]:
 
 def _read_constraint(statement: Statement, reader: ElementReader, tree: exp.Expression) -> Definitions:
     inner = tree.expressions[0] if isinstance(tree, exp.Constraint) and tree.expressions else tree
-    if isinstance(inner, exp.ForeignKey | exp.CheckColumnConstraint):
+    if isinstance(inner, (exp.ForeignKey, exp.CheckColumnConstraint)):
         return reader.read(tree, statement.tokens, None)
     # A statement can add several keys. Find this key's tokens by matching its column list.
     definition = inner.this if isinstance(inner, exp.UniqueColumnConstraint) else inner

@@ -237,7 +237,7 @@ def _check_foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) ->
 
 def mismatched_columns(table: Table, parent: Table, foreign_key: ForeignKey) -> tuple[tuple[Column, Column], ...]:
     """Return the (child, parent) string columns whose types or lengths differ. InnoDB allows this; NDB does not."""
-    pairs = zip(foreign_key.columns, foreign_key.target(parent), strict=False)
+    pairs = zip(foreign_key.columns, foreign_key.target(parent))
     joined = [(table.column(name), parent.column(other)) for name, other in pairs]
     return tuple(
         (column, other)

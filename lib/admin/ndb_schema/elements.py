@@ -10,6 +10,7 @@ from sqlglot import Token, TokenType, exp
 from quorate.lib.admin.ndb_schema.schema import Check, Column, Element, ForeignKey, Generated, Key, KeyKind, KeyPart
 from quorate.lib.admin.ndb_schema.sizes import BYTES_PER_CHARACTER, KINDS, STRING_TYPES
 from quorate.lib.admin.ndb_schema.source import Span, Statement, keyword, matching_paren, span, split
+from quorate.lib.compat import zip_strict
 
 _TYPE_ALIASES = {
     **{f"U{kind}": kind for kind in ("TINYINT", "SMALLINT", "MEDIUMINT", "INT", "BIGINT", "DECIMAL", "DOUBLE")},
@@ -171,7 +172,7 @@ class ElementReader:
         token_groups = split(tokens[opening + 1 : end]) if opening is not None and end is not None else []
         if len(token_groups) != len(part_trees) or not all(token_groups):
             self.statement.fail(f"cannot parse the column list of {kind} {name!r}", tokens[0])
-        parts = tuple(_part(tree, group) for tree, group in zip(part_trees, token_groups, strict=True))
+        parts = tuple(_part(tree, group) for tree, group in zip_strict(part_trees, token_groups))
         line = self.statement.source.line(tokens[0].start)
         return Key(kind, name or (parts[0].column if parts else ""), parts, line, element)
 
@@ -216,7 +217,7 @@ def _part(tree: exp.Expression, tokens: Sequence[Token]) -> KeyPart:
     descending = Span(before.end + 1, last.end + 1) if keyword(last) == "DESC" else None
     if isinstance(inner, exp.ColumnPrefix):
         return KeyPart(inner.this.name, int(inner.expression.name), span(tokens), descending)
-    if isinstance(inner, exp.Column | exp.Identifier):
+    if isinstance(inner, (exp.Column, exp.Identifier)):
         return KeyPart(inner.name, None, span(tokens), descending)
     # In CREATE INDEX, sqlglot parses the prefix `a`(10) as a function call. A real call has extra parentheses.
     if isinstance(inner, exp.Anonymous) and len(inner.expressions) == 1 and inner.expressions[0].name.isdigit():

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 
 from quorate.lib.admin.ndb_schema.convert import Conversion
+from quorate.lib.compat import zip_strict
 
 _DATABASE = re.compile(r"^(?=USE |--\r?\n-- Current Database: )", re.MULTILINE)
 _TABLE = re.compile(r"(?:^--.*\n|^\r?\n)*^DROP TABLE IF EXISTS `", re.MULTILINE)
@@ -42,7 +43,7 @@ def parents_first(dump: str, parents: Mapping[str, Collection[str]]) -> str:
     # The trailer creates the views and restores the session variables, so it must stay last.
     end = _END.search(dump, begins[-1])
     stops = [*begins[1:], end.start() if end else len(dump)]
-    sections = [dump[begin:stop] for begin, stop in zip(begins, stops, strict=True)]
+    sections = [dump[begin:stop] for begin, stop in zip_strict(begins, stops)]
     names = [_table_name(section) for section in sections]
     dependencies = {
         child: {index for index, other in enumerate(names) if other != name and other in parents.get(name, ())}

@@ -14,6 +14,7 @@ from quorate.lib.admin.ndb_schema.options import charset_of, options_of, partiti
 from quorate.lib.admin.ndb_schema.schema import Key, KeyKind, Savepoint, Schema, Table
 from quorate.lib.admin.ndb_schema.source import Source, Statement, keyword, matching_paren, span, split
 from quorate.lib.admin.ndb_schema.state import State
+from quorate.lib.compat import zip_strict
 
 _IGNORED_STATEMENTS = frozenset(
     (
@@ -101,7 +102,7 @@ def _create_table(state: State, statement: Statement) -> None:
         statement.fail(f"table {name!r} is already defined")
     charset = charset_of(statement, option_values, state.charsets.get(database, state.charset))
     reader = ElementReader(statement, database, charset)
-    elements = enumerate(zip(tree.expressions, token_groups, strict=True))
+    elements = enumerate(zip_strict(tree.expressions, token_groups))
     definitions = [reader.read(element, group, index) for index, (element, group) in elements]
     engine = option_values.get("ENGINE")
     state.put(

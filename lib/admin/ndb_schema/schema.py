@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import StrEnum
 
 from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
+from quorate.lib.compat import StrEnum
 
 
 class KeyKind(StrEnum):

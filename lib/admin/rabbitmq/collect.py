@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Mapping
-from typing import TypeAlias
 
 from quorate.lib.admin.rabbitmq.ctl import Ctl
 from quorate.lib.admin.rabbitmq.state import (
@@ -22,7 +21,7 @@ from quorate.lib.admin.rabbitmq.state import (
 )
 from quorate.lib.errors import Failed
 
-Row: TypeAlias = Mapping[str, object]
+Row = Mapping[str, object]
 
 QUEUE_COLUMNS = (
     *("name", "type", "durable", "auto_delete", "exclusive", "arguments", "policy", "messages", "consumers"),
