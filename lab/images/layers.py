@@ -28,7 +28,7 @@ from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 
 RELEASE_LABEL = "quorate.release"
-LAYERS = ("base", "stack", "data", "control", "dashboard", "config", "node")
+LAYERS = ("base", "stack", "data", "control", "dashboard", "system", "config", "node")
 """Layer names in build order. Each is built from ``lab/image/<layer>/Dockerfile`` on top of the previous one."""
 
 NDB_LAYERS = (*LAYERS[:-1], "ndb", LAYERS[-1])
@@ -40,6 +40,7 @@ TITLES = {
     "data": "rabbitmq and mariadb",
     "control": "keystone and nova-api",
     "dashboard": "dashboard",
+    "system": "systemd",
     "config": "configuration",
     "ndb": "MySQL Cluster",
     "node": "agents",

@@ -80,3 +80,10 @@ def sandbox(node_image: str) -> Iterator[Sandbox]:
     """A fresh container in which nothing runs. It does not need the lab."""
     with open_sandbox(engine.connect(), node_image) as opened:
         yield opened
+
+
+@pytest.fixture
+def systemd_sandbox(node_image: str) -> Iterator[Sandbox]:
+    """Like ``sandbox``, with systemd as PID 1 and Debian's units installed."""
+    with open_sandbox(engine.connect(), node_image, systemd=True) as opened:
+        yield opened

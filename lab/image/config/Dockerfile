@@ -1,6 +1,9 @@
 # Configuration shared by all nodes of all labs. Secrets are added when a lab is created.
 ARG BASE
 FROM ${BASE}
+# Pacemaker starts the managed services, as the deployment guide says. The lab does not use the other units.
+RUN systemctl disable apache2 haproxy keystone mariadb nova-api rabbitmq-server \
+ && for unit in cron logd nova-api-metadata pcsd pcsd-ruby; do systemctl disable $unit || true; done
 COPY files/ /
 # uWSGI settings:
 # - No AppArmor profile for Keystone: it makes uWSGI exit in a container.

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from docker import DockerClient
 from docker.models.containers import Container
 
 from quorate.lab.docker.engine import IMAGE_LABEL
+from quorate.lab.docker.systemd import BASIC_BOOT, container_options, wait_booted
 from tests.support.lab.agent_actions import ocf_tester_command
 
 NODE = "n1"
@@ -58,22 +59,26 @@ class Sandbox:
 
 
 @contextmanager
-def open_sandbox(client: DockerClient, image: str) -> Iterator[Sandbox]:
-    """Start a container of *image* with only a loopback interface, and remove it afterwards."""
+def open_sandbox(client: DockerClient, image: str, *, systemd: bool = False) -> Iterator[Sandbox]:
+    """Start a container of *image* with only a loopback interface, and remove it afterwards.
+
+    With *systemd*, it boots as far as ``basic.target``, so no service starts even if its unit is enabled.
+    """
+    plain: dict[str, Any] = {"init": True, "cap_add": ["NET_ADMIN", "SYS_PTRACE", "IPC_LOCK"], "shm_size": "256m"}
     container = client.containers.run(
         image,
-        ["sleep", "infinity"],
+        list(BASIC_BOOT) if systemd else ["sleep", "infinity"],
         entrypoint=[],
         detach=True,
-        init=True,
         hostname=NODE,
         extra_hosts={NODE: "127.0.0.1"},
         network_mode="none",
-        cap_add=["NET_ADMIN", "SYS_PTRACE", "IPC_LOCK"],
-        shm_size="256m",
         labels={IMAGE_LABEL: "sandbox"},
+        **(container_options() if systemd else plain),
     )
     try:
+        if systemd:
+            wait_booted(client, container)
         sandbox = Sandbox(container)
         sandbox.sh(f"touch {AGENT_LOG}")
         yield sandbox
