@@ -4,8 +4,6 @@ SHELL := /bin/bash
 
 PYTHON ?= python3
 DESTDIR ?=
-OCF := $(DESTDIR)/usr/lib/ocf
-SITE := $(DESTDIR)/usr/lib/python3/dist-packages
 VENV := .venv
 BIN := $(VENV)/bin
 QUORATE := $(BIN)/quorate
@@ -37,7 +35,7 @@ export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
 .NOTPARALLEL:
-AGENTS = $(or $(shell python3 -IS agents/registry.py),$(error Cannot list the agents: python3 is required))
+INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.agents.installer
 
 .PHONY: help
 help: ## List the targets
@@ -180,23 +178,16 @@ $(VENV)/.installed: pyproject.toml constraints.txt
 	  touch $@
 
 .PHONY: install
-install: ## Install the agents, quorate-sentinel, quorate-recover and the NDB plugin (DESTDIR)
-	install -d $(OCF)/resource.d/quorate $(OCF)/lib/quorate $(DESTDIR)/usr/sbin
-	install -m 0644 .src/quorate/__init__.py $(OCF)/lib/quorate/
-	for package in $$(find agents lib -path lib/admin -prune -o -name __init__.py -printf '%h\n'); do \
-	  install -D -m 0644 -t $(OCF)/lib/quorate/$$package $$package/*.py || exit 1; done
-	for agent in $(AGENTS); do install -m 0755 agents/launcher $(OCF)/resource.d/quorate/$$agent || exit 1; done
-	install -m 0755 agents/node-command $(DESTDIR)/usr/sbin/quorate-sentinel
-	install -m 0755 agents/recover-command $(DESTDIR)/usr/sbin/quorate-recover
-# The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb-schemas.md).
-	install -D -m 0644 lib/admin/ndb_schema/plugin.py $(SITE)/quorate_ndb.py
-	install -d $(SITE)/quorate_ndb-1.dist-info
-	printf 'Metadata-Version: 2.1\nName: quorate-ndb\nVersion: 1\n' \
-	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/METADATA
-	printf '[sqlalchemy.plugins]\nquorate_ndb = quorate_ndb:NdbPlugin\nquorate_ndb_durable = quorate_ndb:DurableNdbPlugin\n' \
-	  | install -m 0644 /dev/stdin $(SITE)/quorate_ndb-1.dist-info/entry_points.txt
-# Compile with the final paths, without DESTDIR. PYTHON must match the node's Python version.
-	$(PYTHON) -m compileall -q -f -s "$(DESTDIR)" -p / $(OCF)/lib/quorate
+install: ## Install or upgrade the agents and node commands without a package (DESTDIR)
+	$(INSTALLER) install "$(DESTDIR)/"
+
+.PHONY: uninstall
+uninstall: ## Remove what `make install` installed (DESTDIR)
+	$(INSTALLER) uninstall "$(DESTDIR)/"
+
+.PHONY: deb
+deb: ## Build the node package, dist/quorate-agents_VERSION_all.deb (needs debhelper)
+	$(INSTALLER) build-package dist
 
 .PHONY: clean
 clean: ## Remove the Python environment and caches

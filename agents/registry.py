@@ -1,4 +1,4 @@
-"""The list of agents. Run as a script, it prints their names for ``make install``.
+"""The list of agents, and of the commands that are installed with them.
 
 Importing this module imports no agent, so an OCF action pays only for the one that it loads. ``AGENTS`` (every class,
 in start order) and ``BY_NAME`` import all of them when accessed.
@@ -19,8 +19,17 @@ CLASSES = {
     "sentinel": ("quorate.agents.sentinel", "Sentinel"),
 }
 
+# Command in /usr/sbin -> (module, summary for the manual page).
+COMMANDS = {
+    "quorate-rabbitmq-forget": ("quorate.lib.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
+    "quorate-recover": ("quorate.agents.recover_command", "start a Galera or NDB cluster without its absent nodes"),
+    "quorate-sentinel": ("quorate.agents.sentinel_command", "detect service failures between Pacemaker's monitors"),
+}
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from types import ModuleType
+
     from quorate.lib.ocf.agent import Agent
 
     AGENTS: tuple[type[Agent], ...]
@@ -42,5 +51,6 @@ def load(name: str) -> type[Agent]:
     return agent
 
 
-if __name__ == "__main__":
-    print(*CLASSES)
+def load_command(name: str) -> ModuleType:
+    """Import the module of command *name*, which has ``main()`` and ``argument_parser()``. Raises KeyError."""
+    return __import__(COMMANDS[name][0], fromlist=["*"])

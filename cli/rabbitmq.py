@@ -13,10 +13,10 @@ from quorate.lab.docker import engine
 from quorate.lib.admin.rabbitmq import oslo
 from quorate.lib.admin.rabbitmq.collect import read_broker
 from quorate.lib.admin.rabbitmq.ctl import Ctl, Run, local
-from quorate.lib.admin.rabbitmq.forget import check_removal, remove_member
+from quorate.lib.admin.rabbitmq.forget_command import forget_member
 from quorate.lib.admin.rabbitmq.plan import STRATEGIES, plan
 from quorate.lib.admin.rabbitmq.render import render
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Problem
 
 LAB = click.option("--lab", "lab_name", metavar="NAME", help="Use the brokers of lab NAME.")
 VIA = click.option(
@@ -92,7 +92,7 @@ def forget(lab_name: str | None, via: str | None, yes: bool, node: str) -> int:
     """Permanently remove NODE from the RabbitMQ cluster, if no data would be lost.
 
     Both RabbitMQ and Pacemaker must report its broker as down, a majority of the other members must be running, and
-    no queue may lose its only replica or its majority.
+    no queue may lose its only replica or its majority. The node package has this as quorate-rabbitmq-forget.
 
     \b
     Examples:
@@ -104,19 +104,7 @@ def forget(lab_name: str | None, via: str | None, yes: bool, node: str) -> int:
     Exit codes: 0 removed, or safe to remove; 1 refused; 2 invalid input; 3 rabbitmqctl or crm_mon not found.
     """
     run, _ = _connect(lab_name, via, None, without=node.rpartition("@")[2])
-    decision = check_removal(run, node)
-    if decision.refusal:
-        raise Failed(f"cannot remove {decision.member}: {decision.refusal}")
-    if not yes:
-        click.echo(f"would run: {decision.command}")
-        click.echo(f"{len(decision.affected_queues)} queue(s) would lose a replica; use --yes to proceed")
-        return 0
-    remove_member(run, decision)
-    click.echo(f"removed {decision.member}; {len(decision.affected_queues)} queue(s) had a replica there")
-    if decision.rejoins:
-        click.echo("if the node returns, the agent moves its data directory aside and joins it as a new member")
-    else:
-        click.echo(f"move the data directory on {node} aside before starting it again: it still lists the old cluster")
+    click.echo(forget_member(run, node, dry_run=not yes))
     return 0
 
 

@@ -16,8 +16,7 @@ from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
-from quorate.agents import recover_command
-from quorate.agents.registry import AGENTS
+from quorate.agents.registry import AGENTS, COMMANDS, load_command
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import THEMES
 from quorate.cli.main import quorate_command
@@ -79,8 +78,9 @@ def _command(command: click.Command, name: str, parent: click.Context | None = N
 
 def _cli() -> Iterator[str]:
     yield from _command(quorate_command, "quorate")
-    yield "## quorate-recover"
-    yield f"```text\n{recover_command.argument_parser().format_help()}```"
+    for name in COMMANDS:
+        yield f"## {name}"
+        yield f"```text\n{load_command(name).argument_parser().format_help()}```"
 
 
 def _lint_rules() -> Iterator[str]:

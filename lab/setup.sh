@@ -9,7 +9,7 @@
 set -euo pipefail
 
 readonly ENGINE_PACKAGES=(docker.io iptables)
-readonly PACKAGES=(debootstrap ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv)
+readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv)
 readonly CLUSTER_SERVICES=(pacemaker corosync)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)

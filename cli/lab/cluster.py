@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
 from pathlib import Path
 
@@ -54,6 +55,17 @@ def lab() -> None:
       quorate lab collect -o report.tar.gz
       quorate lab down
     """
+
+
+@lab.command()
+def setup() -> int:
+    """Install the missing Debian packages on this host, and start Docker. Needs root if anything is missing.
+
+    \b
+    Examples:
+      sudo "$(command -v quorate)" lab setup
+    """
+    return subprocess.run(["bash", str(paths.LAB / "setup.sh"), "engine"], check=False).returncode
 
 
 @lab.command()

@@ -34,9 +34,6 @@ from quorate.lib.errors import Problem
 CODE_FILE = "/var/lib/quorate-lab.code"
 """File on each node with the tag of the image that its agents came from."""
 
-_COMPILE = "python3 -m compileall -q -f --invalidation-mode unchecked-hash /usr/lib/ocf/lib/quorate"
-"""The byte-compilation command of ``lab/image/node/Dockerfile``."""
-
 _GATEWAY_SOURCE = Path(containers.__file__).with_name("fence_gateway.py")
 
 MEMBERSHIP_TIMEOUT = 60.0
@@ -244,25 +241,15 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
     outdated = [node for node in lab.nodes if _installed_image(lab, node) != image]
     if outdated:
         with progress.step(f"updating the agents on {', '.join(outdated)}"):
-            files = [
-                File(path.removeprefix("rootfs"), content, mode=mode)
-                for path, (content, mode) in layers.installed().items()
-            ]
+            package = File(layers.PACKAGE_FILE, layers.package_of(lab.client, image))
             for node in outdated:
-                _replace_code(lab, node, [*files, File(CODE_FILE, image.encode())])
+                lab.put(node, [package])
+                lab.exec(node, ["dpkg", "--install", package.path], timeout=START_TIMEOUT)
+                lab.put(node, [File(CODE_FILE, image.encode())])
         sentinel_clones = [service.clone_id for service in lab.topology.services if service.name == SENTINEL]
         for clone in set(sentinel_clones) & set(lab.clones()):
             with progress.step("restarting the sentinel to load the new code"):
                 lab.exec(lab.nodes[0], ["crm_resource", "--restart", "--resource", clone], timeout=START_TIMEOUT)
-
-
-def _replace_code(lab: Lab, node: str, files: list[File]) -> None:
-    """Install the agent *files* on *node*. Services keep running, because agents are loaded on each call."""
-    folders = sorted({str(Path(file.path).parent) for file in files})
-    lab.exec(node, ["mkdir", "-p", *folders])
-    lab.put(node, files)
-    # The bytecode is not checked against its source, so recompile it with the node's own Python.
-    lab.exec(node, _COMPILE.split())
 
 
 def _installed_image(lab: Lab, node: str) -> str:

@@ -52,7 +52,7 @@ def describe_error(host: str, error: BaseException) -> str:
                 "run as root, or let an administrator add you to the group 'docker'"
             )
         if isinstance(cause, FileNotFoundError | ConnectionError):
-            return f"no Docker engine answers at {host}; run `make engine`"
+            return f"no Docker engine answers at {host}; run `quorate lab setup`"
         cause = next((arg for arg in cause.args if isinstance(arg, BaseException)), None) or cause.__cause__
     text = str(error)
     if "Permission denied" in text:

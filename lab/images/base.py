@@ -60,7 +60,7 @@ def _debootstrap(
     client: docker.DockerClient, sources: apt.Sources, tag: str, labels: dict[str, str], progress: Progress
 ) -> None:
     if shutil.which("debootstrap") is None:
-        raise Unavailable("cannot pull the base image and debootstrap is missing: run `make engine` to install it")
+        raise Unavailable("cannot pull the base image and debootstrap is missing: run `quorate lab setup`")
     if os.geteuid() != 0:
         raise Unavailable("cannot pull the base image, and building it with debootstrap requires root")
     work = paths.state() / "build"

@@ -5,12 +5,8 @@ A layer whose tag exists is not rebuilt. The agents change most often, so they a
 
 from __future__ import annotations
 
-import hashlib
 import io
-import re
-import subprocess
 import tarfile
-import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,7 +15,10 @@ from typing import Any
 import docker
 import docker.errors
 
+from quorate.agents.installer import deb
+from quorate.agents.installer.tree import Files, digest, read_tree
 from quorate.lab import paths
+from quorate.lab.docker.archive import get_file
 from quorate.lab.docker.engine import IMAGE_LABEL
 from quorate.lab.images import apt, mysql_cluster
 from quorate.lab.images.base import make_base
@@ -46,8 +45,8 @@ TITLES = {
     "node": "agents",
 }
 
-Files = dict[str, tuple[bytes, int]]
-"""The content and mode of each file of a build context, by its path."""
+PACKAGE_FILE = "/var/cache/quorate-agents.deb"
+"""Where the node image keeps the package that it installed."""
 
 
 @dataclass(frozen=True)
@@ -70,12 +69,7 @@ def plan(release: int, sources: apt.Sources, *, ndb: bool = False) -> tuple[Laye
             content, mode = inputs["Dockerfile"]
             prefix = mysql_cluster.tag_of(release, root_tag(release, sources))
             inputs["Dockerfile"] = (content.replace(b"@PREFIX@", prefix.encode()), mode)
-        digest = hashlib.sha256(parent.encode())
-        for path in sorted(inputs):
-            content, mode = inputs[path]
-            digest.update(f"\0{path}\0{mode:o}\0{len(content)}\0".encode())
-            digest.update(content)
-        tag = f"quorate/{name}-{release}:{digest.hexdigest()[:12]}"
+        tag = f"quorate/{name}-{release}:{digest(inputs, parent)}"
         layers.append(Layer(name, tag, parent, _context(name, inputs)))
         parent = tag
     return tuple(layers)
@@ -83,8 +77,7 @@ def plan(release: int, sources: apt.Sources, *, ndb: bool = False) -> tuple[Laye
 
 def root_tag(release: int, sources: apt.Sources) -> str:
     """Return the tag of the minimal Debian image that the chain starts from."""
-    digest = hashlib.sha256(f"{sources.suite}\0{sources.archive}".encode()).hexdigest()[:12]
-    return f"quorate/root-{release}:{digest}"
+    return f"quorate/root-{release}:" + digest({}, f"{sources.suite}\0{sources.archive}")
 
 
 def ensure(
@@ -121,6 +114,15 @@ def ensure(
 def layer_below_code(release: int, *, ndb: bool = False) -> str:
     """Return the tag of the layer below the agents. If it changes, the containers must be recreated."""
     return plan(release, apt.machine_sources(release), ndb=ndb)[-2].tag
+
+
+def package_of(client: docker.DockerClient, image: str) -> bytes:
+    """Return the node package that is installed in the node image *image*."""
+    container = client.containers.create(image, ["true"], labels={IMAGE_LABEL: "package"})
+    try:
+        return get_file(container, PACKAGE_FILE)
+    finally:
+        container.remove(v=True)
 
 
 def prune(client: docker.DockerClient, release: int | None = None, keep: Iterable[str] = ()) -> int:
@@ -178,20 +180,11 @@ def _build(client: docker.DockerClient, layer: Layer, release: int, progress: Pr
 
 def _inputs(name: str, sources: apt.Sources) -> Files:
     """Return the files that determine the contents, and therefore the tag, of layer *name*."""
-    files = _read_tree(paths.IMAGE / name)
+    files = read_tree(paths.IMAGE / name)
     if name == "base":
         files |= _base_files(sources)
     if name == "node":
-        for package in ("lib", "agents"):
-            files |= {
-                f"source/{package}/{path}": entry
-                for path, entry in _read_tree(paths.PROJECT / package).items()
-                if "__pycache__" not in path
-            }
-        makefile = paths.PROJECT / "Makefile"
-        if _can_install():
-            # Hash only the install rules, so that other Makefile changes do not trigger a rebuild.
-            files["source/Makefile"] = (_install_recipe(makefile.read_text()).encode(), 0o644)
+        files |= deb.sources()
     return files
 
 
@@ -199,7 +192,8 @@ def _context(name: str, inputs: Files) -> Callable[[], Files]:
     def context() -> Files:
         if name != "node":
             return inputs
-        return {path: entry for path, entry in inputs.items() if not path.startswith("source/")} | installed()
+        _, package = deb.build(inputs)
+        return {"Dockerfile": inputs["Dockerfile"], Path(PACKAGE_FILE).name: (package, 0o644)}
 
     return context
 
@@ -222,44 +216,6 @@ def _base_files(sources: apt.Sources) -> Files:
     if sources.needs_ca_bundle and apt.CA_BUNDLE.exists():
         files[f"files{apt.CA_BUNDLE}"] = (apt.CA_BUNDLE.read_bytes(), 0o644)
     return files
-
-
-def _can_install() -> bool:
-    makefile = paths.PROJECT / "Makefile"
-    return makefile.exists() and bool(re.search(r"^install:", makefile.read_text(), re.MULTILINE))
-
-
-def _install_recipe(makefile: str) -> str:
-    """Extract the variables and the ``install*`` rules from a Makefile."""
-    kept, inside = [], False
-    for line in makefile.splitlines():
-        if not line.startswith("\t"):
-            inside = line.startswith("install") or bool(re.match(r"[A-Za-z_]+\s*[:?+]?=", line))
-        if inside:
-            kept.append(line)
-    return "\n".join(kept)
-
-
-def installed() -> Files:
-    """Run ``make install`` into a temporary directory and return the files, prefixed with ``rootfs/``."""
-    with tempfile.TemporaryDirectory(prefix="quorate-install-") as folder:
-        if _can_install():
-            argv = ["make", "-C", str(paths.PROJECT), "--no-print-directory", "install", f"DESTDIR={folder}"]
-            result = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=300)
-            if result.returncode:
-                output = (result.stderr or result.stdout).strip()
-                raise Failed(f"`make install` failed, so there are no agents for the image: {output[-600:]}")
-        files = {f"rootfs/{path}": entry for path, entry in _read_tree(Path(folder)).items()}
-    return files or {"rootfs/.keep": (b"", 0o644)}
-
-
-def _read_tree(folder: Path) -> Files:
-    found: Files = {}
-    for path in sorted(folder.rglob("*")):
-        name = path.relative_to(folder).as_posix()
-        if path.is_file() and not path.name.endswith("~") and "__pycache__" not in name:
-            found[name] = (path.read_bytes(), 0o755 if path.stat().st_mode & 0o100 else 0o644)
-    return found
 
 
 def _tar(files: Files) -> io.BytesIO:

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from quorate import __version__
-from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, load
+from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, COMMANDS, load
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
 from quorate.lib.system.host import RealHost
@@ -28,7 +28,6 @@ ROOT = Path(__file__).parents[2]
 PYTHON = "/usr/bin/python3" if os.access("/usr/bin/python3", os.X_OK) else sys.executable
 NAMES = sorted(BY_NAME)
 COMMAND = "usr/sbin/quorate-sentinel"
-COMMANDS = (COMMAND, "usr/sbin/quorate-recover")
 SITE = "usr/lib/python3/dist-packages"
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a"
 # Importing any of these costs a significant fraction of the interpreter's startup time, or more.
@@ -123,48 +122,31 @@ def launch(tree: Path, name: str, *argv: str, **environ: str) -> subprocess.Comp
 
 
 def test_the_lists_of_agents_agree() -> None:
-    listed = subprocess.check_output([PYTHON, "-IS", ROOT / "agents/registry.py"], text=True)
-    assert sorted(listed.split()) == sorted(CLASSES) == NAMES
+    assert sorted(CLASSES) == NAMES
     assert len(BY_NAME) == len(AGENTS)
     for name, class_name in CLASSES.items():
         assert BY_NAME[name].__name__ == class_name[1]
         assert BY_NAME[name].__module__ == class_name[0]
 
 
-def test_exactly_the_expected_tree(tree: Path) -> None:
-    version = subprocess.run(
-        [PYTHON, "-c", "import sys; print(sys.implementation.cache_tag)"], capture_output=True, text=True, check=True
-    )
-    tag = version.stdout.strip()
-    sources = {"usr/lib/ocf/lib/quorate/__init__.py"}
-    for directory in (
-        path.parent.relative_to(ROOT) for top in ("lib", "agents") for path in (ROOT / top).rglob("__init__.py")
-    ):
-        if directory.is_relative_to("lib/admin"):
-            continue
-        sources |= {f"usr/lib/ocf/lib/quorate/{directory}/{path.name}" for path in (ROOT / directory).glob("*.py")}
-    expected = sources | {f"usr/lib/ocf/resource.d/quorate/{name}" for name in NAMES} | {*COMMANDS}
-    for source in sources:
-        directory, _, file = source.rpartition("/")
-        expected.add(f"{directory}/__pycache__/{file.removesuffix('.py')}.{tag}.pyc")
-    expected |= {f"{SITE}/{name}" for name in ("quorate_ndb.py", "quorate_ndb-1.dist-info/METADATA")}
-    expected.add(f"{SITE}/quorate_ndb-1.dist-info/entry_points.txt")
-    found = {str(path.relative_to(tree)) for path in tree.rglob("*") if not path.is_dir()}
-    assert found == expected
+@pytest.mark.parametrize("name", COMMANDS)
+def test_commands_need_only_the_standard_library(tree: Path, name: str) -> None:
+    output = subprocess.check_output([tree / "usr/sbin" / name, "--help"], env={}, cwd="/", text=True)
+    assert output.startswith(f"usage: {name} ")
 
 
 def test_modes(tree: Path) -> None:
     for path in tree.rglob("*"):
         if path.is_file():
             executable = path.parent.name == "quorate" and path.parent.parent.name == "resource.d"
-            executable = executable or str(path.relative_to(tree)) in COMMANDS
+            executable = executable or path.parent.name == "sbin"
             assert path.stat().st_mode & 0o777 == (0o755 if executable else 0o644), path
 
 
 def test_byte_code_names_the_path_it_runs_from(tree: Path) -> None:
     path = next((tree / "usr/lib/ocf/lib/quorate/lib/ocf/__pycache__").glob("dispatch.*.pyc"))
     data = path.read_bytes()
-    assert b"/usr/lib/ocf/lib/quorate/lib/ocf/dispatch.py" in data
+    assert f"/{path.resolve().parents[1].relative_to(tree)}/dispatch.py".encode() in data
     assert str(tree).encode() not in data
 
 
@@ -241,7 +223,7 @@ RECURRING = {"OCF_RESKEY_CRM_meta_interval": "10000", "OCF_RESKEY_CRM_meta_timeo
 @pytest.fixture
 def leased(tree: Path, tmp_path: Path) -> tuple[Path, Path]:
     """Return a copy of the installation that reads leases from a temporary directory, and that directory."""
-    shutil.copytree(tree / "usr", tmp_path / "usr")
+    shutil.copytree(tree / "usr", tmp_path / "usr", symlinks=True)
     agent = tmp_path / "usr/lib/ocf/resource.d/quorate/keystone"
     text = agent.read_text()
     assert LEASE_DIR in text

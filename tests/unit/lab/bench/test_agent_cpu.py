@@ -49,5 +49,6 @@ def test_launcher_ignores_the_lease_on_request(tmp_path: Path, extra_env: dict[s
     (tmp_path / "keystone").write_text("102\n")
     script = (paths.PROJECT / "agents" / "launcher").read_text().replace("/usr/bin/python3", "/bin/echo")
     script = script.replace("/run/quorate/leases", str(tmp_path)).replace("/proc/uptime", f"{tmp_path}/uptime")
+    script = script.replace("${0%/*}/../../lib/quorate", str(tmp_path))
     env = {"OCF_RESOURCE_INSTANCE": "keystone", "OCF_RESKEY_CRM_meta_interval": "10000", **extra_env}
     assert bool(subprocess.check_output(["/bin/sh", "-c", script, "keystone", "monitor"], env=env)) == starts_python

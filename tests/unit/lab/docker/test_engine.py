@@ -14,7 +14,7 @@ from quorate.lib.errors import Unavailable
 
 def test_missing_socket_suggests_make_engine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
-    with pytest.raises(Unavailable, match=r"no Docker engine answers at unix:///nonexistent.*`make engine`"):
+    with pytest.raises(Unavailable, match=r"no Docker engine answers at unix:///nonexistent.*`quorate lab setup`"):
         engine.connect()
 
 

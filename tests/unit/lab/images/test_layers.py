@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.installer import contents
 from quorate.lab import paths
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.images.apt import Sources
@@ -40,11 +41,11 @@ def copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a temporary copy of the project that a test may modify."""
     import shutil
 
-    for name in ("lib", "agents"):
+    for name in ("lib", "agents", "debian"):
         shutil.copytree(paths.PROJECT / name, tmp_path / name)
     shutil.copytree(paths.IMAGE, tmp_path / "image")
-    (tmp_path / "Makefile").write_text("X := 1\n\ninstall:\n\ttrue\n\nother:\n\tfalse\n")
-    monkeypatch.setattr(paths, "PROJECT", tmp_path)
+    shutil.copy(contents.SOURCE / "__init__.py", tmp_path)
+    monkeypatch.setattr(contents, "SOURCE", tmp_path)
     monkeypatch.setattr(paths, "IMAGE", tmp_path / "image")
     return tmp_path
 
@@ -59,12 +60,9 @@ def test_agent_change_rebuilds_only_the_last_layer(copied: Path) -> None:
     assert changed(before) == ["node"]
 
 
-def test_only_the_install_rule_of_the_makefile_affects_the_tag(copied: Path) -> None:
+def test_packaging_change_rebuilds_only_the_last_layer(copied: Path) -> None:
     before = tags()
-    makefile = copied / "Makefile"
-    makefile.write_text(makefile.read_text().replace("false", "false || true"))
-    assert changed(before) == []
-    makefile.write_text(makefile.read_text().replace("\ttrue", "\tinstall x y"))
+    (copied / "debian/postinst").write_text("# changed")
     assert changed(before) == ["node"]
 
 
@@ -94,14 +92,6 @@ def test_subpackages_and_scripts_affect_the_tag(copied: Path) -> None:
     before = tags()
     (copied / "agents" / "node-command").write_text("# changed")
     assert changed(before) == ["node"]
-
-
-def test_sentinel_is_installed_in_the_image() -> None:
-    files = layers.installed()
-    assert files["rootfs/usr/sbin/quorate-sentinel"][1] == 0o755
-    assert files["rootfs/usr/lib/ocf/resource.d/quorate/sentinel"][1] == 0o755
-    assert files["rootfs/usr/lib/ocf/lib/quorate/lib/sentinel/daemon.py"][1] == 0o644
-    assert not any("__pycache__" in path for path in files), "bytecode must be compiled on the node"
 
 
 def test_ndb_layer_is_built_only_for_ndb_labs() -> None:

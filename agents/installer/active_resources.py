@@ -1,0 +1,34 @@
+"""Ask Pacemaker whether this node still needs the agents."""
+
+from __future__ import annotations
+
+from xml.etree import ElementTree
+
+from quorate.lib.errors import Failed
+from quorate.lib.system.attributes import ENVIRONMENT
+from quorate.lib.system.host import RealHost
+
+_TIMEOUT = 30.0
+# Exit codes: CRM_EX_DISCONNECT, and the program is not installed.
+_NO_CLUSTER = (102, 127)
+
+
+def active_resources() -> list[str]:
+    """Return the ids of the ``ocf:quorate`` resources that are active on this node. Empty if Pacemaker is stopped.
+
+    Raises:
+        Failed: Pacemaker is running but does not answer.
+    """
+    host = RealHost()
+    status = host.run(["crm_mon", "--output-as=xml"], timeout=_TIMEOUT, env=ENVIRONMENT)
+    if status.rc in _NO_CLUSTER:
+        return []
+    name = host.run(["crm_node", "--name"], timeout=_TIMEOUT, env=ENVIRONMENT)
+    if status.rc or name.rc:
+        raise Failed("Pacemaker does not report which resources run on this node: retry, or stop Pacemaker first")
+    return sorted(
+        resource.attrib["id"]
+        for resource in ElementTree.fromstring(status.out).iter("resource")
+        if ":quorate:" in resource.get("resource_agent", "")
+        and any(node.get("name") == name.out.strip() for node in resource.iter("node"))
+    )

@@ -1,0 +1,78 @@
+"""The files that a node needs."""
+
+from __future__ import annotations
+
+import gzip
+import subprocess
+from pathlib import Path
+
+import quorate
+from quorate.agents.installer import manpages
+from quorate.agents.installer.snapshots import PYTHON
+from quorate.agents.installer.tree import Files, below, read_tree
+from quorate.agents.registry import CLASSES, COMMANDS
+from quorate.lib.errors import Unavailable
+
+SOURCE = Path(quorate.__file__).parent
+"""The ``quorate`` package in a checkout, a Python environment or the Debian package."""
+
+PROVIDER = "usr/lib/ocf/resource.d/quorate"
+LOGROTATE = "etc/logrotate.d/quorate-agents"
+_PLUGIN_METADATA = b"Metadata-Version: 2.1\nName: quorate-ndb\nVersion: 1\n"
+_PLUGIN_ENTRY_POINTS = b"""[sqlalchemy.plugins]
+quorate_ndb = quorate_ndb:NdbPlugin
+quorate_ndb_durable = quorate_ndb:DurableNdbPlugin
+"""
+
+
+def sources() -> Files:
+    """Return every file from which :func:`code` and :func:`system_files` derive, relative to ``SOURCE``."""
+    files = {"__init__.py": ((SOURCE / "__init__.py").read_bytes(), 0o644)}
+    for package in ("agents", "lib"):
+        files |= below(package, read_tree(SOURCE / package))
+    return files
+
+
+def code() -> Files:
+    """Return the part of the ``quorate`` package that runs on nodes."""
+    excluded = ("lib/admin/ndb_schema/", "agents/launcher", "agents/node-command", "agents/installer/logrotate.conf")
+    return {
+        path: (content, 0o644)
+        for path, (content, _) in sources().items()
+        if not path.startswith(excluded) and not path.endswith(".service")
+    }
+
+
+def system_files() -> Files:
+    """Return the agents, commands, units, manual pages, logrotate rule and NDB plugin, relative to ``/``."""
+    source = {path: content for path, (content, _) in sources().items()}
+    site = site_directory()
+    programs = {f"{PROVIDER}/{name}": source["agents/launcher"] for name in CLASSES}
+    programs |= {f"usr/sbin/{name}": source["agents/node-command"] for name in COMMANDS}
+    data = {
+        LOGROTATE: source["agents/installer/logrotate.conf"],
+        # The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb-schemas.md).
+        f"{site}/quorate_ndb.py": source["lib/admin/ndb_schema/plugin.py"],
+        f"{site}/quorate_ndb-1.dist-info/METADATA": _PLUGIN_METADATA,
+        f"{site}/quorate_ndb-1.dist-info/entry_points.txt": _PLUGIN_ENTRY_POINTS,
+    }
+    for path, content in source.items():
+        if path.endswith(".service"):
+            data[f"usr/lib/systemd/system/{Path(path).name}"] = content
+    for path, page in manpages.pages().items():
+        data[f"usr/share/man/{path}.gz"] = gzip.compress(page.encode(), mtime=0)
+    return {path: (content, 0o755 if path in programs else 0o644) for path, content in (programs | data).items()}
+
+
+def site_directory() -> str:
+    """Return the directory of the distribution's Python modules, relative to ``/``.
+
+    Raises:
+        Unavailable: The system's Python is missing or too old for the agents.
+    """
+    script = "import site, sys; assert sys.version_info >= (3, 9); print(*site.getsitepackages())"
+    try:
+        found = subprocess.run([PYTHON, "-ISc", script], capture_output=True, text=True, check=True).stdout.split()
+    except (OSError, subprocess.CalledProcessError):
+        raise Unavailable(f"the agents need Python 3.9 or later at {PYTHON}") from None
+    return next((path for path in found if path.startswith("/usr/lib/")), found[0]).lstrip("/")
