@@ -5,9 +5,10 @@ from __future__ import annotations
 from quorate.agents.common.clustered import parse_peers
 from quorate.agents.common.parameters import (
     check_timeout_parameter,
+    supervision_parameters,
 )
-from quorate.lib.ocf.daemon import Command, Daemon
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.ocf.log import NAMES
 from quorate.lib.ocf.watch_records import SOCKET, is_valid_name
 from quorate.lib.probes.tcp import Connection, HealthCheckError
@@ -89,6 +90,7 @@ class Sentinel(Daemon):
             shortdesc="Daemon program",
             longdesc="The path of the quorate-sentinel executable.",
         ),
+        *supervision_parameters("quorate-sentinel.service"),
         check_timeout_parameter(),
         Parameter(
             "log",
@@ -110,6 +112,7 @@ class Sentinel(Daemon):
     # Restarts are cheap, so allow many. A daemon that keeps crashing is retried after a minute.
     meta = (("failure-timeout", "60s"), ("migration-threshold", "10"))
     watched = False
+    unit_override = UnitOverride()
 
     def validate(self) -> None:
         super().validate()

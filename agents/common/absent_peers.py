@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.ocf.supervised import RUN_DIR
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

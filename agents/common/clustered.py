@@ -75,6 +75,8 @@ def parse_peers(text: str) -> dict[str, str]:
 class Clustered(Daemon):
     """A daemon that forms a cluster with its peers, and publishes its state as a private node attribute."""
 
+    has_data = True
+
     def peers(self) -> dict[str, str]:
         """Return ``{node: address}`` for all nodes, including this one. Raises OcfError(ERR_CONFIGURED)."""
         return parse_peers(self.params.text("peers"))

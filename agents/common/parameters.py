@@ -30,6 +30,28 @@ BLOCK_PORT = Parameter(
 )
 
 
+def supervision_parameters(unit: str) -> tuple[Parameter, Parameter]:
+    """Declare ``supervisor`` and ``unit``, with the default *unit*."""
+    return (
+        Parameter(
+            "supervisor",
+            "select",
+            "auto",
+            choices=("auto", "systemd", "direct"),
+            shortdesc="How the service is run",
+            longdesc="'systemd' runs the service in its unit, with that unit's limits and sandboxing. With 'direct', "
+            "the agent starts the process itself. 'auto' selects systemd if it is the host's init system.",
+        ),
+        Parameter(
+            "unit",
+            default=unit,
+            shortdesc="systemd unit",
+            longdesc="The systemd service to use. Disable it, but do not mask it. If it is already running, it is "
+            "adopted without a restart. A runtime drop-in disables its Restart= setting.",
+        ),
+    )
+
+
 def port_parameter(name: str, default: int, shortdesc: str, longdesc: str) -> Parameter:
     """Declare a TCP port. The one named ``port`` is the service's own, so it must be unique among resources."""
     return Parameter(

@@ -7,7 +7,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.rc import OcfError
 
 TYPE_CHECKING = False

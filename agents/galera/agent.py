@@ -15,11 +15,11 @@ from quorate.agents.common.parameters import (
     check_timeout_parameter,
     log_parameter,
     port_parameter,
+    supervision_parameters,
 )
 from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing
 from quorate.agents.galera.state import RUN, GaleraStore, NodeState
-from quorate.lib.ocf.daemon import Command
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
@@ -50,6 +50,7 @@ class Galera(Clustered):
     )
     parameters = (
         PEERS,
+        *supervision_parameters("mariadb.service"),
         Parameter("binary", default="/usr/sbin/mariadbd", shortdesc="Server program", longdesc="The MariaDB server."),
         MYSQL_USER,
         Parameter(
@@ -109,7 +110,10 @@ class Galera(Clustered):
     )
     # A start fails deliberately when Pacemaker must first recover a peer. Such failures must not ban the node.
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
-    supervisors = ("mysqld_safe", "mariadbd-safe")
+    # The unit's own command runs galera_recovery, whose start position would override the election's. A bootstrap
+    # option that was left in MYSQLD_OPTS must not apply either.
+    unit_override = UnitOverride(arguments="$MYSQLD_OPTS --skip-wsrep-new-cluster")
+    wrappers = ("mysqld_safe", "mariadbd-safe")
     probes_tcp_port = False
 
     def store(self) -> GaleraStore:
@@ -265,7 +269,7 @@ class Galera(Clustered):
         overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
         if overloaded or isinstance(error, NotReady):
             return OcfError(DEGRADED, error.detail)
-        processes = self.service_processes(self.pid_record())
+        processes = self.service_processes()
         if error.refused and any(process.comm.startswith("wsrep_sst") for process in processes):
             return OcfError(DEGRADED, "State snapshot transfer (SST) in progress")
         return super().diagnose(error)

@@ -32,12 +32,12 @@ from quorate.agents.galera.state import (
 )
 from quorate.agents.galera.stop import confirm_eviction
 from quorate.lib.ocf.agent import Context
-from quorate.lib.ocf.daemon import BASE_PATH, Command
+from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
-from quorate.lib.system.process import TAG, PidRecord, read_recorded_process
+from quorate.lib.system.process import BASE_PATH, TAG, PidRecord, read_recorded_process
 
 # All times are in seconds. Each poll runs several Pacemaker commands.
 POLL_INTERVAL = 0.5

@@ -23,7 +23,7 @@ Markers in ``/run/quorate``:
 from __future__ import annotations
 
 from quorate.agents.common.state import DatabaseStore, parse_integer
-from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import accepts, refuses
 
 # Depth-0 monitors import this module, so it uses Literal types instead of enums.

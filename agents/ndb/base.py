@@ -6,7 +6,7 @@ from quorate.agents.common.clustered import Clustered
 from quorate.agents.common.parameters import port_parameter
 from quorate.agents.ndb import config
 from quorate.agents.ndb.client import ManagementClient
-from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.declare import Parameter, UnitOverride
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.process import Process
 
@@ -28,6 +28,7 @@ CERTIFICATES = Parameter(
 class NdbNode(Clustered):
     """A management, data or SQL node of an NDB cluster."""
 
+    unit_override = UnitOverride()
     # The lowest node id of this node type, and the name that ndb_sign_keys gives its certificate.
     first_node_id = 0
     certificate_name = ""

@@ -7,13 +7,13 @@ from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
     port_parameter,
+    supervision_parameters,
 )
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementUnavailable
 from quorate.agents.ndb.state import DataNodeStore
-from quorate.lib.ocf.daemon import Command
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -42,6 +42,7 @@ class NdbData(NdbNode):
     )
     parameters = (
         PEERS,
+        *supervision_parameters("quorate-ndb-data.service"),
         Parameter(
             "binary",
             default=f"{BIN_DIR}/ndbmtd",

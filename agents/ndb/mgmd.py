@@ -8,12 +8,12 @@ from quorate.agents.common.parameters import (
     check_timeout_parameter,
     log_parameter,
     port_parameter,
+    supervision_parameters,
 )
 from quorate.agents.ndb import client, config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, NdbNode
 from quorate.agents.ndb.config import Settings
-from quorate.lib.ocf.daemon import Command
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -37,6 +37,7 @@ class NdbMgmd(NdbNode):
     )
     parameters = (
         PEERS,
+        *supervision_parameters("quorate-ndb-mgmd.service"),
         Parameter(
             "binary",
             default=f"{BIN_DIR}/ndb_mgmd",

@@ -10,13 +10,13 @@ from quorate.agents.common.parameters import (
     check_timeout_parameter,
     log_parameter,
     port_parameter,
+    supervision_parameters,
 )
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
 from quorate.agents.ndb.client import STARTED
 from quorate.agents.ndb.state import SqlNodeStore
-from quorate.lib.ocf.daemon import Command
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
@@ -41,6 +41,7 @@ class NdbSql(NdbNode):
     )
     parameters = (
         PEERS,
+        *supervision_parameters("quorate-ndb-sql.service"),
         Parameter(
             "binary",
             default=f"{BIN_DIR}/mysqld",
@@ -95,7 +96,7 @@ class NdbSql(NdbNode):
     certificate_name = "ndb-api"
     programs = ("mysqld",)
     lock_files = ("ibdata1",)
-    supervisors = ("mysqld_safe",)
+    wrappers = ("mysqld_safe",)
     probes_tcp_port = False
 
     def validate(self) -> None:

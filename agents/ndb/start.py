@@ -14,7 +14,7 @@ from quorate.agents.ndb.election import decide, launch_is_obsolete, peer_needs_r
 from quorate.agents.ndb.monitor import current_config_digest
 from quorate.agents.ndb.state import EMPTY, RUN, UNREACHABLE, UNREADABLE, WAIT, DataNodeStore, NodeState
 from quorate.lib.ocf.agent import Context
-from quorate.lib.ocf.daemon import Command
+from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError

@@ -8,10 +8,11 @@ from quorate.agents.common.parameters import (
     log_parameter,
     port_parameter,
 )
-from quorate.lib.ocf.daemon import BASE_PATH, Command, Daemon
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, http_status
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import BASE_PATH
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from quorate.agents.common.parameters import (
     log_parameter,
     port_parameter,
 )
-from quorate.lib.ocf.daemon import Command, Daemon
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, http_status
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline

@@ -6,7 +6,7 @@ from quorate.agents.common.clustered import Clustered
 from quorate.agents.common.state import StateStore
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.state import RUN, NodeState
-from quorate.lib.ocf.declare import Action
+from quorate.lib.ocf.declare import Action, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, SUCCESS, OcfError, Rc
 from quorate.lib.system import process as processes
@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.rabbitmq.broker import Broker
     from quorate.lib.ocf.agent import Context
-    from quorate.lib.ocf.daemon import Command
+    from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.deadline import Deadline
-    from quorate.lib.system.process import PidRecord, Process
+    from quorate.lib.system.process import Process
 
 
 class RabbitMQ(Clustered):
@@ -52,6 +52,17 @@ class RabbitMQ(Clustered):
     # recovery and must not ban the node.
     meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
     helpers = ("epmd",)
+    # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
+    unit_override = UnitOverride(
+        after="epmd.service",
+        refused_variables=(
+            "RABBITMQ_CONF_ENV_FILE",
+            "RABBITMQ_MNESIA_BASE",
+            "RABBITMQ_MNESIA_DIR",
+            "RABBITMQ_NODENAME",
+            "RABBITMQ_USE_LONGNAME",
+        ),
+    )
     # RabbitMQ logs a warning for every abandoned handshake, but not for a bare TCP connection.
     full_check_every = 10
 
@@ -107,18 +118,13 @@ class RabbitMQ(Clustered):
             # An existing cluster has its policy, and checking it slows the start. But a database that this version has
             # not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
-            action = Start(self.broker, self._absent_peers(), supervisor=self).run()
+            action = Start(self.broker, self._absent_peers(), server=self).run()
             self._configure(with_policies=action is StartAction.FORM or policy_unchecked)
             self.on_running()
         except Exception:
             # The peers must not wait for this node: Pacemaker retries its start only after theirs have returned.
             self._store.clear()
             raise
-
-    def boot_log(self, lines: int) -> list[str]:
-        """Return the last *lines* that the broker has logged since it was spawned."""
-        log = self.command().log
-        return self.host.files.tail(log, lines, self._log_offsets.get(log, 0))
 
     def on_running(self) -> None:
         self.state.clear_election_markers()
@@ -163,17 +169,14 @@ class RabbitMQ(Clustered):
 
             wait_for_replicas(self.broker, self.pid_record())
 
-    def terminate_broker(self) -> None:
-        self._terminate(self.pid_record())
-
-    def _terminate(self, record: PidRecord | None, deadline: Deadline | None = None) -> None:
+    def terminate(self, deadline: Deadline | None = None) -> None:
         # A suspended broker must not resume, even to shut down. A peer that boots at that moment would copy its
         # outdated tables and lose the messages confirmed in the meantime.
-        process = processes.read_recorded_process(self.host, record) if record else None
+        process = self.main_process()
         if process and process.stopped:
             self.log.warning(f"{self.context.action}: killing {processes.describe([process])}: suspended by a signal")
             self.host.kill(process.pid, processes.SIGKILL)
-        super()._terminate(record, deadline)
+        super().terminate(deadline)
 
     def servers_on_data(self) -> list[Process]:
         return self.broker.find_processes()

@@ -11,7 +11,7 @@ from quorate.agents.rabbitmq.ctl import Control
 from quorate.agents.rabbitmq.environment import NodeEnv, resolve
 from quorate.agents.rabbitmq.membership import Membership
 from quorate.agents.rabbitmq.state import DOWN, PAUSED, RUN
-from quorate.lib.ocf.daemon import Command
+from quorate.lib.ocf.declare import Command
 from quorate.lib.probes.tcp import accepts, tcp_check
 from quorate.lib.rc import OcfError
 from quorate.lib.system import ownership

@@ -7,8 +7,8 @@ is untrusted: root must not modify anything at the paths it names.
 from __future__ import annotations
 
 from quorate.agents.common.clustered import ADDRESS_CHARACTERS
-from quorate.lib.ocf.daemon import BASE_PATH
 from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.system.process import BASE_PATH
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import PEERS, absent_node_timeout_parameter, disconnection_timeout_parameter
+from quorate.agents.common.parameters import supervision_parameters
 from quorate.lib.ocf.declare import Parameter
 
 UNSET = "unset"
 
 PARAMETERS = (
     PEERS,
+    *supervision_parameters("rabbitmq-server.service"),
     Parameter(
         "binary",
         default="/usr/lib/rabbitmq/bin/rabbitmq-server",

@@ -35,9 +35,9 @@ if TYPE_CHECKING:
 
     from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.rabbitmq.state import States
-    from quorate.lib.ocf.daemon import Command
+    from quorate.lib.ocf.declare import Command
 
-    class Supervisor(Protocol):
+    class Server(Protocol):
         """The process control that a start needs from the agent."""
 
         def spawn(self, command: Command) -> None: ...
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
         def wait_until_ready(self, deadline: Deadline) -> None: ...
         def boot_log(self, lines: int) -> list[str]: ...
         def abort_start(self) -> None: ...
-        def terminate_broker(self) -> None: ...
+        def terminate(self) -> None: ...
 
 
 POLL_INTERVAL = 0.5
@@ -357,9 +357,9 @@ class Coordinator:
 class Start:
     """One start action. It may boot the broker several times if the decision changes."""
 
-    def __init__(self, broker: Broker, absent: AbsentPeers, supervisor: Supervisor) -> None:
+    def __init__(self, broker: Broker, absent: AbsentPeers, server: Server) -> None:
         self._broker = broker
-        self._supervisor = supervisor
+        self._server = server
         self._coordinator = Coordinator(broker, absent)
         self._clock = broker.host.clock
         self._log = broker.log
@@ -415,7 +415,7 @@ class Start:
         had_data = self._data.has_data()
         self._prepare(decision)
         if not self._boot(decision):
-            self._supervisor.abort_start()
+            self._server.abort_start()
             return False
         if action in JOINS and not self._is_clustered_with(decision.peers):
             self._undo_failed_join(decision.peers, had_data=had_data)
@@ -424,7 +424,7 @@ class Start:
             try:
                 self._coordinator.verify_same_cluster()
             except OcfError:
-                self._supervisor.terminate_broker()
+                self._server.terminate()
                 raise
         self._state.joining.remove()
         if self._coordinator.removed and action in (*JOINS, StartAction.FORM):
@@ -465,11 +465,11 @@ class Start:
         if self._collided:
             self._stagger_boot()
         alone = action is StartAction.FORCE_BOOT and coordinator.stopped_earlier.issuperset(self._others)
-        self._supervisor.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
+        self._server.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
         try:
             if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
                 return False
-            self._supervisor.wait_until_ready(self._deadline)
+            self._server.wait_until_ready(self._deadline)
         except OcfError:
             if action not in USES_PEER_TABLES:
                 raise
@@ -489,7 +489,7 @@ class Start:
         last_progress_at = clock.monotonic()
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
-        while not self._deadline.passed() and self._supervisor.startup_problem():
+        while not self._deadline.passed() and self._server.startup_problem():
             log = self._boot_log()
             if boot.has_tables(log):
                 if action is not StartAction.FORGET_ABSENT:
@@ -532,7 +532,7 @@ class Start:
         return True
 
     def _boot_log(self) -> list[str]:
-        return self._supervisor.boot_log(LOG_LINES)
+        return self._server.boot_log(LOG_LINES)
 
     def _record_first_collision(self, log: list[str]) -> bool:
         """Return whether to retry after a boot collision. A second crash in one start has some other cause."""
@@ -562,6 +562,6 @@ class Start:
         if had_data or not any(reachable) or not host.attributes.quorate():
             raise OcfError(ERR_GENERIC, f"Broker started but did not join {', '.join(peers)}: check the RabbitMQ log")
         self._log.warning(f"start: broker formed its own cluster instead of joining {', '.join(peers)}; retrying")
-        self._supervisor.terminate_broker()
+        self._server.terminate()
         removal.set_data_aside(self._broker)
         self._state.definitions_checksum.remove()

@@ -15,7 +15,7 @@ The markers that all clustered agents share are defined in ``agents.common``.
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import RUN_DIR
+from quorate.lib.ocf.supervised import RUN_DIR
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""Declarations of an agent's parameters and actions."""
+"""Declarations of an agent's parameters, actions and service command."""
 
 from __future__ import annotations
 
@@ -107,3 +107,41 @@ class Action:
         if interval is not None and watched_interval is None:
             watched_interval = max(interval, WATCHED_DEEP_INTERVAL if depth else WATCHED_INTERVAL)
         self.watched_interval = watched_interval
+
+
+class Command:
+    """How to start the daemon. *log* is the service's own log file, which is quoted if the start fails."""
+
+    __slots__ = ("argv", "cwd", "env", "log", "user")
+
+    def __init__(
+        self,
+        argv: list[str],
+        *,
+        user: str = "root",
+        env: dict[str, str] | None = None,
+        cwd: str = "/",
+        log: str = "",
+    ) -> None:
+        self.argv = argv
+        self.user = user
+        self.env = env or {}
+        self.cwd = cwd
+        self.log = log
+
+
+class UnitOverride:
+    """Declares that the systemd unit runs the agent's :class:`Command` instead of its own ``ExecStart``.
+
+    Attributes:
+        arguments: Shell words to insert after the program. They may refer to the unit's environment.
+        after: Further units, separated by spaces, that must keep running until the service has stopped.
+        refused_variables: Variables that the unit must not set, because the agent would look for data elsewhere.
+    """
+
+    __slots__ = ("after", "arguments", "refused_variables")
+
+    def __init__(self, *, arguments: str = "", after: str = "", refused_variables: tuple[str, ...] = ()) -> None:
+        self.arguments = arguments
+        self.after = after
+        self.refused_variables = refused_variables

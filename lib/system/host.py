@@ -255,9 +255,12 @@ class RealHost:
         return Result(process.returncode, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
     def spawn(self, argv: Sequence[str], *, user: str, env: Mapping[str, str], log: str, cwd: str) -> int:
-        """Start a daemon in a new session, with its output appended to *log*, and return its pid."""
+        """Start a daemon in a new session with raised limits, append its output to *log*, and return its pid."""
         import subprocess
 
+        from quorate.lib.system.limits import raise_limits
+
+        raise_limits()
         # Popen changes directory while it is still root.
         with resolve(f"{cwd}/") as directory, open(open_log(log, create=True), "ab") as sink:
             os.set_blocking(sink.fileno(), True)

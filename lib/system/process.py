@@ -5,6 +5,8 @@ A process is identified by its pid and its start time, so that a reused pid is n
 
 from __future__ import annotations
 
+import os
+
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -14,6 +16,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
+BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 TAG = "QUORATE_INSTANCE"
 SIGKILL, SIGTERM, SIGCONT = 9, 15, 18
 POLL_INTERVAL = 0.1
@@ -99,6 +102,11 @@ def read_recorded_process(host: Host, record: PidRecord) -> Process | None:
     if process is None or process.dead or process.start != record.start:
         return None
     return process
+
+
+def age(host: Host, process: Process) -> float:
+    """Return the seconds since *process* was created."""
+    return float(host.files.read("/proc/uptime").split()[0]) - process.start / os.sysconf("SC_CLK_TCK")
 
 
 def user_ids(host: Host, pid: int) -> set[int]:

@@ -270,8 +270,8 @@ path, run, out, *argv = sys.argv[1:]
 root = path.partition('/resource.d/')[0]
 sys.path.insert(0, root + '/lib')
 if run:
-    import quorate.lib.ocf.daemon
-    quorate.lib.ocf.daemon.RUN_DIR = run
+    import quorate.lib.ocf.supervised
+    quorate.lib.ocf.supervised.RUN_DIR = run
     if path.endswith('/sentinel'):
         import quorate.lib.ocf.watch_records
         quorate.lib.ocf.watch_records.SOCKET = run + '/sentinel.sock'

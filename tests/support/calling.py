@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from quorate.lib.ocf.agent import Agent, Context
-from quorate.lib.ocf.daemon import Command, Daemon
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.ocf.dispatch import perform
 from quorate.lib.ocf.log import Log
 from quorate.lib.probes.tcp import HealthCheckError, http_status

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.lib.ocf.daemon import LOG_DIR, RUN_DIR
+from quorate.lib.ocf.supervised import LOG_DIR, RUN_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.process import TAG
 from tests.support.calling import RecordingLog, Service, run_action

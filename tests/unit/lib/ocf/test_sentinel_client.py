@@ -13,10 +13,10 @@ from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.lib.ocf import watch_records
-from quorate.lib.ocf.daemon import RUN_DIR
 from quorate.lib.ocf.declare import Action
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -201,7 +201,7 @@ def test_monitor_does_not_rewrite_an_existing_record(host: FakeHost, monkeypatch
     monkeypatch.setattr(host.files, "write", None)
     monkeypatch.setattr(host.files, "make_dir", None)
     assert run_action(Service, host, "monitor") == (SUCCESS, "")
-    assert paths == [PATH]
+    assert paths.count(PATH) == 1
     assert host.connections == [PORT]
     assert sentinel.requests == []
 

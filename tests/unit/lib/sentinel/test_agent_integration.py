@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
-from quorate.lib.ocf import daemon
-from quorate.lib.ocf.daemon import Command
+from quorate.lib.ocf import daemon, supervised
+from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog, Service, run_action
@@ -131,8 +131,9 @@ class Node:
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     created = Node(tmp_path)
-    monkeypatch.setattr(daemon, "RUN_DIR", str(created.run))
-    monkeypatch.setattr(daemon, "LOG_DIR", str(tmp_path / "log"))
+    for module in (daemon, supervised):
+        monkeypatch.setattr(module, "RUN_DIR", str(created.run))
+        monkeypatch.setattr(module, "LOG_DIR", str(tmp_path / "log"))
     created.run.mkdir(mode=0o700)
     try:
         yield created

@@ -14,7 +14,8 @@ import pytest
 
 from quorate.agents.openstack.dashboard import LOCK_DIR
 from quorate.agents.registry import CLASSES, load
-from quorate.lib.ocf.daemon import RUN_DIR, Daemon
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost, Result
 from quorate.lib.system.listeners import Listener

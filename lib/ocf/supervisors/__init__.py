@@ -1,0 +1,1 @@
+"""The two ways to run a service's processes: through a systemd unit, or directly."""

@@ -1,0 +1,255 @@
+"""Supervision through a systemd unit, so that limits, sandboxing and logging are what the operator configured."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.declare import Command, UnitOverride
+from quorate.lib.ocf.supervisors import drop_in
+from quorate.lib.ocf.supervisors.base import Supervisor
+from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, OcfError
+from quorate.lib.system import ownership
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import SIGCONT, Process, read_process
+from quorate.lib.system.systemd import QUERY_TIMEOUT, RUNTIME_UNIT_DIR, Unit, is_in_cgroup, systemctl
+
+STATE = ("Id", "ActiveState", "SubState", "Job", "MainPID", "ControlGroup", "Type")
+# Seconds. The poll interval doubles up to the maximum.
+POLL_INTERVAL, MAX_POLL_INTERVAL = 0.02, 0.5
+# Fits into the margin between an action's deadline and its timeout.
+JOURNAL_TIMEOUT = 2.0
+# Skips the ordering against other jobs, also for a job that is already queued.
+UNORDERED = "--job-mode=ignore-dependencies"
+
+
+class SystemdSupervisor(Supervisor):
+    """Runs the service in a unit.
+
+    Args:
+        context: The current action.
+        unit: A valid service name.
+        override: If given, the unit runs the agent's command as *user* instead of its own.
+        user: The account of the service.
+        run_dir: A directory in ``/run`` that only root can access.
+        is_ours: Given the unit's main process and whether it has completed its startup, returns whether it is this
+            resource's service. Otherwise the unit is left alone.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        unit: str,
+        *,
+        override: UnitOverride | None,
+        user: str,
+        run_dir: str,
+        is_ours: Callable[[Process, bool], bool],
+    ) -> None:
+        self._context = context
+        self._host = context.host
+        self._unit = Unit(context.host, unit)
+        self._override = override
+        self._user = user
+        self._command_path = f"{run_dir}/{self._unit.name}.command"
+        self._is_ours = is_ours
+        # As of the last _refresh().
+        self._state = dict.fromkeys(STATE, "")
+        self._foreign = False
+        self._spawned_at = context.host.clock.time()
+        self._output_offsets: dict[str, int] = {}
+
+    def validate(self, deadline: Deadline) -> None:
+        name = self._unit.name
+        unit = self._unit.show(deadline, "LoadState", "RefuseManualStart", "RefuseManualStop", "Type", "Environment")
+        variables = {entry.lstrip('"').partition("=")[0] for entry in unit["Environment"].split()}
+        if unit["LoadState"] == "not-found":
+            problem = "does not exist: install it, fix parameter unit, or set supervisor=direct"
+        elif unit["LoadState"] == "masked":
+            problem = f"is masked: run 'systemctl unmask {name}' and disable it instead"
+        elif unit["LoadState"] != "loaded":
+            problem = f"cannot be loaded ({unit['LoadState']}): see 'systemctl status {name}'"
+        elif "yes" in (unit["RefuseManualStart"], unit["RefuseManualStop"]):
+            problem = "sets RefuseManualStart or RefuseManualStop: remove that setting"
+        elif self._override and unit["Type"] in ("forking", "oneshot"):
+            problem = f"has Type={unit['Type']}, but the server runs in the foreground: set supervisor=direct"
+        elif self._override and (refused := variables.intersection(self._override.refused_variables)):
+            problem = f"sets {min(refused)}, which the agent cannot follow: move it to the service's configuration"
+        elif self._override and self._host.user_id(self._user) is None:
+            problem = f"cannot run as {self._user}: there is no such user on this host"
+        else:
+            return
+        raise OcfError(ERR_INSTALLED, f"Unit {name} {problem}")
+
+    # --- start
+
+    def spawn(self, command: Command, deadline: Deadline) -> int:
+        files = self._host.files
+        self._refresh(deadline)
+        if self._override and not self._is_idle():
+            reason = f"Unit {self._unit.name} is running another server: stop it, or set parameter unit or supervisor"
+            raise OcfError(ERR_GENERIC, reason)
+        settings = self._install_drop_in(deadline)
+        targets = (settings.get(key, "").partition(":") for key in ("StandardOutput", "StandardError"))
+        self._output_offsets = {path: files.size(path) for kind, _, path in targets if kind == "append"}
+        self._spawned_at = self._host.clock.time()
+        try:
+            if self._override and (agent := read_process(self._host, os.getpid())):
+                content = drop_in.command_file(command, self._override, self._context.instance, agent)
+                files.write(self._command_path, content.encode())
+            # With Type=notify, the job lasts until the service is ready. The agent has work to do meanwhile.
+            self._unit.control(deadline, "start", "--no-block")
+            main = self._wait_for_main(deadline, own_job=True)
+            if main is None and (pending := self.pending_start()):
+                # Otherwise the job would later run the unit's own command.
+                self._unit.control(Deadline(self._host.clock, JOURNAL_TIMEOUT), "stop", "--no-block", UNORDERED)
+                raise OcfError(ERR_GENERIC, f"Start timed out: {pending}")
+        finally:
+            files.remove(self._command_path)
+        return main.pid if main else 0
+
+    def take_over(self, deadline: Deadline) -> None:
+        self._install_drop_in(deadline)
+
+    def _install_drop_in(self, deadline: Deadline) -> dict[str, str]:
+        """Make systemd load the current drop-in, unless it already has. Return the unit's own [Service] settings."""
+        files = self._host.files
+        properties = ("Id", "FragmentPath", "DropInPaths", "NeedDaemonReload", "Restart")
+        unit = self._unit.show(deadline, *properties)
+        if unit["NeedDaemonReload"] == "yes":
+            self._reload(deadline)
+            unit = self._unit.show(deadline, *properties)
+        path = _drop_in_path(unit["Id"])
+        loaded = [unit["FragmentPath"], *unit["DropInPaths"].split()]
+        own_files = (each for each in loaded if each != path and files.size(each))
+        settings = drop_in.service_settings(files.read(each).decode("utf-8", "replace") for each in own_files)
+        content = drop_in.render(self._override, settings, self._user, self._command_path).encode()
+        if path not in loaded or not files.exists(path) or files.read(path) != content:
+            files.make_dir(path.rpartition("/")[0], 0o755)
+            files.write(path, content, 0o644)
+            self._reload(deadline)
+            self._context.log.info(f"{self._context.action}: installed {path}")
+        unit = self._unit.show(deadline, "Restart", "ExecStart")
+        if unit["Restart"] != "no" or (self._override and "QUORATE_COMMAND" not in unit["ExecStart"]):
+            reason = f"A later drop-in overrides {drop_in.NAME}: rename it (see 'systemctl cat {self._unit.name}')"
+            raise OcfError(ERR_INSTALLED, reason)
+        return settings
+
+    def _reload(self, deadline: Deadline) -> None:
+        systemctl(self._host, deadline.remaining(), "daemon-reload")
+
+    def _wait_for_main(self, deadline: Deadline, *, own_job: bool = False) -> Process | None:
+        """Return the main process. While a job may still create it, wait until shortly before *deadline*."""
+        interval = POLL_INTERVAL
+        while True:
+            main = self._refresh(deadline)
+            if main or not self._state["Job"] or deadline.remaining() < 4 * MAX_POLL_INTERVAL:
+                return main
+            if own_job and self._state["ActiveState"] != "activating" and self._waits_only_for_resources(deadline):
+                self._unit.control(deadline, "start", "--no-block", UNORDERED)
+            self._host.clock.sleep(interval)
+            interval = min(2 * interval, MAX_POLL_INTERVAL)
+
+    def _waits_only_for_resources(self, deadline: Deadline) -> bool:
+        """Return whether the start job is queued behind other resources, but not behind a mount or the like.
+
+        Ordering resources is up to Pacemaker. With ``After=mysql.service``, an API would wait for a whole SST.
+        """
+        jobs = systemctl(self._host, deadline.at_most(QUERY_TIMEOUT), "list-jobs", "--no-legend", "--full").split()
+        blocking = set(self._unit.show(deadline, "After")["After"].split()).intersection(jobs)
+        return bool(blocking) and all(self._host.files.exists(_drop_in_path(name)) for name in blocking)
+
+    def exit_status(self, pid: int, deadline: Deadline) -> int | None:
+        unit = self._unit.show(deadline, "ExecMainCode", "ExecMainStatus")
+        code, status = int(unit["ExecMainCode"] or 0), int(unit["ExecMainStatus"] or 0)
+        return {os.CLD_EXITED: status, os.CLD_KILLED: -status, os.CLD_DUMPED: -status}.get(code)
+
+    def output(self, lines: int) -> list[str]:
+        tails = (self._host.files.tail(path, lines, offset) for path, offset in self._output_offsets.items())
+        return [line for tail in tails for line in tail] or self._unit.journal(lines, self._spawned_at, JOURNAL_TIMEOUT)
+
+    # --- state
+
+    def _refresh(self, deadline: Deadline) -> Process | None:
+        """Query the unit's state and return its main process."""
+        self._state = state = self._unit.show(deadline, *STATE)
+        # The journal does not know aliases such as mysql.service.
+        self._unit.name = state["Id"] or self._unit.name
+        self._foreign = False
+        if pid := int(state["MainPID"] or 0):
+            main = read_process(self._host, pid)
+        elif state["ActiveState"] == "active":
+            # systemd cannot always guess the main process of a forking service.
+            main = min(self.processes(), key=lambda process: (process.start, process.pid), default=None)
+        else:
+            main = None
+        return None if main is None or main.dead else main
+
+    def _check_owner(self, main: Process | None) -> None:
+        self._foreign = main is not None and not self._is_ours(main, self._state["ActiveState"] == "active")
+
+    def _is_idle(self) -> bool:
+        return self._state["ActiveState"] in ("inactive", "failed") and not self._state["Job"]
+
+    def find_main(self, deadline: Deadline) -> Process | None:
+        main = self._wait_for_main(deadline)
+        self._check_owner(main)
+        return None if self._foreign else main
+
+    def pending_start(self) -> str:
+        state = self._state
+        if self._foreign or state["MainPID"] != "0":
+            return ""
+        if state["ActiveState"] == "activating":
+            return f"{self._unit.name} is activating ({state['SubState']}) and has no main process"
+        if state["Job"] and state["ActiveState"] in ("inactive", "failed"):
+            return f"{self._unit.name} is waiting for another unit: see 'systemctl list-jobs'"
+        return ""
+
+    def may_be_starting(self, deadline: Deadline) -> bool:
+        self._refresh(deadline)
+        return self._state["ActiveState"] == "activating" or not self._state["Type"].startswith("notify")
+
+    def processes(self) -> list[Process]:
+        host, cgroup = self._host, self._state["ControlGroup"]
+        if self._foreign or not cgroup:
+            return []
+        return [
+            process
+            for process in ownership.all_processes(host)
+            if is_in_cgroup(ownership.read_proc(host, process.pid, "cgroup").decode("utf-8", "replace"), cgroup)
+        ]
+
+    # --- stop
+
+    def stop(self, deadline: Deadline) -> None:
+        if not self._override and not self._state["Id"]:
+            # If systemd does not respond, the agent must still find the processes.
+            self._state["ControlGroup"] = f"/system.slice/{self._unit.name}"
+        self._check_owner(self._refresh(deadline.share(0.5)))
+        if self._foreign or self._is_idle():
+            return
+        for process in self.processes():
+            if process.stopped:
+                # systemd sends SIGCONT only after ExecStop, which may wait for this process.
+                self._host.kill(process.pid, SIGCONT)
+        # During a host shutdown, a stop job for the unit is already waiting for Pacemaker, which is waiting for us.
+        self._unit.control(deadline, "stop", UNORDERED)
+
+    def clean_up(self, deadline: Deadline) -> None:
+        if self._foreign or not self._state["Id"]:
+            return
+        self._host.files.remove(self._command_path)
+        self._refresh(deadline)
+        if self._state["ActiveState"] == "deactivating":
+            self._unit.control(deadline, "stop", UNORDERED)
+        if self._state["ActiveState"] != "inactive":
+            # This fails if systemd has already unloaded the unit.
+            with suppress(OcfError):
+                self._unit.control(deadline, "reset-failed")
+
+
+def _drop_in_path(unit: str) -> str:
+    return f"{RUNTIME_UNIT_DIR}/{unit}.d/{drop_in.NAME}"
