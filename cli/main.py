@@ -20,7 +20,7 @@ Exit codes:
 """
 
 
-COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "ndb", "rabbitmq", "sentinel")}
+COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "ndb", "rabbitmq", "sentinel")}
 COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 
 

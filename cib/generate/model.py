@@ -136,6 +136,7 @@ class Order:
     then: str
     first_action: str = ""
     then_action: str = ""
+    symmetrical: bool = True
 
 
 @dataclass(frozen=True)

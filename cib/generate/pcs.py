@@ -120,7 +120,8 @@ class _PcsRenderer:
     def order(self, order: Order) -> list[str]:
         first = [*([order.first_action] if order.first_action else []), order.first]
         then = [*([order.then_action] if order.then_action else []), order.then]
-        return [_pcs("constraint order", *first, "then", *then, f"kind={order.kind}", f"id={order.id}")]
+        options = [f"kind={order.kind}", *([] if order.symmetrical else ["symmetrical=false"])]
+        return [_pcs("constraint order", *first, "then", *then, *options, f"id={order.id}")]
 
     def colocation(self, colocation: Colocation) -> list[str]:
         other = [*([colocation.with_role] if colocation.with_role else []), colocation.with_resource]

@@ -138,6 +138,8 @@ class _XmlRenderer:
             attributes["first-action"] = order.first_action
         if order.then_action:
             attributes["then-action"] = order.then_action
+        if not order.symmetrical:
+            attributes["symmetrical"] = "false"
         return etree.Element("rsc_order", attributes)
 
     def colocation(self, colocation: Colocation) -> etree._Element:

@@ -84,11 +84,25 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     for resource in topology.resources:
         top = resource.top_id
         yield from locations(top, resource.placement, nodes)
-        for name, role in resource.after:
-            actions = ("promote", "start") if role else ("", "")
-            yield Order(f"{name}-then-{resource.name}", resource.ordering, top_ids[name], top, *actions)
+        yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:
             yield Colocation(f"{resource.name}-with-{name}", "INFINITY", top, top_ids[name], role)
+
+
+def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Order]:
+    top, kind = resource.top_id, resource.ordering
+    for name, role in resource.after:
+        identifier = f"{name}-then-{resource.name}"
+        if resource.fails_back:
+            # If only the start waited, the resource would be stopped at once and run nowhere in the meantime. The
+            # orders are asymmetrical, because their inverses would form a loop when an instance restarts.
+            yield Order(identifier, kind, top_ids[name], top, "start", "start", symmetrical=False)
+            yield Order(f"{identifier}-stop", kind, top_ids[name], top, "start", "stop", symmetrical=False)
+        else:
+            actions = ("promote", "start") if role else ("", "")
+            yield Order(identifier, kind, top_ids[name], top, *actions)
+    for name in resource.before:
+        yield Order(f"{resource.name}-then-{name}", kind, top, top_ids[name])
 
 
 def _resource_defaults(topology: Topology) -> Pairs:

@@ -1,4 +1,4 @@
-"""Read the ``frontend`` section of a topology: floating addresses (virtual-ip) or one per node (round-robin).
+"""Read the ``frontend`` section of a topology: HAProxy, and the addresses through which clients reach it.
 
 It is shorthand for ``ocf:heartbeat:IPaddr2`` resources colocated with an HAProxy clone, and produces the same
 :class:`quorate.cib.topology.model.Resource` values as the ``resources`` section.
@@ -7,11 +7,13 @@ It is shorthand for ``ocf:heartbeat:IPaddr2`` resources colocated with an HAProx
 from __future__ import annotations
 
 import ipaddress
+import re
 
+from quorate.agents.registry import BY_NAME
 from quorate.cib import options
 from quorate.cib.generate.model import Operation, Pairs, Primitive
 from quorate.cib.topology import keys
-from quorate.cib.topology.model import SENTINEL, Node, Placement, Resource
+from quorate.cib.topology.model import SENTINEL, Frontend, Node, Placement, Resource
 from quorate.cib.topology.names import plain_value, valid_id
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.resources import read_primitive
@@ -19,7 +21,6 @@ from quorate.cib.yaml_source import Entry, suggest
 
 HAPROXY = "haproxy"
 _AGENT = "systemd:haproxy"
-_KINDS = ("virtual-ip", "round-robin")
 _HOME_NODE_SCORE = "200"
 """Location score of a round-robin address for its own node. It exceeds the default stickiness, to allow failback."""
 
@@ -32,40 +33,78 @@ _ADDRESS_OPERATIONS = (
 
 def read_frontend(
     entry: Entry, nodes: Nodes, services: tuple[str, ...]
-) -> tuple[tuple[Resource, ...], tuple[str, ...]]:
-    """Return the front end's resources and any warnings. *services* are the names of the topology's services."""
+) -> tuple[Frontend, tuple[Resource, ...], tuple[str, ...]]:
+    """Return the front end, its resources and any warnings. *services* are the names of the topology's services."""
     items = keys.FRONTEND.read(entry)
-    kind = items["kind"].string("virtual-ip or round-robin")
-    if kind not in _KINDS:
-        raise items["kind"].place.problem(f"unknown front end {kind!r}{suggest(kind, _KINDS)}")
+    kind = items["kind"].string("local, virtual-ip or round-robin")
+    if kind not in keys.FRONTEND_KINDS:
+        raise items["kind"].place.problem(f"unknown front end {kind!r}{suggest(kind, keys.FRONTEND_KINDS)}")
     placement = read_placement(items, nodes)
     warnings: list[str] = []
     proxy = _read_proxy(items.get("haproxy"), entry, warnings)
+    _check_keys(entry, kind, proxied=proxy is not None)
     serves = _read_served_services(items.get("serves"), services, proxied=proxy is not None)
-    colocated_with = ((HAPROXY, ""),) if proxy is not None else tuple((name, "") for name in serves)
-    addresses = _address_resources(items, kind, nodes, placement, colocated_with)
-    if proxy is None:
-        return addresses, tuple(warnings)
-    # Start addresses first so that HAProxy can bind them. The order is optional, so moving one restarts nothing.
-    after = tuple((address.name, "") for address in addresses)
-    cloned = Resource(HAPROXY, (proxy,), False, (), (("interleave", "true"),), placement, after, "Optional", ())
-    return (*addresses, cloned), tuple(warnings)
+    needs = tuple((name, "") for name in ((HAPROXY,) if proxy else serves))
+    addresses = {} if kind == "local" else _address_resources(items, kind, nodes, placement, needs)
+    resources = list(addresses.values())
+    if proxy is not None:
+        clients = tuple(name for name in services if getattr(BY_NAME[name], "database_sections", ()))
+        meta = (("interleave", "true"),)
+        resources.append(Resource(HAPROXY, (proxy,), False, (), meta, placement, (), "Optional", (), before=clients))
+    names = items["names"].sequence("a list of DNS names") if "names" in items else ()
+    frontend = Frontend(
+        proxy=placement if proxy else None,
+        addresses=tuple((name, dict(each.primitives[0].parameters)["ip"]) for name, each in addresses.items()),
+        ports=_read_ports(items["ports"]) if "ports" in items else (),
+        names=tuple(_matching(name, r"[A-Za-z0-9.-]+", "a DNS name") for name in names),
+        certificate=_matching(items["certificate"], r"/[\w./+@-]+", "an absolute path")
+        if "certificate" in items
+        else "",
+    )
+    return frontend, tuple(resources), tuple(warnings)
+
+
+def _check_keys(entry: Entry, kind: str, *, proxied: bool) -> None:
+    """Raise Problem for a key that this kind of front end lacks or cannot use."""
+    if kind != "local" and "addresses" not in entry.items:
+        raise entry.place.problem("the key 'addresses' is missing")
+    for key, item in entry.items.items():
+        if kind == "local" and key in ("addresses", "prefix", "interface", "certificate"):
+            raise item.place.problem("requires the kind virtual-ip or round-robin")
+        if not proxied and (key in ("ports", "certificate") or (key, kind) == ("kind", "local")):
+            raise item.place.problem("requires HAProxy; remove 'haproxy: false'")
+
+
+def _matching(entry: Entry, pattern: str, expected: str) -> str:
+    if re.fullmatch(pattern, entry.string(expected)) is None:
+        raise entry.type_error(expected)
+    return entry.text
+
+
+def _read_ports(entry: Entry) -> tuple[tuple[str, int], ...]:
+    ports = {}
+    for name, item in sorted(keys.PORTS.read(entry).items()):
+        ports[name] = int(options.COUNT.check(item))
+        if not 0 < ports[name] < 65536:
+            raise item.type_error("a port from 1 to 65535")
+    return tuple(ports.items())
 
 
 def _address_resources(
-    items: dict[str, Entry], kind: str, nodes: Nodes, placement: Placement, colocated_with: tuple[tuple[str, str], ...]
-) -> tuple[Resource, ...]:
+    items: dict[str, Entry], kind: str, nodes: Nodes, placement: Placement, needs: Pairs
+) -> dict[str, Resource]:
+    """Return a resource for each key of ``addresses``, colocated with and ordered after the clones in *needs*."""
     given = items["addresses"].mapping()
     if not given:
         raise items["addresses"].place.problem("must list at least one address")
-    members = [node.name for node in nodes if isinstance(node, Node)]
-    used_addresses = {node.address for node in nodes if node.address}
-    resources: list[Resource] = []
+    members = {node.name: node for node in nodes if isinstance(node, Node)}
+    used_addresses = {node.address for node in nodes} | {node.ring1_address for node in members.values()}
+    resources = {}
     for name, item in sorted(given.items()):
-        address = _read_address(item)
-        if address in used_addresses:
-            raise item.place.problem(f"{address} is already used by a node or another front end address")
-        used_addresses.add(address)
+        parameters = _address_parameters(item, items)
+        if parameters["ip"] in used_addresses:
+            raise item.place.problem(f"{parameters['ip']} is already used by a node or another front end address")
+        used_addresses.add(parameters["ip"])
         home: Pairs = ()
         if kind == "round-robin":
             if name not in members:
@@ -79,32 +118,40 @@ def _address_resources(
             standard="ocf",
             provider="heartbeat",
             type="IPaddr2",
-            parameters=tuple(sorted([("ip", address), *_network_parameters(items, item, address)])),
+            parameters=tuple(sorted(parameters.items())),
             operations=_ADDRESS_OPERATIONS,
         )
         preferred = Placement(placement.on, home)
-        resources.append(Resource(identifier, (primitive,), False, (), None, preferred, (), "Optional", colocated_with))
-    return tuple(resources)
+        # The order is optional, so that restarting an instance on another node does not restart the address.
+        resources[name] = Resource(
+            identifier, (primitive,), False, (), None, preferred, needs, "Optional", needs, fails_back=bool(home)
+        )
+    return resources
 
 
-def _read_address(entry: Entry) -> str:
-    text = entry.scalar("an IP address")
+def _address_parameters(entry: Entry, defaults: dict[str, Entry]) -> dict[str, str]:
+    """Return IPaddr2's parameters for ``ADDRESS[/PREFIX]`` or ``{address, prefix, interface}``."""
+    own = keys.ADDRESS.read(entry) if entry.kind == "map" else {"address": entry}
+    items = defaults | own
+    text = own["address"].scalar("an IP address")
     try:
-        return str(ipaddress.ip_address(text))
+        address = ipaddress.ip_interface(text)
     except ValueError:
-        raise entry.place.problem(f"{text!r} is not an IP address") from None
-
-
-def _network_parameters(items: dict[str, Entry], item: Entry, address: str) -> Pairs:
-    pairs = []
-    if "prefix" in items:
+        expected = "an IP address with a valid prefix length" if "/" in text else "an IP address"
+        raise own["address"].place.problem(f"{text!r} is not {expected}") from None
+    parameters = {"ip": str(address.ip)}
+    if "/" in text:
+        if "prefix" in own:
+            raise own["prefix"].place.problem(f"{text} already has a prefix length")
+        parameters["cidr_netmask"] = str(address.network.prefixlen)
+    elif "prefix" in items:
         prefix = int(options.COUNT.check(items["prefix"]))
-        if prefix > ipaddress.ip_address(address).max_prefixlen:
-            raise items["prefix"].place.problem(f"/{prefix} is too long for {address} (line {item.place.line})")
-        pairs.append(("cidr_netmask", str(prefix)))
+        if prefix > address.max_prefixlen:
+            raise items["prefix"].place.problem(f"/{prefix} is too long for {address.ip} (line {entry.place.line})")
+        parameters["cidr_netmask"] = str(prefix)
     if "interface" in items:
-        pairs.append(("nic", plain_value(items["interface"])))
-    return tuple(pairs)
+        parameters["nic"] = plain_value(items["interface"])
+    return parameters
 
 
 def _read_proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Primitive | None:
@@ -117,7 +164,7 @@ def _read_proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Pr
         elif options.FLAG.check(entry) == "false":
             return None
     agent = Entry(place.place, "str", text=_AGENT)
-    return read_primitive(HAPROXY, {"agent": agent, **given}, place, warnings if "agent" in given else [])
+    return read_primitive(HAPROXY, {"agent": agent, **given}, place, warnings)
 
 
 def _read_served_services(entry: Entry | None, services: tuple[str, ...], *, proxied: bool) -> tuple[str, ...]:

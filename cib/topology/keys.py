@@ -47,6 +47,7 @@ NODE = Record(
     {
         "name": Key(TEXT, "Node name, as printed by `uname -n`.", required=True),
         "address": Key(TEXT, "The node's IP address.", required=True),
+        "ring1-address": Key(TEXT, "Its IP address on a second network, for a redundant Corosync link."),
         **_NODE_PROPERTIES,
     }
 )
@@ -142,22 +143,53 @@ RESOURCE = Record(
 )
 
 PROXY = Record({key: _PRIMITIVE[key] for key in ("agent", "parameters", "operations")})
+FRONTEND_KINDS = ("local", "virtual-ip", "round-robin")
+ADDRESS = Record(
+    {
+        "address": Key(TEXT, "IP address, optionally followed by /PREFIX.", required=True),
+        "prefix": Key(_COUNT, "Network prefix length."),
+        "interface": Key(TEXT, "The network interface."),
+    }
+)
+PORTS = Record(
+    {
+        agent.name: Key(_COUNT)
+        for agent in AGENTS
+        if agent.name in ("galera", "ndb-sql") or any(each.name == "probe_path" for each in agent.parameters)
+    },
+    "proxied service",
+)
 FRONTEND = Record(
     {
         "kind": Key(
-            Scalar(choices=("virtual-ip", "round-robin")),
-            "Floating addresses, or one address per node for round-robin DNS.",
+            Scalar(choices=FRONTEND_KINDS),
+            "HAProxy on the loopback address only, floating addresses, or one address per node for round-robin DNS.",
             required=True,
         ),
-        "addresses": Key(Table(TEXT), "virtual-ip: NAME: ADDRESS; round-robin: NODE: ADDRESS.", required=True),
-        "prefix": Key(_COUNT, "Network prefix length."),
-        "interface": Key(TEXT, "The network interface."),
+        "addresses": Key(Table(Either((TEXT, ADDRESS))), "virtual-ip: NAME: ADDRESS; round-robin: NODE: ADDRESS."),
+        "prefix": Key(_COUNT, "Default network prefix length."),
+        "interface": Key(TEXT, "Default network interface."),
+        "ports": Key(PORTS, "The ports that HAProxy listens on, by service."),
+        "names": Key(_NAMES, "DNS names that clients use, for Horizon's ALLOWED_HOSTS."),
+        "certificate": Key(Scalar(pattern="/.+"), "PEM file on the nodes, with which HAProxy serves HTTPS."),
         "haproxy": Key(
             Either((_FLAG, PROXY)),
             "The proxy that the addresses are colocated with (default agent: systemd:haproxy), or false.",
         ),
         "serves": Key(_NAMES, "With `haproxy: false`: the services that the addresses are colocated with."),
         "on": _PLACEMENT["on"],
+    }
+)
+
+CONFIG = Record(
+    {
+        "corosync": Key(Table(VALUE), "Options of the totem section of corosync.conf."),
+        "haproxy": Key(Table(VALUE), "Keywords of the global section of haproxy.cfg."),
+        "galera": Key(Table(VALUE), "MariaDB server options."),
+        "rabbitmq": Key(Table(VALUE), "Settings of rabbitmq.conf."),
+        "rabbitmq-env": Key(Table(VALUE), "Variables of rabbitmq-env.conf."),
+        "openstack": Key(Table(Table(Table(VALUE))), "oslo.config options, by project and section."),
+        "other-services": Key(_NAMES, "Services to configure on every node although other agents manage them."),
     }
 )
 
@@ -246,6 +278,7 @@ TOPOLOGY = Record(
         "ordering": Key(_ORDERING, "Default kind of order constraints."),
         "resources": Key(Table(RESOURCE), "Resources managed by other agents."),
         "frontend": Key(FRONTEND, "Client-facing IP addresses and HAProxy."),
+        "config": Key(CONFIG, "Settings for `quorate config render`. They do not affect the CIB."),
         "defaults": Key(Sequence(DEFAULTS), "Rule-based resource and operation defaults."),
         "tags": Key(Table(Sequence(TEXT, min_items=1)), "Pacemaker tags: named lists of resource ids."),
         "alerts": Key(Sequence(ALERT), "Pacemaker alert agents."),

@@ -31,6 +31,7 @@ class Node:
     roles: tuple[str, ...] = ()
     attributes: Pairs = ()
     utilization: Pairs = ()
+    ring1_address: str = ""
 
 
 @dataclass(frozen=True)
@@ -78,6 +79,9 @@ class Resource:
 
     *clone* holds the clone's meta attributes, or None if the resource is not cloned. *after* and *colocated_with* hold
     (service or resource name, role) pairs, where the role is ``Promoted`` or empty.
+
+    *before* names services that start after this resource. With *fails_back*, the resource stays on its old node until
+    those in *after* have started.
     """
 
     name: str
@@ -89,11 +93,48 @@ class Resource:
     after: tuple[tuple[str, str], ...]
     ordering: str
     colocated_with: tuple[tuple[str, str], ...]
+    before: tuple[str, ...] = ()
+    fails_back: bool = False
 
     @property
     def top_id(self) -> str:
         """The id that constraints refer to."""
         return self.name if self.clone is None else f"{self.name}-clone"
+
+
+@dataclass(frozen=True)
+class Frontend:
+    """The part of ``frontend`` that configuration files depend on. Its resources are in :attr:`Topology.resources`.
+
+    *proxy* is HAProxy's placement, or None without a proxy. *addresses* holds (name, IP address) pairs, and *ports*
+    (service, port) pairs. *names* are DNS names, and *certificate* is a path on the nodes.
+    """
+
+    proxy: Placement | None = None
+    addresses: Pairs = ()
+    ports: tuple[tuple[str, int], ...] = ()
+    names: tuple[str, ...] = ()
+    certificate: str = ""
+
+
+@dataclass(frozen=True)
+class Config:
+    """The ``config`` section.
+
+    *settings* holds (path, value) pairs such as ``(("galera", "max_connections"), "400")``, of which later ones take
+    precedence. *other_services* are configured although no ocf:quorate agent manages them.
+    """
+
+    settings: tuple[tuple[tuple[str, ...], str], ...] = ()
+    other_services: tuple[str, ...] = ()
+
+    def options(self, *path: str) -> dict[str, str]:
+        """Return the settings directly below *path*, by name."""
+        return {key[-1]: value for key, value in self.settings if key[:-1] == path}
+
+    def sections(self, *path: str) -> dict[str, dict[str, str]]:
+        """Return the settings two levels below *path*, by section and name."""
+        return {key[-2]: self.options(*key[:-1]) for key, _ in self.settings if key[:-2] == path}
 
 
 @dataclass(frozen=True)
@@ -163,6 +204,8 @@ class Topology:
     tags: tuple[Tag, ...] = ()
     alerts: tuple[Alert, ...] = ()
     invariants: Invariants = Invariants()
+    frontend: Frontend = Frontend()
+    config: Config = Config()
     fencing_enabled: bool = True
     warnings: tuple[str, ...] = field(default=(), compare=False)
 
@@ -197,6 +240,7 @@ class Topology:
         resources = tuple(
             replace(
                 each,
+                before=tuple(name for name in each.before if name in selected),
                 after=tuple(pair for pair in each.after if pair[0] in selected or pair[0] not in present),
                 colocated_with=tuple(
                     pair for pair in each.colocated_with if pair[0] in selected or pair[0] not in present

@@ -41,8 +41,13 @@ def read_nodes(entry: Entry) -> tuple[Node, ...]:
     for element in entry.sequence("a list of nodes"):
         items = keys.NODE.read(element)
         roles, attributes, utilization = _read_node_properties(items)
-        node = Node(node_name(items["name"]), _read_address(items["address"]), roles, attributes, utilization)
-        for key, value in (("name", node.name), ("address", node.address)):
+        ring1 = _read_address(items["ring1-address"]) if "ring1-address" in items else ""
+        node = Node(node_name(items["name"]), _read_address(items["address"]), roles, attributes, utilization, ring1)
+        if nodes and bool(ring1) != bool(nodes[0].ring1_address):
+            raise element.place.problem("'ring1-address' must be set on all nodes or on none")
+        for key, value in (("name", node.name), ("address", node.address), ("ring1-address", ring1)):
+            if not value:
+                continue
             if value in lines:
                 raise items[key].place.problem(f"duplicate node {key} {value!r}, first given on line {lines[value]}")
             lines[value] = items[key].place.line

@@ -9,6 +9,7 @@ from quorate.cib import options, secret, yaml_source
 from quorate.cib.generate.model import Pairs
 from quorate.cib.topology import keys, overlay
 from quorate.cib.topology.alerts import read_alerts, read_tags
+from quorate.cib.topology.config import read_config
 from quorate.cib.topology.defaults import read_defaults
 from quorate.cib.topology.extra import Fragment, read_extra
 from quorate.cib.topology.fencing import NO_FENCING_WARNING, Fencing, read_fencing
@@ -18,7 +19,7 @@ from quorate.cib.topology.frontend import read_frontend
 from quorate.cib.topology.ids import check_unique_ids
 from quorate.cib.topology.interleave import check_interleaved_orders
 from quorate.cib.topology.invariants import read_invariants
-from quorate.cib.topology.model import Invariants, Node, Resource, Service, Topology
+from quorate.cib.topology.model import Config, Frontend, Invariants, Node, Resource, Service, Topology
 from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -61,7 +62,7 @@ def _read_root(root: Entry) -> Topology:
     ordering = read_ordering(items["ordering"]) if "ordering" in items else "Optional"
     defaults = options.read_options(cluster.get("resource-defaults"), options.RESOURCE_META)
     services = read_services(items["services"], nodes, ordering, dict(defaults))
-    resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
+    frontend, resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
     check_interleaved_orders(items, nodes, services, resources)
     extra = read_extra(items["extra"]) if "extra" in items else ()
     _check_resource_ids(items, fencing, services, resources)
@@ -85,6 +86,8 @@ def _read_root(root: Entry) -> Topology:
         tags=read_tags(items["tags"], known) if "tags" in items else (),
         alerts=read_alerts(items["alerts"]) if "alerts" in items else (),
         invariants=_invariants(items.get("invariants"), nodes, services, resources),
+        frontend=frontend,
+        config=read_config(items["config"]) if "config" in items else Config(),
         fencing_enabled=fencing.enabled,
         warnings=(*_warnings(items, members, fencing, cluster.get("options")), *resource_warnings),
     )
@@ -94,18 +97,17 @@ def _read_root(root: Entry) -> Topology:
 
 def _read_all_resources(
     items: dict[str, Entry], nodes: Nodes, services: tuple[Service, ...], ordering: str
-) -> tuple[tuple[Resource, ...], tuple[str, ...]]:
-    """Return the resources of the ``frontend`` and ``resources`` sections, in that order, and their warnings."""
+) -> tuple[Frontend, tuple[Resource, ...], tuple[str, ...]]:
+    """Return the front end, the resources of ``frontend`` and ``resources`` in that order, and their warnings."""
     names = tuple(service.name for service in services)
-    frontend: tuple[Resource, ...] = ()
-    resource_warnings: tuple[str, ...] = ()
-    if "frontend" in items:
-        frontend, resource_warnings = read_frontend(items["frontend"], nodes, names)
+    frontend, resources, warnings = (
+        read_frontend(items["frontend"], nodes, names) if "frontend" in items else (Frontend(), (), ())
+    )
     if "resources" not in items:
-        return frontend, resource_warnings
-    taken = (*names, *(each.name for each in frontend))
+        return frontend, resources, warnings
+    taken = (*names, *(each.name for each in resources))
     others, other_warnings = read_resources(items["resources"], nodes, taken, ordering)
-    return (*frontend, *others), (*resource_warnings, *other_warnings)
+    return frontend, (*resources, *others), (*warnings, *other_warnings)
 
 
 def _read_cluster_options(entry: Entry | None, fencing: Fencing) -> Pairs:

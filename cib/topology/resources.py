@@ -27,6 +27,9 @@ They are not taken from metadata, so that the CIB does not depend on the agents 
 longer advised timeout causes a warning.
 """
 
+_UNIT_TIMEOUTS = dict.fromkeys(("start", "stop", "monitor"), 100_000)
+"""What Pacemaker advises for every unit (lib/services/systemd.c). systemd itself waits 90 s before it kills one."""
+
 
 def read_resources(
     entry: Entry, nodes: Nodes, services: Collection[str], ordering: str
@@ -106,8 +109,11 @@ def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: l
         raise items["agent"].place.problem(
             f"invalid agent {text!r}; use ocf:PROVIDER:TYPE, systemd:UNIT, service:NAME or lsb:NAME"
         )
-    metadata = query_metadata(text)
-    if metadata is None:
+    # Only OCF agents have metadata of their own. Pacemaker generates it for the other classes.
+    metadata = query_metadata(text) if match[1] else None
+    if not match[1] and "parameters" in items and items["parameters"].mapping():
+        warnings.append(f"{items['parameters'].place}: ignored, because {match[4]} resources take no parameters")
+    if match[1] and metadata is None:
         warnings.append(f"{items['agent'].place}: {text} is not installed here, so its parameters are not checked")
     return Primitive(
         id=name,
@@ -145,7 +151,7 @@ def _read_operations(
     operations = {key: _read_operation(agent.text, key, item, advised) for key, item in sorted(given.items())}
     for name in ("monitor", "start", "stop"):
         if name not in operations:
-            timeout = _DEFAULT_TIMEOUTS.get(name, _FALLBACK_TIMEOUT)
+            timeout = _default_timeout(agent.text, name)
             operations[name] = Operation(
                 name, _DEFAULT_MONITOR_INTERVAL if name == "monitor" else "0s", duration.canonical(timeout)
             )
@@ -168,6 +174,11 @@ def _read_operations(
     return tuple(operations[key] for key in sorted(operations))
 
 
+def _default_timeout(agent: str, operation: str) -> int:
+    timeouts = _UNIT_TIMEOUTS if agent.startswith(("systemd:", "service:")) else _DEFAULT_TIMEOUTS
+    return timeouts.get(operation, _FALLBACK_TIMEOUT)
+
+
 def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> Operation:
     match = _OPERATION.fullmatch(key)
     if match is None:
@@ -176,7 +187,7 @@ def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int])
     items = keys.RESOURCE_OPERATION.read(entry)
     attributes = {}
     parameters: Pairs = ()
-    times = {"interval": 10_000 if name == "monitor" else 0, "timeout": _DEFAULT_TIMEOUTS.get(name, _FALLBACK_TIMEOUT)}
+    times = {"interval": 10_000 if name == "monitor" else 0, "timeout": _default_timeout(agent, name)}
     for attribute, item in items.items():
         if attribute in times:
             times[attribute] = duration.milliseconds(options.TIME.check(item)) or 0

@@ -12,6 +12,10 @@ def topology_schema() -> Schema:
     """Return the schema. A file that has a ``base`` key may omit the required top-level keys."""
     schema = TOPOLOGY.schema()
     required = schema.pop("required")
+    schema["properties"]["frontend"] |= {
+        "if": {"properties": {"kind": {"const": "local"}}},
+        "else": {"required": ["addresses"]},
+    }
     return {
         "$schema": DIALECT,
         "title": "Quorate topology",

@@ -55,14 +55,17 @@ services:
   nova-api: {}
   dashboard: {}
   # Reports failures to Pacemaker immediately, so most monitors only need to run every 30 s.
-  sentinel: {}
+  sentinel:
+    parameters: {watch: haproxy=/run/haproxy.pid}
 
 # optional: the order applies only within one transition, so a database failure restarts no other service.
 # mandatory: stopping a service also stops its dependents on the same node.
 ordering: optional
 
-# Client-facing addresses, colocated with HAProxy: floating (virtual-ip) or one per node (round-robin).
-# frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}, prefix: 24}
+# The services reach the database and each other through HAProxy on their own node. For client-facing addresses, use the
+# kind virtual-ip (floating) or round-robin (one per node). `quorate config render` writes haproxy.cfg.
+frontend:
+  kind: local                        # or: kind: virtual-ip, with addresses: {public: 192.0.2.10/24}
 
 # Resources managed by other agents. Their parameters are validated if the agent is installed locally.
 # resources:

@@ -1,0 +1,1 @@
+"""Render the high-availability configuration files of each node from a topology."""

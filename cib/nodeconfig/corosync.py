@@ -1,0 +1,39 @@
+"""The cluster stack's files: corosync.conf, and the keys of Corosync and Pacemaker Remote."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Host, Site
+from quorate.cib.nodeconfig.templating import render_template
+from quorate.cib.topology.model import Node
+from quorate.lib.errors import Problem
+
+TOKEN_MS = 1000
+"""The token timeout with which docs/results was measured. Corosync's default is 3000."""
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*. Raises Problem if a link mixes IPv4 and IPv6, which Corosync refuses."""
+    topology = site.topology
+    if topology.remotes:
+        path = "/etc/pacemaker/authkey"
+        yield ConfigFile(path, secrets.binary_key("pacemaker-authkey"), "root", "haclient", 0o640, key_store=path)
+    if not isinstance(host, Node):
+        return
+    first = topology.nodes[0]
+    for own, other in ((host.address, first.address), (host.ring1_address, first.ring1_address)):
+        if (":" in own) != (":" in other):
+            raise Problem(f"nodes: {own} of {host.name} and {other} of {first.name} must have the same IP version")
+    totem = {
+        "cluster_name": topology.name,
+        "transport": "knet",
+        "crypto_cipher": "aes256",
+        "crypto_hash": "sha256",
+        "token": TOKEN_MS,
+    } | site.config.options("corosync")
+    yield ConfigFile("/etc/corosync/corosync.conf", render_template("corosync.conf", topology=topology, totem=totem))
+    path = "/etc/corosync/authkey"
+    yield ConfigFile(path, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=path)

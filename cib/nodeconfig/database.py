@@ -1,0 +1,80 @@
+"""Galera's server options, and the database accounts that the other files refer to.
+
+NDB needs no option file, because its agents generate config.ini and the servers' command lines.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.mysql_check import CHECK_USER
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Deployed, Host, Site
+from quorate.cib.nodeconfig.templating import render_template
+from quorate.lib.admin.ndb_schema import durable
+from quorate.lib.system.addresses import bracketed
+
+ACCOUNTS = "/etc/quorate/accounts.sql"
+DURABLE_COMMIT = "/etc/quorate/durable-commit.sql"
+GALERA_OPTIONS = "/etc/mysql/mariadb.conf.d/60-quorate.cnf"
+
+_UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
+"""Databases that a project uses although no configuration section names them."""
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*."""
+    if galera := site.on(host, "galera"):
+        # Debian's MariaDB logs to the journal and has no log directory, but the agent reads the error log.
+        logs = (galera.parameters["log"].rpartition("/")[0], galera.parameters["user"])
+        yield ConfigFile(GALERA_OPTIONS, _galera_options(site, galera, host), log_directory=logs)
+    if site.database and host.name in site.database.hosts:
+        yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
+    if site.on(host, "ndb-sql"):
+        yield ConfigFile(DURABLE_COMMIT, durable.installation(_databases(site)).encode())
+
+
+def password(secrets: Secrets, project: str) -> str:
+    """Return the password of the database user of *project*."""
+    return secrets.password(f"{project}-db-password")
+
+
+def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
+    port = galera.parameters["group_port"]
+    settings = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
+    # Galera listens on IPv4 only by default. A second wsrep_provider_options line would replace the first.
+    provider_options = [f"gmcast.listen_addr=tcp://[::]:{port}"] if site.ipv6 else []
+    if "wsrep_provider_options" in settings:
+        provider_options.append(settings.pop("wsrep_provider_options"))
+    return render_template(
+        "galera.cnf",
+        site=site,
+        galera=galera,
+        host=host,
+        members={name: f"{bracketed(peer.address)}:{port}" for name, peer in galera.hosts.items()},
+        provider_options=provider_options,
+        settings=settings,
+    )
+
+
+def _databases(site: Site) -> dict[str, set[str]]:
+    """Return the database names of each project."""
+    owned: dict[str, set[str]] = {}
+    for service in site.services.values():
+        if service.databases:
+            names = owned.setdefault(service.project, set(_UNCONFIGURED_DATABASES.get(service.project, ())))
+            names.update(service.databases.values())
+    return owned
+
+
+def _accounts(site: Site, secrets: Secrets) -> bytes:
+    owned = _databases(site)
+    return render_template(
+        "accounts.sql",
+        check_user=CHECK_USER,
+        proxies=site.proxy_hosts.values(),
+        owned=owned,
+        passwords={project: password(secrets, project) for project in owned},
+        ndb="ndb-sql" in site.services,
+    )

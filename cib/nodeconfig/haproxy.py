@@ -1,0 +1,37 @@
+"""haproxy.cfg: one active database server, and load-balanced HTTP services."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.mysql_check import CHECKS
+from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
+from quorate.cib.nodeconfig.templating import render_template
+from quorate.lib.errors import Problem
+
+
+def files(site: Site, host: Host) -> Iterator[ConfigFile]:
+    """Yield the files of *host*. Raises Problem if an HTTPS service would be offered to clients without TLS."""
+    if host.name not in site.proxy_hosts:
+        return
+    if not site.proxied:
+        site.warnings.add("frontend: no service needs a proxy, so haproxy.cfg is not rendered")
+        return
+    http = [site.services[name] for name in site.proxied if site.services[name].is_http]
+    for service in http:
+        if service.uses_tls and site.frontend.addresses and not site.frontend.certificate:
+            raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
+    # The database stays off the front end addresses, unless a client has no proxy on its own node.
+    remote_clients = any(each.databases and each.hosts.keys() - site.proxy_hosts for each in site.services.values())
+    content = render_template(
+        "haproxy.cfg",
+        site=site,
+        host=host,
+        loopback=LOOPBACK,
+        settings={"maxconn": "8000", "user": "haproxy", "group": "haproxy"} | site.config.options("haproxy"),
+        checks=CHECKS,
+        database_address=site.internal_address if remote_clients else None,
+        http_services=http,
+    )
+    yield ConfigFile("/etc/haproxy/haproxy.cfg", content)

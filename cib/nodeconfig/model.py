@@ -1,0 +1,23 @@
+"""A rendered configuration file."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True)
+class ConfigFile:
+    """A file to install at the absolute *path* on a node. *owner* and *group* are account names.
+
+    *key_store* is set for keys, which are replaced only on request. It is either *path*, or the directory that holds
+    nothing but these keys and is replaced as a whole. *log_directory* is the (path, owner) of a directory that the
+    file refers to, which is created if it is missing.
+    """
+
+    path: str
+    content: bytes = field(repr=False)
+    owner: str = "root"
+    group: str = "root"
+    mode: int = 0o644
+    key_store: str = ""
+    log_directory: tuple[str, str] | None = None

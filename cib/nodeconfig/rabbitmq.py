@@ -1,0 +1,83 @@
+"""RabbitMQ's settings, its Erlang cookie, and the login of the services and the monitor."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from urllib.parse import quote
+
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Deployed, Host, Site
+from quorate.cib.nodeconfig.templating import render_template
+from quorate.lib.errors import Problem
+from quorate.lib.system.addresses import bracketed
+
+AMQP_USER = "openstack"
+_LOGIN = "/etc/quorate/rabbitmq.login"
+_INETRC = "/etc/rabbitmq/erl_inetrc"
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*. Raises Problem if only some of the brokers' node names are fully qualified."""
+    broker = site.on(host, "rabbitmq")
+    if broker is None:
+        return
+    if len({"." in name for name in broker.hosts}) > 1:
+        raise Problem("nodes: RabbitMQ cannot mix short and fully qualified node names; use one form for all brokers")
+    parameters = broker.parameters
+    user, password, vhost = parameters["user"], _password(secrets), _vhost(broker)
+    settings = {
+        "listeners.tcp.1": f"{'::' if site.ipv6 else '0.0.0.0'}:{broker.port}",
+        # The default of 128 is too small when the clients of a failed broker all reconnect.
+        "tcp_listen_options.backlog": "4096",
+        "cluster_partition_handling": parameters["partition_handling"],
+        # Detect an unresponsive peer after about 15 s instead of 60 s.
+        "net_ticktime": "15",
+        # A new database gets this user in place of guest.
+        "default_vhost": vhost,
+        "default_user": AMQP_USER,
+        "default_pass": password,
+        "default_user_tags.administrator": "false",
+    } | site.config.options("rabbitmq")
+    content = render_template("settings.conf", settings=settings)
+    yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, "root", user, 0o640)
+    content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host))
+    yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content)
+    if site.ipv6:
+        yield ConfigFile(_INETRC, b"{inet6, true}.\n")
+    content = render_template("settings.conf", settings={"username": AMQP_USER, "password": password, "vhost": vhost})
+    yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)
+    cookie = f"{parameters['home']}/.erlang.cookie"
+    yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)
+
+
+def transport_url(broker: Deployed, secrets: Secrets) -> str:
+    """Return the oslo.messaging URL, with the password. It lists every broker, because clients fail over themselves."""
+    login = f"{AMQP_USER}:{quote(_password(secrets), safe='')}"
+    hosts = ",".join(f"{login}@{bracketed(host.address)}:{broker.port}" for host in broker.hosts.values())
+    vhost = _vhost(broker)
+    return f"rabbit://{hosts}/{'' if vhost == '/' else quote(vhost, safe='')}"
+
+
+def _password(secrets: Secrets) -> str:
+    # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution).
+    return secrets.password("amqp-password", forbidden="#'(")
+
+
+def _vhost(broker: Deployed) -> str:
+    return next(iter(broker.parameters["vhosts"].split()), "/")
+
+
+def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
+    variables = {
+        "NODENAME": f"{broker.parameters['nodename']}@{host.name}",
+        "DIST_PORT": broker.parameters["distribution_port"],
+    }
+    if "." in host.name:
+        variables["USE_LONGNAME"] = "true"
+    variables |= {name.removeprefix("RABBITMQ_"): value for name, value in site.config.options("rabbitmq-env").items()}
+    if site.ipv6:
+        # https://www.rabbitmq.com/docs/networking#distribution-ipv6
+        for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):
+            variables[name] = f"-kernel inetrc '{_INETRC}' -proto_dist inet6_tcp {variables.get(name, '')}".strip()
+    return variables

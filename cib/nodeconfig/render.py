@@ -1,0 +1,60 @@
+"""Render the files of every host, without I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from quorate.cib.nodeconfig import corosync, database, haproxy, openstack, rabbitmq
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Site
+from quorate.cib.topology.model import Topology
+from quorate.cib.yaml_source import suggest
+from quorate.lib.errors import Problem
+
+_PATH = re.compile(r"(/(?!\.\.?(/|$))[^/]+){2,}")
+
+
+@dataclass(frozen=True)
+class Rendered:
+    """The *files* of each host by its name, and *warnings* for the operator."""
+
+    files: Mapping[str, Sequence[ConfigFile]]
+    warnings: tuple[str, ...]
+
+
+def render(topology: Topology, secrets: Secrets) -> Rendered:
+    """Return the configuration of *topology*. Missing secrets are added to *secrets*; the rest is deterministic.
+
+    Raises:
+        Problem: A secret is unusable, or no working configuration exists. The message names the file or key.
+    """
+    site = Site(topology)
+    projects = sorted({service.project for service in site.services.values()} - {""})
+    for (section, name, *_), _ in topology.config.settings:
+        if section == "openstack" and name not in projects:
+            raise Problem(f"config.openstack: no service belongs to the project {name!r}{suggest(name, projects)}")
+    files = {
+        host.name: [
+            *corosync.files(site, host, secrets),
+            *haproxy.files(site, host),
+            *database.files(site, host, secrets),
+            *rabbitmq.files(site, host, secrets),
+            *openstack.files(site, host, secrets),
+        ]
+        for host in site.hosts
+    }
+    for name, own in files.items():
+        _check_paths(name, [file.path for file in own])
+    return Rendered(files, tuple(sorted(site.warnings)))
+
+
+def _check_paths(host: str, paths: list[str]) -> None:
+    """Raise Problem for a path from the topology that would leave the output directory or replace another file."""
+    for path in paths:
+        if _PATH.fullmatch(path) is None:
+            raise Problem(f"cannot render {path} for {host}: use an absolute path without '..' in the topology")
+        if paths.count(path) > 1:
+            raise Problem(f"cannot render {path} for {host}: the topology uses this path for two different files")

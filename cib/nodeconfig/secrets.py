@@ -1,0 +1,62 @@
+"""The passwords and keys of a cluster, each generated when it is first needed."""
+
+from __future__ import annotations
+
+import base64
+import re
+import secrets
+from collections.abc import Mapping
+
+from quorate.lib.errors import Problem
+
+_COROSYNC_KEY_SIZES = range(128, 4097)
+"""Bytes, as accepted by ``corosync-keygen --size``."""
+
+
+class Secrets:
+    """Hands out the *existing* secrets, by file name relative to *directory*, and generates the missing ones.
+
+    It does no I/O: the caller stores :attr:`generated`. Each method raises Problem for an unusable existing secret,
+    naming its file but not its content.
+    """
+
+    def __init__(self, existing: Mapping[str, bytes], directory: str = "secrets") -> None:
+        self._values = dict(existing)
+        self._directory = directory
+        self.generated: dict[str, bytes] = {}
+
+    def password(self, name: str, *, forbidden: str = "") -> str:
+        """Return one line of printable ASCII. *forbidden* are characters that its file format cannot represent."""
+        value = self._get(name, secrets.token_hex(32).encode()).rstrip(b"\r\n").decode("ascii", "replace")
+        if re.fullmatch(r"[!-~]([ -~]*[!-~])?", value) is None:
+            raise self._problem(name, "must be one line of printable ASCII, without spaces at either end")
+        if set(value) & set(forbidden):
+            raise self._problem(name, f"must not contain any of these characters: {' '.join(forbidden)}")
+        return value
+
+    def binary_key(self, name: str) -> bytes:
+        """Return a key for Corosync or Pacemaker Remote."""
+        value = self._get(name, secrets.token_bytes(256))
+        if len(value) not in _COROSYNC_KEY_SIZES:
+            raise self._problem(name, f"must have 128 to 4096 bytes, not {len(value)}")
+        return value
+
+    def key_repository(self, name: str) -> dict[str, bytes]:
+        """Return the keys in a Keystone key repository by index. A new one has a staged and a primary key."""
+        indexes = sorted(path.partition("/")[2] for path in self._values if path.partition("/")[0] == name)
+        keys = {}
+        for index in indexes or ("0", "1"):
+            if not index.isdecimal():
+                raise self._problem(name, "must be a directory that contains only numbered key files")
+            keys[index] = self._get(f"{name}/{index}", base64.urlsafe_b64encode(secrets.token_bytes(32)))
+            if re.fullmatch(rb"[\w+/-]{43}=\s*", keys[index]) is None:
+                raise self._problem(f"{name}/{index}", "is not a Fernet key (32 bytes in base64)")
+        return keys
+
+    def _get(self, name: str, fresh: bytes) -> bytes:
+        if name not in self._values:
+            self._values[name] = self.generated[name] = fresh
+        return self._values[name]
+
+    def _problem(self, name: str, reason: str) -> Problem:
+        return Problem(f"the file {self._directory}/{name} {reason}")

@@ -1,0 +1,151 @@
+"""Where each service of a topology runs and listens, and how its clients reach it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+from quorate.agents.registry import AGENTS
+from quorate.cib.topology.model import Node, Placement, Remote, Topology
+from quorate.cib.topology.placement import allowed_nodes
+from quorate.lib.errors import Problem
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.system.addresses import bracketed
+
+Host = Node | Remote
+
+LOOPBACK = "127.0.0.1"
+DATABASES = ("galera", "ndb-sql")
+PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
+"""HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
+
+_PROXY_PORT_OFFSET = 10_000
+"""Added to the port of a service that is not in :data:`PROXY_PORTS`."""
+
+
+@dataclass(frozen=True)
+class Deployed:
+    """A service with its *hosts* by name, and its agent's *parameters* including the defaults."""
+
+    agent: type[Agent]
+    hosts: Mapping[str, Host]
+    parameters: Mapping[str, str]
+
+    @property
+    def name(self) -> str:
+        """The service's key in the topology."""
+        return self.agent.name
+
+    @property
+    def port(self) -> int:
+        """The TCP port for clients, or 0."""
+        return int(self.parameters.get("port", 0))
+
+    @property
+    def is_http(self) -> bool:
+        """Whether the service has an HTTP health check."""
+        return "probe_path" in self.parameters
+
+    @property
+    def uses_tls(self) -> bool:
+        """Whether the topology states that the service speaks HTTPS."""
+        tls = self.parameters.get("tls")
+        return tls == "true" or (tls != "false" and bool(self.parameters.get("ca_file")))
+
+    @property
+    def project(self) -> str:
+        """The OpenStack project whose oslo.config files the service reads, or empty."""
+        return PurePosixPath(self.parameters["config"]).stem if hasattr(self.agent, "database_sections") else ""
+
+    @property
+    def databases(self) -> dict[str, str]:
+        """Database names by oslo.config section. Nova's ``api_database`` is ``nova_api``."""
+        names = {}
+        for section in getattr(self.agent, "database_sections", ()):
+            suffix = section.removesuffix("database").removeprefix(self.project).strip("_")
+            names[section] = f"{self.project}_{suffix}" if suffix else self.project
+        return names
+
+
+class Site:
+    """The services of *topology*. Raises Problem if no working configuration exists for it.
+
+    :attr:`proxied` holds HAProxy's port for each service behind it, and :attr:`warnings` collects the connections that
+    :meth:`endpoint` could not make highly available.
+    """
+
+    def __init__(self, topology: Topology) -> None:
+        self.topology = topology
+        self.config = topology.config
+        self.frontend = topology.frontend
+        self.hosts: tuple[Host, ...] = (*topology.nodes, *topology.remotes)
+        self.ipv6 = ":" in topology.nodes[0].address
+        self.services = self._deploy()
+        self.database = next((self.services[name] for name in DATABASES if name in self.services), None)
+        self.proxy_hosts = self._place("frontend", self.frontend.proxy) if self.frontend.proxy else {}
+        self.proxied = self._proxy_ports() if self.proxy_hosts else {}
+        self.warnings: set[str] = set()
+        addresses = dict(self.frontend.addresses)
+        self.internal_address = next(iter(addresses.values())) if len(addresses) == 1 else addresses.get("internal")
+
+    def on(self, host: Host, name: str) -> Deployed | None:
+        """Return the service *name* if it runs on *host*."""
+        service = self.services.get(name)
+        return service if service and host.name in service.hosts else None
+
+    def shares_port(self, service: Deployed) -> bool:
+        """Return whether HAProxy uses the port of *service*, which must then listen on its node's address only."""
+        return self.proxied.get(service.name) == service.port
+
+    def endpoint(self, service: Deployed, client: Host) -> tuple[str, bool]:
+        """Return the ``HOST:PORT`` at which *client* reaches *service*, and whether HTTP requests to it need TLS."""
+        if client.name in self.proxy_hosts:
+            return f"{LOOPBACK}:{self.proxied[service.name]}", False
+        if self.proxy_hosts and self.internal_address:
+            return f"{bracketed(self.internal_address)}:{self.proxied[service.name]}", bool(self.frontend.certificate)
+        remedy = "name one address 'internal'" if self.proxy_hosts else "add HAProxy, such as 'frontend: {kind: local}'"
+        self.warnings.add(f"frontend: clients of {service.name} use one instance and cannot fail over; {remedy}")
+        server = service.hosts.get(client.name) or next(iter(service.hosts.values()))
+        return f"{bracketed(server.address)}:{service.port}", service.uses_tls
+
+    def _deploy(self) -> dict[str, Deployed]:
+        managed = {service.name: service for service in self.topology.services}
+        services = {}
+        for agent in AGENTS:
+            service = managed.get(agent.name)
+            if service or agent.name in self.config.other_services:
+                parameters = {each.name: each.default or "" for each in agent.parameters}
+                parameters.update(service.parameters if service else ())
+                hosts = self._place(f"services.{agent.name}", service.placement if service else Placement())
+                services[agent.name] = Deployed(agent, hosts, parameters)
+        if all(name in services for name in DATABASES):
+            raise Problem("services: the services can use only one database; remove either galera or ndb-sql")
+        return services
+
+    def _place(self, key: str, placement: Placement) -> dict[str, Host]:
+        hosts = {host.name: host for host in allowed_nodes(placement, self.hosts)}
+        for host in hosts.values():
+            if not host.address:
+                raise Problem(f"{key}: runs on {host.name}, which has no address; set one under 'remotes'")
+        return hosts
+
+    def _proxy_ports(self) -> dict[str, int]:
+        chosen = PROXY_PORTS | dict(self.frontend.ports)
+        ports: dict[str, int] = {}
+        for name, service in self.services.items():
+            # No service is a client of the dashboard, so it needs a proxy only on client-facing addresses.
+            if service is self.database or (service.is_http and (service.project or self.frontend.addresses)):
+                port = chosen.get(name, service.port + _PROXY_PORT_OFFSET)
+                users = [other for other, taken in ports.items() if taken == port]
+                users += [
+                    other.name
+                    for other in self.services.values()
+                    if other.port == port
+                    and not (other is service and service.is_http)
+                    and other.hosts.keys() & self.proxy_hosts.keys()
+                ]
+                if users:
+                    raise Problem(f"frontend.ports.{name}: port {port} is already used by {users[0]}; choose another")
+                ports[name] = port
+        return ports

@@ -1,0 +1,41 @@
+"""Read the ``config`` section of a topology: settings for the services' own configuration files."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from quorate.cib.topology import keys
+from quorate.cib.topology.model import SERVICE_NAMES, Config
+from quorate.cib.topology.names import parameter_name, plain_value
+from quorate.cib.yaml_source import Entry, suggest
+from quorate.lib.redact import is_secret
+
+
+def read_config(entry: Entry) -> Config:
+    """Return the settings. Only the services know which options exist, so just their syntax is checked.
+
+    Raises:
+        Problem: A name or value is malformed, or a value is a secret.
+    """
+    items = dict(keys.CONFIG.read(entry))
+    others = items.pop("other-services").sequence("a list of services") if "other-services" in items else ()
+    for item in others:
+        if item.string("the name of a service") not in SERVICE_NAMES:
+            raise item.place.problem(f"unknown service {item.text!r}{suggest(item.text, SERVICE_NAMES)}")
+    settings = [each for key, item in items.items() for each in _settings(item, (key,), 3 if key == "openstack" else 1)]
+    return Config(tuple(settings), tuple(item.text for item in others))
+
+
+def _settings(entry: Entry, path: tuple[str, ...], depth: int) -> Iterator[tuple[tuple[str, ...], str]]:
+    if depth:
+        for key, item in entry.mapping().items():
+            yield from _settings(item, (*path, parameter_name(item, key)), depth - 1)
+        return
+    value = plain_value(entry)
+    # Corosync's token is a timeout.
+    if path != ("corosync", "token") and is_secret(path[-1], value):
+        raise entry.place.problem("is a secret; keep it in the secrets directory or in a file of your own on the nodes")
+    if path[0] == "rabbitmq-env" and re.fullmatch(r"[A-Z][A-Z0-9_]*", path[-1]) is None:
+        raise entry.place.problem("is not a variable name: use upper-case letters, digits and '_'")
+    yield path, value

@@ -1,0 +1,45 @@
+"""The ``quorate config`` commands."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+
+@click.group()
+def config() -> None:
+    """Generate the nodes' configuration files."""
+
+
+@config.command("render")
+@click.argument("topology")
+@click.option("-o", "--output", metavar="DIR", required=True, help="Write to DIR. Use the same directory every time.")
+@click.option(
+    "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
+)
+def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> None:
+    """Write each node's high-availability configuration for the file TOPOLOGY.
+
+    DIR/nodes/NODE/install.sh installs the files that are shown in DIR/nodes/NODE/files. Passwords and keys are
+    generated once, in DIR/secrets, and never overwritten. To use existing ones, put them there first.
+
+    \b
+    Example:
+      quorate config render topology.yaml -o site
+      ssh root@n1 sh -s -- --replace-keys < site/nodes/n1/install.sh
+    """
+    from quorate.cib.nodeconfig.output import render_to
+    from quorate.cib.topology.reader import read_topology
+
+    if not output:
+        raise click.BadParameter("must not be empty", param_hint="--output")
+    parsed = read_topology(topology, overlays)
+    rendered, generated = render_to(parsed, Path(output))
+    for warning in (*parsed.warnings, *(f"{topology}: {each}" for each in rendered.warnings)):
+        click.echo(f"warning: {warning}", err=True)
+    if generated:
+        click.echo(f"Generated in {Path(output, 'secrets')} (keep a backup): {', '.join(generated)}")
+    count = sum(map(len, rendered.files.values()))
+    click.echo(f"Wrote {count} files for {len(rendered.files)} node(s). Install them on each node with:")
+    click.echo(f"  ssh root@NODE sh -s < {Path(output, 'nodes/NODE/install.sh')}")
