@@ -61,7 +61,7 @@ def run(
         created = client.api.exec_create(
             container, limited, stdin=stdin is not None, environment=dict(env or {}), user=user
         )
-        out, err = _attach(created["Id"], stdin, started + timeout + _KILL_GRACE_PERIOD)
+        out, err = attach(created["Id"], stdin, started + timeout + _KILL_GRACE_PERIOD)
         rc = client.api.exec_inspect(created["Id"])["ExitCode"]
     except TimeoutError:
         raise ExecTimeout(_timeout_message(container, argv, timeout)) from None
@@ -83,7 +83,7 @@ def _output_tail(out: bytes, err: bytes) -> str:
     return f"; last output: {output[-300:]}" if output else ""
 
 
-def _attach(exec_id: str, stdin: bytes | None, deadline: float) -> tuple[bytes, bytes]:
+def attach(exec_id: str, stdin: bytes | None, deadline: float) -> tuple[bytes, bytes]:
     sock = _connect(deadline)
     with sock:
         body = json.dumps({"Detach": False, "Tty": False}).encode()

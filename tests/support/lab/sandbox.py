@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
@@ -10,6 +11,7 @@ from docker import DockerClient
 from docker.models.containers import Container
 
 from quorate.lab.docker.engine import IMAGE_LABEL
+from quorate.lab.docker.exec import attach
 from quorate.lab.docker.systemd import BASIC_BOOT, container_options, wait_booted
 from tests.support.lab.agent_actions import ocf_tester_command
 
@@ -32,8 +34,12 @@ class Sandbox:
         self.container = container
 
     def run(self, *argv: str, user: str = "root") -> Outcome:
-        done = self.container.exec_run(list(argv), user=user)
-        return Outcome(done.exit_code, done.output.decode(errors="replace"))
+        # Container.exec_run() loses output that arrives together with the HTTP response headers.
+        assert self.container.client
+        api = self.container.client.api
+        exec_id = api.exec_create(str(self.container.id), list(argv), user=user)["Id"]
+        output = b"".join(attach(exec_id, None, time.monotonic() + 3600))
+        return Outcome(api.exec_inspect(exec_id)["ExitCode"], output.decode(errors="replace"))
 
     def sh(self, script: str, user: str = "root") -> str:
         """Run a bash script that must succeed, and return its stripped output."""
