@@ -30,13 +30,15 @@ class Document:
     """A parsed CIB and its origin.
 
     *root* is the ``<cib>`` element; copy it before changing it. *name* identifies the source in messages (a file name,
-    or ``live``). *form* is ``xml`` or ``crm``. *lines* maps ids to source line numbers, where known.
+    or ``live``). *form* is ``xml`` or ``crm``. *lines* maps ids to source line numbers, where known. *implied*
+    is :attr:`.Topology.implied` if the CIB was generated from a topology.
     """
 
     name: str
     root: etree._Element
     form: str
     lines: Mapping[str, int] = field(default_factory=dict)
+    implied: frozenset[str] = frozenset()
 
     def line(self, element: etree._Element) -> int | None:
         """Return the source line of *element* or of its nearest ancestor that has one, or None."""
@@ -82,11 +84,12 @@ def document_of(source: str) -> Document:
 def document_of_text(text: str, name: str) -> Document:
     """Like :func:`parse_document`, but also accept a topology and return the CIB generated from it."""
     if is_topology(text):
-        generated = parse_document(render_cib(build(parse_topology(text, name))), name)
+        topology = parse_topology(text, name)
+        generated = parse_document(render_cib(build(topology)), name)
         # Drop the line numbers: they refer to the generated XML, not to the user's file.
         for element in generated.root.iter():
             set_source_line(element, 0)
-        return Document(name, generated.root, "xml", {})
+        return Document(name, generated.root, "xml", {}, topology.implied)
     return parse_document(text, name)
 
 

@@ -10,18 +10,18 @@ from pathlib import Path
 from quorate.lib.errors import Problem
 
 
-def write_atomically(path: str | Path, text: str) -> None:
+def write_atomically(path: str | Path, text: str, *, private: bool = False) -> None:
     """Write *text* to a temporary file and rename it to *path*.
 
     An existing file keeps its mode. On failure it keeps its content too, and :class:`Problem` is raised. A pipe or
-    device (``/dev/stdout``) is written directly.
+    device (``/dev/stdout``) is written directly. With *private*, the file gets mode 0600.
     """
     target = Path(path).resolve()
     try:
         if target.exists() and not target.is_file():
             _write_special(target, text)
         else:
-            _replace(target, text)
+            _replace(target, text, private)
     except OSError as error:
         raise Problem(f"{path}: cannot be written: {error.strerror or error}") from None
 
@@ -31,13 +31,13 @@ def _write_special(target: Path, text: str) -> None:
         stream.write(text)
 
 
-def _replace(target: Path, text: str) -> None:
+def _replace(target: Path, text: str, private: bool) -> None:
     mode = stat.S_IMODE(target.stat().st_mode) if target.exists() else 0o666 & ~_umask()
     descriptor, temporary = tempfile.mkstemp(prefix=f".{target.name}.", dir=target.parent)
     try:
         with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
             stream.write(text)
-            os.fchmod(stream.fileno(), mode)
+            os.fchmod(stream.fileno(), 0o600 if private else mode)
             stream.flush()
             os.fsync(stream.fileno())
         os.replace(temporary, target)

@@ -72,6 +72,15 @@ def newer_schema(one: str, other: str) -> str:
     return max((one, other), key=lambda name: tuple(int(part) for part in name.removeprefix("pacemaker-").split(".")))
 
 
+def set_node_id(node: etree._Element, identifier: str) -> None:
+    """Change the id of *node* and of its sets. ``crm_attribute`` fails if another node has the set ``nodes-ID``."""
+    prefix = f"nodes-{node.get('id')}"
+    for element in node.iterdescendants(etree.Element):
+        if f"{element.get('id')}-".startswith(f"{prefix}-"):
+            element.set("id", f"nodes-{identifier}{element.get('id', '').removeprefix(prefix)}")
+    node.set("id", identifier)
+
+
 def _preserve_managed_properties(old: etree._Element, new: etree._Element) -> None:
     config = new.find("crm_config")
     if config is None:
@@ -113,7 +122,7 @@ def _preserve_nodes(old: etree._Element, new: etree._Element) -> None:
         existing = current.get(name)
         if existing is None:
             continue
-        node.set("id", existing.get("id", ""))
+        set_node_id(node, existing.get("id", ""))
         if existing.get("type") is not None:
             node.set("type", existing.get("type", ""))
     for name, node in current.items():

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import stat
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -92,19 +90,7 @@ def make_plan(
 def save(plan: Plan, file: str) -> None:
     """Write *plan* to *file* with mode 0600, because it can contain secrets. Raises Problem on failure."""
     text = json.dumps(plan.as_json(include_configuration=True), indent=1) + "\n"
-    path = Path(file)
-    if not path.exists():
-        # Restrict the mode before any content is written.
-        try:
-            os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
-        except OSError as error:
-            raise Problem(f"{file}: cannot be written: {error.strerror or error}") from None
-    elif path.is_file() and stat.S_IMODE(path.stat().st_mode) != 0o600:
-        try:
-            path.chmod(0o600)
-        except OSError as error:
-            raise Problem(f"{file}: cannot set mode 0600: {error.strerror or error}") from None
-    write_atomically(path, text)
+    write_atomically(file, text, private=True)
 
 
 def load(file: str) -> Plan:

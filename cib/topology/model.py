@@ -187,6 +187,7 @@ class Topology:
 
     *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's depend on
     whether the sentinel is included. *defaults* holds the rule-based sets, each with its CIB section.
+    *implied* names the generated properties and resource defaults that the file does not state.
     """
 
     name: str
@@ -207,6 +208,7 @@ class Topology:
     frontend: Frontend = Frontend()
     config: Config = Config()
     fencing_enabled: bool = True
+    implied: frozenset[str] = field(default=frozenset(), compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)
 
     @property

@@ -89,6 +89,7 @@ def _read_root(root: Entry) -> Topology:
         frontend=frontend,
         config=read_config(items["config"]) if "config" in items else Config(),
         fencing_enabled=fencing.enabled,
+        implied=_implied_settings(cluster),
         warnings=(*_warnings(items, members, fencing, cluster.get("options")), *resource_warnings),
     )
     check_unique_ids(topology, root.place.file)
@@ -122,6 +123,12 @@ def _read_cluster_options(entry: Entry | None, fencing: Fencing) -> Pairs:
             "is set automatically; use the watchdog's 'timeout' under 'fencing'"
         )
     return options.merge(options.CLUSTER_DEFAULTS, (*given, (WATCHDOG_TIMEOUT, fencing.watchdog)))
+
+
+def _implied_settings(cluster: dict[str, Entry]) -> frozenset[str]:
+    stated = {name for key in ("options", "resource-defaults") if key in cluster for name in cluster[key].mapping()}
+    unnamed = () if "name" in cluster else ("cluster-name",)
+    return frozenset({*options.CLUSTER_DEFAULTS, *options.RESOURCE_DEFAULTS, *unnamed} - stated)
 
 
 def _invariants(

@@ -1,5 +1,5 @@
 # A Quorate topology: the nodes, fencing devices and services of a cluster. To generate and load its CIB:
-#   quorate cib generate topology.yaml -o cib.xml && crm configure load xml replace cib.xml
+#   quorate cib generate topology.yaml --against live | crm configure load update -
 # `quorate cib schema` describes every key.
 
 cluster:

@@ -15,6 +15,7 @@ from quorate.lib.errors import Problem, Unavailable
 
 if TYPE_CHECKING:
     from quorate.cib.generate.model import Cib
+    from quorate.cib.topology.model import Topology
 
 FORMATS = ("xml", "crm", "pcs")
 SCOPES = ("resources", "constraints")
@@ -57,9 +58,12 @@ def init_command() -> None:
     "--format",
     "output_format",
     type=click.Choice(FORMATS),
-    default="xml",
-    show_default=True,
-    help="Output XML, crmsh text or a pcs shell script.",
+    help="Output XML (the default), crmsh text or a pcs shell script.",
+)
+@click.option(
+    "--against",
+    metavar="live|CIB",
+    help="Output only the changes to this cluster ('-' reads its CIB), for `crm configure load update`.",
 )
 @click.option("--scope", type=click.Choice(SCOPES), help="Output only this XML section, for cibadmin --scope.")
 @click.option("--services", metavar="A,B", help="Include only these services (comma-separated).")
@@ -69,40 +73,60 @@ def init_command() -> None:
 def generate_command(
     topology: str,
     output: str | None,
-    output_format: str,
+    output_format: str | None,
+    against: str | None,
     scope: str | None,
     services: str | None,
     overlays: tuple[str, ...],
 ) -> None:
     """Generate a CIB from the file TOPOLOGY. The output is deterministic.
 
+    With --against, the output changes only what the topology states, and is valid until the cluster's configuration
+    changes. Without it, the output is a complete configuration: do not load that into a cluster that is in use.
+
     \b
     Examples:
-      quorate cib generate topology.yaml -o cib.xml && crm configure load xml replace cib.xml
-      quorate cib generate topology.yaml --format crm -o cib.crm && crm configure load update cib.crm
+      quorate cib generate topology.yaml --against live | crm configure load update -
+      quorate cib generate topology.yaml -o cib.xml
       quorate cib generate topology.yaml --format pcs -o cib.sh && sh cib.sh
-      quorate cib generate topology.yaml --scope constraints | cibadmin --replace --scope constraints --xml-pipe
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
     from quorate.cib.files import refuse_overwriting, write_atomically
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
-    refuse_overwriting(output, topology, *overlays)
-    if scope is not None and output_format != "xml":
+    refuse_overwriting(output, topology, against or topology, *overlays)
+    if against is not None and (scope is not None or output_format not in (None, "crm")):
+        raise click.UsageError("--against outputs crmsh text, and cannot be combined with --scope or another --format")
+    if scope is not None and output_format not in (None, "xml"):
         raise click.UsageError("--scope requires --format xml")
     parsed = read_topology(topology, overlays)
     _warn(parsed.warnings)
     if services is not None:
         parsed = parsed.only(name.strip() for name in services.split(","))
-    text = _render(build(parsed), output_format, scope)
+    text = _render(build(parsed), output_format, scope) if against is None else _render_update(parsed, against)
     if output is None or output == "-":
         click.echo(text, nl=False)
     else:
-        write_atomically(output, text)
+        # An update can repeat a password that the cluster already has.
+        write_atomically(output, text, private=against is not None)
 
 
-def _render(model: Cib, output_format: str, scope: str | None) -> str:
+def _render_update(topology: Topology, against: str) -> str:
+    from quorate.cib.document import load_document
+    from quorate.cib.generate.xml import configuration, new_cib
+    from quorate.cib.plan.crmsh_update import render_update
+    from quorate.cib.plan.update import update
+    from quorate.cib.topology.build import build
+
+    current = load_document(against).root
+    updated = update(current, new_cib(configuration(build(topology))), topology.implied)
+    text = render_update(current, updated.cib)
+    _warn(updated.warnings)
+    return text
+
+
+def _render(model: Cib, output_format: str | None, scope: str | None) -> str:
     if output_format == "crm":
         from quorate.cib.crmsh.render import render_crm
 

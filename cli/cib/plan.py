@@ -12,10 +12,11 @@ from quorate.cib.document import LIVE, Document, document_of, parse_document
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.cluster import Cluster, LocalCluster, query
-from quorate.cib.plan.diff import Change, annotate_leftovers, differences
+from quorate.cib.plan.diff import REMOVED, Change, annotate_leftovers, differences
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.push import LOAD_METHODS
 from quorate.cib.plan.reloading import Reloadable, builtin_reloadable_parameters, read_reloadable_parameters
+from quorate.cib.plan.update import Update, update
 from quorate.cib.yaml_source import read_text
 from quorate.cli.cib.plan_text import change_lines, plan_lines
 from quorate.lab.cluster.lab import open_lab
@@ -98,12 +99,16 @@ def drift_command(topology: str, current: str, lab: str | None, as_json: bool) -
     help="Plan against a saved CIB that includes its status.",
 )
 @click.option("--save", "file", metavar="FILE", help="Write the plan to FILE (mode 0600) for `quorate cib apply`.")
+@click.option(
+    "--prune", is_flag=True, help="Also remove every resource, constraint and setting that NEW does not have."
+)
 @LAB
 @JSON
-def plan_command(new: str, against: str, file: str | None, lab: str | None, as_json: bool) -> None:
+def plan_command(new: str, against: str, file: str | None, prune: bool, lab: str | None, as_json: bool) -> None:
     """Show what loading NEW (a topology or CIB) would change, and which actions Pacemaker would take.
 
     Runs Pacemaker's scheduler on a copy of the current cluster state. The cluster is not modified.
+    Without --prune, the plan changes only what NEW states.
 
     \b
     Examples:
@@ -123,7 +128,11 @@ def plan_command(new: str, against: str, file: str | None, lab: str | None, as_j
         raise Problem("--lab and --against are mutually exclusive: plan against either a lab or a saved CIB")
     else:
         current = _document(against, lab)
-    plan = make_plan(current.root, _document(new, lab).root, reloadable)
+    stated = _document(new, lab)
+    updated = Update(stated.root, ()) if prune else update(current.root, stated.root, stated.implied)
+    plan = make_plan(current.root, updated.cib, reloadable)
+    for warning in updated.warnings:
+        click.echo(f"warning: {warning}", err=True)
     if file is not None:
         save(plan, file)
     if as_json:
@@ -131,6 +140,10 @@ def plan_command(new: str, against: str, file: str | None, lab: str | None, as_j
         return
     for line in plan_lines(plan):
         click.echo(line)
+    if kept := [each for each in differences(normalize(updated.cib), normalize(stated.root)) if each.action == REMOVED]:
+        click.echo(f"Not in {stated.name}, and kept unless you add --prune:")
+        for change in kept:
+            click.echo(f"  {change.label}")
     if file is not None:
         click.echo(f"saved: {file}")
 

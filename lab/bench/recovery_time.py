@@ -155,9 +155,9 @@ def _prepare_cases(
     """
     _stop_all_services(lab, service, variant)
     if START in selected:
-        yield START, partial(lab.load_cib, variant.cib)
+        yield START, partial(lab.reset_cib, variant.cib)
     else:
-        lab.load_cib(variant.cib)
+        lab.reset_cib(variant.cib)
     has_sentinel = sentinels.CLONE in clones_of(variant.cib)
     for case, trigger in (
         (KILL, partial(_kill, lab, service, node)),
@@ -182,7 +182,7 @@ def _prepare_cases(
 def _stop_all_services(lab: Lab, service: Service, variant: Variant) -> None:
     """Stop every resource except fencing, and wipe the data that the previous variant left."""
     empty = remove_clones(variant.cib, clones_of(variant.cib))
-    lab.load_cib(empty)
+    lab.reset_cib(empty)
     fencing = {primitive.get("id") for primitive in parse_xml(empty).iterfind(".//primitive")}
     helpers.wait_until(
         "every service stopped", lambda: not _any_resource_active(lab, fencing), _STOP_TIMEOUT, _POLL_INTERVAL
@@ -263,7 +263,7 @@ def _set_boot_delay(lab: Lab, *, enabled: bool) -> None:
 
 def _restore(lab: Lab, original_cib: str) -> None:
     """Load *original_cib*, wait for a healthy lab, and recreate the users that wiped brokers have lost."""
-    retry(partial(lab.load_cib, original_cib))
+    retry(partial(lab.reset_cib, original_cib))
     retry(lab.cleanup)
     health.wait_serving(lab, 2 * RECOVERY_TIMEOUT)
     reset_brokers(lab)

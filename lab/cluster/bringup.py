@@ -271,9 +271,12 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
             lab.load_cib(remove_clones(xml, [service.clone for service in present if service.name not in stateful]))
             lab.wait_healthy(START_TIMEOUT)
         provision.create_databases(lab, names, progress, loaded)
-    if difference(xml, lab.cib()) or lab.health_problems():
         with progress.step("loading the CIB"):
-            lab.load_cib(xml)  # also reverts changes left by tests, such as a node in standby
+            lab.load_cib(xml)
+            lab.cleanup()
+    elif difference(xml, lab.cib()) or lab.health_problems():
+        with progress.step("resetting the CIB"):
+            lab.reset_cib(xml)  # reverts changes left by tests, such as a node in standby
             lab.cleanup()  # resources that reached migration-threshold are not retried otherwise
     if lab.health_problems():
         with progress.step("waiting for all resources to start"):

@@ -12,11 +12,13 @@ import docker
 import docker.errors
 from lxml import etree
 
+from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SETTLE_POLL_INTERVAL
+from quorate.cib.plan.crmsh_update import render_update
 from quorate.cib.plan.history_workarounds import DELETE_PROBE_RECORDS, probe_records_recur
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.predict import current_time
-from quorate.cib.safe_xml import parse_xml
+from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import state
@@ -32,7 +34,6 @@ from quorate.lib.errors import Failed, Problem
 if TYPE_CHECKING:
     from docker.models.containers import Container
 
-CIB_FILE = "/var/lib/pacemaker/lab-cib.xml"
 _POLL_INTERVAL = 0.5
 """Seconds between status checks."""
 _PENDING_OPERATIONS_TIMEOUT = 40.0
@@ -232,24 +233,21 @@ class Lab:
         return self.exec(node, ["sh", "-c", command], timeout=10, check=False).out.splitlines()
 
     def load_cib(self, xml: str) -> None:
-        """Replace the cluster's configuration with *xml*.
+        """Load what the CIB *xml* states and keep everything else, as the README's command does.
 
-        An empty cluster is loaded with the documented command, `crm configure load xml replace`. That works only once:
-        crmsh 4.4 refuses to erase the CIB while resources run, and then nests a second ``rsc_defaults`` inside the
-        first. Later loads therefore use the atomic `cibadmin --replace`.
+        The input for crmsh is generated on the host, because the nodes do not have the ``quorate`` command.
         """
-        node = self._any_node()
-        self.put(node, [File(CIB_FILE, xml.encode(), "hacluster", "haclient", 0o600)])
-        if len(parse_xml(self._cib_section(node, "resources"))) == 0:
-            self.exec(node, ["crm", "-F", "configure", "load", "xml", "replace", CIB_FILE])
-            return
-        root = parse_xml(xml)
-        configuration = root if root.tag == "configuration" else root.find("configuration")
-        assert configuration is not None, "a rendered CIB has a configuration"
+        current = parse(self.cib())
+        text = render_update(current, update(current, parse(xml), self.topology.implied).cib)
+        if text:
+            self.exec(self._any_node(), ["crm", "configure", "load", "update", "-"], stdin=text, timeout=120)
+
+    def reset_cib(self, xml: str) -> None:
+        """Replace the whole configuration with *xml*, which also ends standby and removes other resources."""
         self.exec(
-            node,
+            self._any_node(),
             ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"],
-            stdin=etree.tostring(configuration),
+            stdin=etree.tostring(configuration(xml)),
         )
 
     def cib(self) -> str:

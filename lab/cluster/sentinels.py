@@ -273,7 +273,7 @@ def _load(lab: Lab, xml: str, *, cleanup: bool) -> None:
         # Clear the sentinel's failures while it is still configured, so that Pacemaker probes it again.
         # Pacemaker would not stop a daemon for which it has no history.
         retry(lab.cleanup)
-    retry(partial(lab.load_cib, xml))
+    retry(partial(lab.reset_cib, xml))
     if not sentinel:
         _await(partial(_remaining_instances, lab), _STOP_TIMEOUT)
     if cleanup:

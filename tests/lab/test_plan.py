@@ -274,7 +274,7 @@ def deployment(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Ite
         deployment.configured = parse(lab.cib())
         yield deployment
     finally:
-        lab.load_cib(original)
+        lab.reset_cib(original)
         lab.exec(lab.nodes[0], ["crm_resource", "--wait", "--timeout=60s"], timeout=75, check=False)
         lab.cleanup()
         lab.wait_healthy(240)

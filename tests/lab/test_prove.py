@@ -42,11 +42,11 @@ def load(lab: Lab) -> Iterator[Callable[[etree._Element], None]]:
     """A function that loads a CIB. Afterwards, the original CIB is restored and all nodes are powered on."""
     before = lab.cib()
     try:
-        yield lambda root: lab.load_cib(etree.tostring(root, encoding="unicode"))
+        yield lambda root: lab.reset_cib(etree.tostring(root, encoding="unicode"))
     finally:
         for node in lab.nodes:
             lab.power_on(node)
-        lab.load_cib(before)
+        lab.reset_cib(before)
         lab.cleanup()
         lab.wait_healthy(240)
         health.wait_serving(lab)

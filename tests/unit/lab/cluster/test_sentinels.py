@@ -109,7 +109,7 @@ class FakeLab:
     def cib(self) -> str:
         return self.xml
 
-    def load_cib(self, xml: str) -> None:
+    def reset_cib(self, xml: str) -> None:
         self.xml = xml
         self.loaded.append(xml)
         self.calls.append("load")

@@ -1,0 +1,72 @@
+"""Render the difference between two configurations as input for ``crm configure load update``.
+
+That command replaces every node, resource and constraint that its input mentions, and the fencing topology as a whole.
+Only properties and defaults are merged (``CibFactory.update_from_cli`` in crmsh 4.4 and 5.0). A file that is written
+without reading the cluster therefore cannot keep a standby attribute or a ``target-role``.
+"""
+
+from __future__ import annotations
+
+import copy
+
+from lxml import etree
+
+from quorate.cib.canonical.normalize import configuration, normalize
+from quorate.cib.crmsh.render import crm_text
+from quorate.cib.crmsh.writer import RESOURCE_TAGS
+from quorate.cib.plan.update import OPTION_SETS
+from quorate.lib.errors import Problem
+
+_USE_PLAN = "use `quorate cib plan` and `quorate cib apply`"
+
+
+def render_update(current: etree._Element, target: etree._Element) -> str:
+    """Return crmsh text for the objects that differ between two CIBs, or an empty string if there are none.
+
+    *target* must come from :func:`~quorate.cib.plan.update.update`, which deletes no object.
+
+    Raises:
+        Problem: crmsh would not load the change correctly, or it gives an existing resource another agent.
+    """
+    old, changed = configuration(current), copy.deepcopy(configuration(target))
+    _refuse_replaced_resources(old, changed)
+    for section in changed.iterchildren(etree.Element):
+        before = {_content(each) for each in old.iterfind(f"{section.tag!s}/*")}
+        different = [each for each in section.iterchildren(etree.Element) if _content(each) not in before]
+        if section.tag != "fencing-topology" or not different:
+            section[:] = different
+        if section.tag in OPTION_SETS:
+            for nvset in section:
+                _keep_changed_pairs(nvset, old)
+    return crm_text(changed)
+
+
+def _content(element: etree._Element) -> tuple[object, ...]:
+    children = sorted(element.iterchildren(etree.Element), key=lambda child: str(child.tag))
+    return (element.tag, frozenset(element.items()), *map(_content, children))
+
+
+def _keep_changed_pairs(nvset: etree._Element, old: etree._Element) -> None:
+    if nvset.find("rule") is not None:
+        raise Problem(f"{nvset.get('id')}: crmsh drops parts of rule-based defaults when it loads them; {_USE_PLAN}")
+    before = {_content(pair) for pair in old.xpath("*/*[@id=$id]/nvpair", id=nvset.get("id", ""))}
+    nvset[:] = [pair for pair in nvset.iterfind("nvpair") if _content(pair) not in before]
+
+
+def _refuse_replaced_resources(old: etree._Element, new: etree._Element) -> None:
+    before, after = normalize(old).settings, normalize(new).settings
+    parents = _parents(new)
+    for identifier, parent in _parents(old).items():
+        key = ("resource", identifier)
+        if before[key] != after[key]:
+            raise Problem(
+                f"{identifier} uses {before[key]} in the cluster, and loading {after[key]} would restart it on all "
+                f"nodes at once; see the guide 'Migrate an existing cluster', or {_USE_PLAN}"
+            )
+        if parent != parents[identifier]:
+            # crmsh would also rewrite the constraints that refer to the resource.
+            raise Problem(f"{identifier} would move into or out of a group or clone; {_USE_PLAN}")
+
+
+def _parents(section: etree._Element) -> dict[str, str | None]:
+    return {each.get("id", ""): next(each.iterancestors()).get("id") for each in section.iter(*RESOURCE_TAGS)}

@@ -1,0 +1,172 @@
+"""Compute a cluster's configuration after an update that changes only what a topology or another CIB states."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from lxml import etree
+
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.canonical import text
+from quorate.cib.canonical.normalize import configuration
+from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
+from quorate.cib.plan.merge import newer_schema, set_node_id
+from quorate.cib.plan.nvsets import Editor, put
+from quorate.cib.plan.update_resources import update_resources
+from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, Resolver
+from quorate.cib.query.values import boolean
+from quorate.lib.errors import Problem
+
+OPTION_SETS = {
+    "crm_config": "cluster_property_set",
+    "rsc_defaults": "meta_attributes",
+    "op_defaults": "meta_attributes",
+}
+"""The sections that consist of nvpair sets, and the tag of those sets."""
+
+_FATAL_START = "start-failure-is-fatal"
+_RETRYING_AGENTS = ("galera", "ndb-data", "rabbitmq")
+"""The agents that fail a start on purpose, to let Pacemaker start a peer."""
+_RECOVERY_DEFAULTS = ("failure-timeout", "migration-threshold")
+_LEVEL_KEY = ("target", "target-pattern", "target-attribute", "target-value", "index")
+
+
+@dataclass(frozen=True)
+class Update:
+    """The updated ``<cib>``, and warnings for the operator."""
+
+    cib: etree._Element
+    warnings: tuple[str, ...]
+
+
+def update(current: etree._Element, new: etree._Element, implied: Collection[str] = ()) -> Update:
+    """Return a copy of the CIB *current* with what the CIB *new* states. Updating the result again changes nothing.
+
+    Args:
+        current: The cluster's CIB. Objects and settings that *new* does not mention are kept.
+        new: A complete CIB, usually generated from a topology.
+        implied: The properties and resource defaults in *new* that are only Quorate's defaults. They never replace a
+            value, and are not added to a cluster that has resources, whose behaviour they would change.
+
+    Raises:
+        Problem: *new* cannot be merged, for example because one of its ids belongs to another kind of object.
+    """
+    result = copy.deepcopy(current)
+    result.set("validate-with", newer_schema(current.get("validate-with", ""), new.get("validate-with", "")))
+    target, source = configuration(result), configuration(new)
+    in_use = bool(target.xpath("resources//primitive[not(@class='stonith')] | resources/bundle"))
+    update_resources(_section(target, "resources"), source)
+    _update_constraints(target, source)
+    for name in ("tags", "alerts", "acls"):
+        for element in source.iterfind(f"{name}/*"):
+            put(_section(target, name), element)
+    editor = Editor(target)
+    _update_levels(editor, target, source)
+    for name, tag in OPTION_SETS.items():
+        for section in source.iterfind(name):
+            existing = editor.values(_section(target, name), tag)
+            skip = {each for each in implied if in_use or each in existing}
+            editor.merge(
+                _section(target, name), section, tag, skip | {*PACEMAKER_MANAGED_PROPERTIES} - {"cluster-name"}
+            )
+    _give_services_recovery_defaults(editor, target, source)
+    warnings = list(_update_nodes(editor, target, source))
+    if _FATAL_START in implied:
+        warnings += _allow_start_retries(editor, target, source)
+    for name in ("rsc_defaults", "op_defaults"):
+        if configuration(current).find(name) is None and not len(section := _section(target, name)):
+            target.remove(section)
+    _require_unique_ids(target)
+    return Update(result, tuple(warnings))
+
+
+def _section(target: etree._Element, name: str) -> etree._Element:
+    section = target.find(name)
+    return etree.SubElement(target, name) if section is None else section
+
+
+def _update_nodes(editor: Editor, target: etree._Element, source: etree._Element) -> Iterator[str]:
+    """Merge node attributes and utilization. Nodes are matched by name, because Corosync assigns their ids."""
+    known = {node.get("uname"): node for node in target.iterfind("nodes/node")}
+    for node in map(copy.deepcopy, source.iterfind("nodes/node")):
+        name = node.get("uname")
+        if name in known:
+            set_node_id(node, known[name].get("id", ""))
+            for tag in ("instance_attributes", "utilization"):
+                editor.merge(known[name], node, tag)
+        elif node.get("type") == "remote" or not known:
+            _section(target, "nodes").append(node)
+        else:
+            yield f"the cluster has no node {name}; add it to corosync.conf, start it, and load the topology again"
+
+
+def _update_constraints(target: etree._Element, source: etree._Element) -> None:
+    """Add or replace constraints by id, unless the cluster has the same constraint, possibly under another id."""
+    old, new = Resolver(target), Resolver(source)
+    existing = {each.get("id"): text.constraint(each, old.follow) for each in target.iterfind("constraints/*")}
+    stated = {each.get("id"): each for each in source.iterfind("constraints/*")}
+    others = {meaning for identifier, meaning in existing.items() if identifier not in stated}
+    for identifier, constraint in stated.items():
+        if text.constraint(constraint, new.follow) not in (
+            {existing[identifier]} if identifier in existing else others
+        ):
+            put(_section(target, "constraints"), constraint)
+
+
+def _update_levels(editor: Editor, target: etree._Element, source: etree._Element) -> None:
+    """Add or change fencing levels. A level is identified by its target and index, because its id is arbitrary."""
+    existing = {tuple(map(each.get, _LEVEL_KEY)): each for each in target.iterfind("fencing-topology/fencing-level")}
+    for level in source.iterfind("fencing-topology/fencing-level"):
+        same = existing.get(tuple(map(level.get, _LEVEL_KEY)))
+        if same is None:
+            same = copy.deepcopy(level)
+            same.set("id", editor.unused_id(level.get("id", "fencing")))
+            _section(target, "fencing-topology").append(same)
+        same.set("devices", level.get("devices", ""))
+
+
+def _services(section: etree._Element) -> list[etree._Element]:
+    return section.findall(f"resources/clone/primitive[@provider='{QUORATE_PROVIDER}']")
+
+
+def _give_services_recovery_defaults(editor: Editor, target: etree._Element, source: etree._Element) -> None:
+    """Set the retry limits that the cluster has no default for on the services' clones, to affect only them."""
+    stated = {each.get("id") for each in _services(source)}
+    wanted = {pair.get("name"): pair.get("value") for pair in source.xpath("rsc_defaults/*[not(rule)]/nvpair")}
+    defaults = editor.values(_section(target, "rsc_defaults"), "meta_attributes")
+    for service in _services(target):
+        clone = next(service.iterancestors())
+        present = {*defaults, *editor.values(clone, "meta_attributes")}
+        for name in _RECOVERY_DEFAULTS:
+            if service.get("id") in stated and name in wanted and name not in present:
+                editor.set(clone, "meta_attributes", name, wanted[name])
+
+
+def _allow_start_retries(editor: Editor, target: etree._Element, source: etree._Element) -> Iterator[str]:
+    """Set the one property that the clustered agents depend on, which Pacemaker does not offer per resource."""
+    names = ", ".join(each.get("id", "") for each in _services(source) if each.get("type") in _RETRYING_AGENTS)
+    properties = _section(target, "crm_config")
+    value = editor.values(properties, "cluster_property_set").get(_FATAL_START)
+    if names and value is None:
+        editor.set(properties, "cluster_property_set", _FATAL_START, "false", BOOTSTRAP_OPTIONS)
+        yield (
+            f"{_FATAL_START}=false is added for {names}; other resources then need a migration-threshold to leave a "
+            "node on which they cannot start"
+        )
+    elif names and boolean(value):
+        yield f"the cluster has {_FATAL_START}={value}, which delays the recovery of {names}; set it to false"
+
+
+def _require_unique_ids(target: etree._Element) -> None:
+    seen: dict[str, etree._Element] = {}
+    for element in target.iterfind(".//*[@id]"):
+        # These ids are references, or names that may equal a resource's.
+        if element.tag not in ("node", "resource_ref", "obj_ref", "role", "acl_target", "acl_group"):
+            other = seen.setdefault(element.get("id", ""), element)
+            if other is not element:
+                raise Problem(
+                    f"the id {element.get('id')!r} would belong to both a <{other.tag!s}> and a <{element.tag!s}>; "
+                    "rename one of them"
+                )
