@@ -6,8 +6,8 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
-from quorate.lab.cluster.config import AMQP_USER
 
 STATUS = Query("rabbitmq status", ("rabbitmqctl", "cluster_status", "--formatter", "json"), timeout=20)
 _COLUMNS = "name type members online state"

@@ -18,10 +18,11 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
-from quorate.lab.cluster import config, iptables, provision, state
+from quorate.lab.cluster import iptables, provision, state
 from quorate.lab.cluster.config import gateway_files, node_files
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.lab import Lab
+from quorate.lab.cluster.secrets import PLACEHOLDERS
 from quorate.lab.cluster.state import Record
 from quorate.lab.docker import archive, containers, disks
 from quorate.lab.docker.archive import File
@@ -52,7 +53,7 @@ def up(lab: Lab, release: int, topology_text: str, progress: Progress | None = N
     """
     progress = progress or Progress()
     image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb)
-    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb)} {_config_digest()}"
+    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb)} {_config_digest(lab)}"
     with state.locked(lab.name):
         record = state.read(lab.name)
         fresh = not _is_reusable(lab, record, release, layer, bare)
@@ -86,10 +87,11 @@ def down(
     return existed
 
 
-def _config_digest() -> str:
-    """Hash the source files that configure the containers. If the hash changes, the lab must be recreated."""
-    sources = (_GATEWAY_SOURCE, Path(config.__file__), Path(containers.__file__), Path(disks.__file__))
-    return hashlib.sha256(b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
+def _config_digest(lab: Lab) -> str:
+    """Hash the containers' configuration. If the hash changes, the lab must be recreated."""
+    sources = (_GATEWAY_SOURCE, Path(containers.__file__), Path(disks.__file__))
+    files = [file for node in lab.topology.nodes for file in node_files(lab.topology, PLACEHOLDERS, node)]
+    return hashlib.sha256(repr(files).encode() + b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 
 
 def cib_xml(lab: Lab) -> str:
@@ -215,7 +217,7 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     created = [gateway]
     for node in lab.topology.nodes:
         container = containers.create_node(lab.client, lab.layout, node, image, layer)
-        files = (*node_files(lab.layout, secrets, node, ndb=lab.on_ndb), File(CODE_FILE, image.encode()))
+        files = (*node_files(lab.topology, secrets, node), File(CODE_FILE, image.encode()))
         archive.put_files(container, files, accounts)
         created.append(container)
     return tuple(container.id or "" for container in created)

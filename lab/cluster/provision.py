@@ -1,21 +1,20 @@
-"""Provision databases, schemas, the AMQP user, and Keystone users and endpoints.
+"""Provision databases, schemas, and Keystone users and endpoints.
 
 Every step is idempotent. Passwords are passed on standard input or in the environment, never on a command line.
 """
 
 from __future__ import annotations
 
-import ipaddress
 import json
 import time
 from collections.abc import Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
 
+from quorate.cib.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.cluster import ndb
-from quorate.lab.cluster.config import AMQP_USER, CHECK_USER, DATABASE_PORT, KEYSTONE_URL, NOVA_URL, REGION
+from quorate.lab.cluster.config import DATABASE_PORT, KEYSTONE_URL, NOVA_URL, REGION
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
-from quorate.lib.admin.ndb_schema import durable
 from quorate.lib.errors import Failed
 
 STATEFUL = ("galera", "ndb-mgmd", "ndb-data", "ndb-sql", "rabbitmq")
@@ -39,7 +38,7 @@ def prepare_ndb_tables(lab: Lab, services: Collection[str], progress: Progress) 
         return {}
     node = lab.nodes[0]
     with ndb.temporary_server(lab, node) as run:
-        run(sql(lab))
+        run(lab.exec(node, ["cat", ACCOUNTS]).out)
         _migrate_schemas(lab, node, services, progress)
         with progress.step("converting the tables for NDB"):
             created = {name: ndb.read(lab, node, name) for name in DATABASES}
@@ -53,7 +52,7 @@ def prepare_ndb_tables(lab: Lab, services: Collection[str], progress: Progress) 
 def create_databases(
     lab: Lab, services: Collection[str], progress: Progress, loaded: Mapping[str, ndb.Tables] | None = None
 ) -> None:
-    """Create the databases, database users, schemas and AMQP user that *services* need.
+    """Create the databases, database users and schemas that *services* need.
 
     The :data:`STATEFUL` services must be running on the first node. *loaded* comes from :func:`prepare_ndb_tables`.
     """
@@ -62,9 +61,8 @@ def create_databases(
     database_clients = {"keystone", "nova-api"} & set(services)
     if "ndb-sql" in services:
         with progress.step("creating databases and users"):
-            statements = sql(lab) + durable.installation(("keystone", "nova"))
             for each in lab.nodes:  # users are local to each SQL node, so they survive an initial restart of NDB
-                lab.exec(each, ["mariadb", "--batch"], stdin=statements, timeout=120)
+                lab.exec(each, ["sh", "-c", f"mariadb < {ACCOUNTS} && mariadb < {DURABLE_COMMIT}"], timeout=120)
             if database_clients:
                 _await_database(lab, node)
         with progress.step("loading the tables into NDB"):
@@ -74,14 +72,7 @@ def create_databases(
             _make_databases(lab, node)
             if database_clients:
                 _await_database(lab, node)
-    # Both tasks are single-threaded, so create the AMQP user in parallel with the schemas.
-    with ThreadPoolExecutor(1) as pool:
-        user = pool.submit(ensure_amqp_user, lab, node) if "rabbitmq" in services else None
-        if "galera" in services:
-            _migrate_schemas(lab, node, services, progress)
-        if user is not None:
-            with progress.step("creating the AMQP user"):
-                user.result()
+        _migrate_schemas(lab, node, services, progress)
 
 
 def _migrate_schemas(lab: Lab, node: str, services: Collection[str], progress: Progress) -> None:
@@ -134,34 +125,14 @@ def identity_document(lab: Lab) -> dict[str, object]:
     }
 
 
-def sql(lab: Lab) -> str:
-    """Return the SQL that creates the databases and their users and sets the current passwords."""
-    secrets = lab.secrets
-    network = ipaddress.ip_network(lab.layout.subnet)
-    check = f"'{CHECK_USER}'@'{network.network_address}/{network.netmask}'"
-    statements = [f"CREATE DATABASE IF NOT EXISTS {name} CHARACTER SET utf8" for name in DATABASES]
-    for user, password, owned in (
-        ("keystone", secrets.keystone_db_password, ("keystone",)),
-        ("nova", secrets.nova_db_password, ("nova", "nova_api", "nova_cell0")),
-    ):
-        statements += [
-            f"CREATE USER IF NOT EXISTS '{user}'@'%' IDENTIFIED BY '{password}'",
-            f"ALTER USER '{user}'@'%' IDENTIFIED BY '{password}'",
-            *(f"GRANT ALL ON {database}.* TO '{user}'@'%'" for database in owned),
-        ]
-    # HAProxy's health check user has no password and no privileges.
-    statements.append(f"CREATE USER IF NOT EXISTS {check}")
-    return "".join(f"{statement};\n" for statement in statements)
-
-
 def _make_databases(lab: Lab, node: str, timeout: float = 30.0) -> None:
-    """Run :func:`sql` on *node*, retrying for *timeout* seconds while Galera is not ready.
+    """Run the rendered SQL script on *node*, retrying for *timeout* seconds while Galera is not ready.
 
     On an overloaded host, Galera can briefly lose its Primary Component. The statements are safe to repeat.
     """
     deadline = time.monotonic() + timeout
     while True:
-        result = lab.exec(node, ["mariadb", "--batch"], stdin=sql(lab), timeout=60, check=False)
+        result = lab.exec(node, ["sh", "-c", f"mariadb < {ACCOUNTS}"], timeout=60, check=False)
         if not result.rc:
             return
         if NOT_READY not in result.err or time.monotonic() > deadline:
@@ -175,7 +146,7 @@ def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
     """Wait until the database is reachable through the HAProxy on *node*."""
     script = (
         "import pymysql, configparser, urllib.parse as u\n"
-        "c = configparser.RawConfigParser(strict=False); c.read('/etc/keystone/keystone.conf')\n"
+        "c = configparser.RawConfigParser(strict=False); c.read('/etc/keystone/keystone.conf.d/60-quorate.conf')\n"
         "p = u.urlsplit(c['database']['connection'])\n"
         f"pymysql.connect(host='127.0.0.1', port={DATABASE_PORT}, user=p.username, password=p.password,\n"
         "                database='keystone', connect_timeout=2, read_timeout=2, ssl_disabled=True).ping()\n"

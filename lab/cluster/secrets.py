@@ -6,6 +6,7 @@ import base64
 import json
 import os
 import secrets
+from collections.abc import Callable
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 
@@ -42,23 +43,27 @@ class Secrets:
         return tuple(found)
 
 
-def generate() -> Secrets:
-    """Generate new random secrets."""
+def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secrets:
+    """Generate new secrets from *random_bytes*, which takes a length."""
+
+    def fernet() -> str:
+        return base64.urlsafe_b64encode(random_bytes(32)).decode()
+
     passwords = {
-        field.name: secrets.token_hex(20)
+        field.name: random_bytes(20).hex()
         for field in fields(Secrets)
         if field.name not in ("corosync_key", "fernet_keys", "credential_keys")
     }
     return Secrets(
-        corosync_key=base64.b64encode(secrets.token_bytes(256)).decode(),
-        fernet_keys=(_fernet(), _fernet()),
-        credential_keys=(_fernet(), _fernet()),
+        corosync_key=base64.b64encode(random_bytes(256)).decode(),
+        fernet_keys=(fernet(), fernet()),
+        credential_keys=(fernet(), fernet()),
         **passwords,
     )
 
 
-def _fernet() -> str:
-    return base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
+PLACEHOLDERS = generate(bytes)
+"""All zeros, for comparing configurations regardless of their secrets."""
 
 
 def load_or_generate(folder: Path) -> Secrets:

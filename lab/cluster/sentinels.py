@@ -228,7 +228,14 @@ def cib_xml(lab: Lab, sentinel: bool = True) -> str:
     template = layout.read_topology(paths.DEFAULT_TOPOLOGY if sentinel else paths.POLLING_TOPOLOGY, lab.layout.subnet)
     services = [service for service in lab.topology.services if service.name != RESOURCE]
     services += [service for service in template.services if service.name == RESOURCE]
-    return render_cib(build(replace(lab.topology, services=tuple(services), extra=template.extra)))
+    operations = {each.name: each.primitives[0].operations for each in template.resources}
+    resources = tuple(
+        replace(each, primitives=(replace(each.primitives[0], operations=operations[each.name]),))
+        if each.name in operations
+        else each
+        for each in lab.topology.resources
+    )
+    return render_cib(build(replace(lab.topology, services=tuple(services), resources=resources)))
 
 
 def loaded(lab: Lab, progress: Progress | None = None) -> AbstractContextManager[None]:

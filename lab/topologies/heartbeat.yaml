@@ -30,6 +30,15 @@ fencing:
 
 services: {}
 
+config:
+  other-services: [galera, rabbitmq, keystone, nova-api, dashboard]
+
+# The services reach the database, Keystone and nova-api through HAProxy on their own node's loopback address.
+frontend:
+  kind: local
+  haproxy:
+    operations: {monitor: {interval: 5s}}
+
 extra:
   resources: |
     <!-- The galera agent needs Pacemaker node names in the cluster address. Its default binary, mysqld_safe, recovers
@@ -141,26 +150,6 @@ extra:
           <op id="dashboard-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
           <op id="dashboard-start-0s" name="start" interval="0s" timeout="90s"/>
           <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="60s"/>
-        </operations>
-      </primitive>
-    </clone>
-    <!-- As in polling.yaml. -->
-    <clone id="haproxy-clone">
-      <meta_attributes id="haproxy-clone-meta_attributes">
-        <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
-      </meta_attributes>
-      <primitive id="haproxy" class="ocf" provider="heartbeat" type="anything">
-        <instance_attributes id="haproxy-instance_attributes">
-          <nvpair id="haproxy-instance_attributes-binfile" name="binfile" value="/usr/sbin/haproxy"/>
-          <nvpair id="haproxy-instance_attributes-cmdline_options" name="cmdline_options" value="-db -f /etc/haproxy/haproxy.cfg"/>
-          <nvpair id="haproxy-instance_attributes-pidfile" name="pidfile" value="/run/haproxy.pid"/>
-          <nvpair id="haproxy-instance_attributes-logfile" name="logfile" value="/var/log/haproxy.log"/>
-          <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
-        </instance_attributes>
-        <operations>
-          <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
-          <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
-          <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
         </operations>
       </primitive>
     </clone>

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pika
 import pymysql
 
-from quorate.lab.cluster.config import AMQP_USER
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.workloads import dashboard, identity, nova_api
 from quorate.lab.workloads.amqp import ERRORS, ChannelPool
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Session, Workload

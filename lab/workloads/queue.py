@@ -16,8 +16,8 @@ import pika
 import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.checkers.queue import QueueChecker
-from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.workloads.amqp import ERRORS, ChannelPool
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected, Uncertain
 from quorate.lib.errors import Failed

@@ -73,7 +73,7 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
 
 @pytest.mark.core
 def test_secrets_have_strict_permissions_and_are_not_in_container_metadata(lab: Lab) -> None:
-    for file in config.node_files(lab.layout, lab.secrets, lab.topology.nodes[0]):
+    for file in config.node_files(lab.topology, lab.secrets, lab.topology.nodes[0]):
         if file.mode & 0o004 == 0:
             actual = lab.exec("n1", ["stat", "-c", "%a %U %G", file.path]).out.split()
             assert actual == [f"{file.mode:o}", file.owner, file.group], file.path

@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.bench.amqp_scale import usage
 from quorate.lab.bench.amqp_scale.connection import Login
 from quorate.lab.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
@@ -18,7 +19,6 @@ from quorate.lab.bench.amqp_scale.report import Report
 from quorate.lab.bench.amqp_scale.settings import Settings
 from quorate.lab.bench.amqp_scale.usage import Sample
 from quorate.lab.cluster.broker_adapter import command_runner
-from quorate.lab.cluster.config import AMQP_USER
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress

@@ -16,7 +16,7 @@ RUN sed -i -e '/^apparmor-profile/d' -e 's/^plugins = python3,apparmor/plugins =
  && sed -i -e 's/^processes = .*/processes = 2/' /etc/nova/nova-api-uwsgi.ini \
  && sed -i -e 's/^lazy-apps = .*/lazy-apps = false/' /etc/keystone/keystone-uwsgi.ini /etc/nova/nova-api-uwsgi.ini \
  && a2dissite -q default-ssl \
- && rm -f /etc/mysql/mariadb.conf.d/60-galera.cnf /etc/apache2/sites-enabled/000-default.conf \
+ && rm -f /etc/apache2/sites-enabled/000-default.conf \
  && install -d -m 0755 /etc/quorate \
  && install -d -o mysql -g adm -m 0750 /var/log/mysql \
  && install -d -o keystone -g keystone -m 0700 /etc/keystone/fernet-keys /etc/keystone/credential-keys \

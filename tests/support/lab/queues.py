@@ -9,7 +9,7 @@ from collections.abc import Sequence
 import pika
 from pika.adapters.blocking_connection import BlockingChannel
 
-from quorate.lab.cluster.config import AMQP_USER
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.cluster.lab import Lab
 from tests.support.lab.release import REPLICATED_TYPE
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,6 +11,11 @@ from typing import Any, NamedTuple
 from docker import DockerClient
 from docker.models.containers import Container
 
+from quorate.cib.nodeconfig.database import GALERA_OPTIONS
+from quorate.cib.topology.reader import parse_topology
+from quorate.lab.cluster.config import node_files
+from quorate.lab.cluster.secrets import PLACEHOLDERS
+from quorate.lab.docker import archive
 from quorate.lab.docker.engine import IMAGE_LABEL
 from quorate.lab.docker.exec import attach
 from quorate.lab.docker.systemd import BASIC_BOOT, container_options, wait_booted
@@ -64,6 +70,14 @@ class Sandbox:
         assert "passed all tests" in outcome.output
 
 
+def configure_galera(container: Container) -> None:
+    """Install the lab's Galera options, except for the names and addresses, which tests pass to the agent."""
+    topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
+    (file,) = (each for each in node_files(topology, PLACEHOLDERS, topology.nodes[0]) if each.path == GALERA_OPTIONS)
+    content = re.sub(rb"(?m)^wsrep_(node_|cluster_address).*\n", b"", file.content)
+    archive.put_files(container, [archive.File(file.path, content)], archive.Accounts({"root": 0}, {"root": 0}))
+
+
 @contextmanager
 def open_sandbox(client: DockerClient, image: str, *, systemd: bool = False) -> Iterator[Sandbox]:
     """Start a container of *image* with only a loopback interface, and remove it afterwards.
@@ -87,6 +101,8 @@ def open_sandbox(client: DockerClient, image: str, *, systemd: bool = False) -> 
             wait_booted(client, container)
         sandbox = Sandbox(container)
         sandbox.sh(f"touch {AGENT_LOG}")
+        if sandbox.run("test", "-d", "/usr/lib/ocf/resource.d/quorate").rc == 0:
+            configure_galera(container)
         yield sandbox
     finally:
         container.remove(force=True, v=True)

@@ -31,6 +31,18 @@
           <op id="power-start-0s" name="start" interval="0s" timeout="60s"/>
         </operations>
       </primitive>
+      <clone id="haproxy-clone">
+        <meta_attributes id="haproxy-clone-meta_attributes">
+          <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
+        </meta_attributes>
+        <primitive id="haproxy" class="systemd" type="haproxy">
+          <operations>
+            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="100s"/>
+            <op id="haproxy-start-0s" name="start" interval="0s" timeout="100s"/>
+            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="100s"/>
+          </operations>
+        </primitive>
+      </clone>
       <clone id="galera-clone">
         <meta_attributes id="galera-clone-meta_attributes">
           <nvpair id="galera-clone-meta_attributes-promotable" name="promotable" value="true"/>
@@ -132,25 +144,6 @@
             <op id="dashboard-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
             <op id="dashboard-start-0s" name="start" interval="0s" timeout="90s"/>
             <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="60s"/>
-          </operations>
-        </primitive>
-      </clone>
-      <clone id="haproxy-clone">
-        <meta_attributes id="haproxy-clone-meta_attributes">
-          <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
-        </meta_attributes>
-        <primitive id="haproxy" class="ocf" provider="heartbeat" type="anything">
-          <instance_attributes id="haproxy-instance_attributes">
-            <nvpair id="haproxy-instance_attributes-binfile" name="binfile" value="/usr/sbin/haproxy"/>
-            <nvpair id="haproxy-instance_attributes-cmdline_options" name="cmdline_options" value="-db -f /etc/haproxy/haproxy.cfg"/>
-            <nvpair id="haproxy-instance_attributes-pidfile" name="pidfile" value="/run/haproxy.pid"/>
-            <nvpair id="haproxy-instance_attributes-logfile" name="logfile" value="/var/log/haproxy.log"/>
-            <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
-          </instance_attributes>
-          <operations>
-            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
-            <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
-            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
           </operations>
         </primitive>
       </clone>

@@ -137,18 +137,11 @@
         <meta_attributes id="haproxy-clone-meta_attributes">
           <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
-        <primitive id="haproxy" class="ocf" provider="heartbeat" type="anything">
-          <instance_attributes id="haproxy-instance_attributes">
-            <nvpair id="haproxy-instance_attributes-binfile" name="binfile" value="/usr/sbin/haproxy"/>
-            <nvpair id="haproxy-instance_attributes-cmdline_options" name="cmdline_options" value="-db -f /etc/haproxy/haproxy.cfg"/>
-            <nvpair id="haproxy-instance_attributes-pidfile" name="pidfile" value="/run/haproxy.pid"/>
-            <nvpair id="haproxy-instance_attributes-logfile" name="logfile" value="/var/log/haproxy.log"/>
-            <nvpair id="haproxy-instance_attributes-errlogfile" name="errlogfile" value="/var/log/haproxy.log"/>
-          </instance_attributes>
+        <primitive id="haproxy" class="systemd" type="haproxy">
           <operations>
-            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
-            <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
-            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="100s"/>
+            <op id="haproxy-start-0s" name="start" interval="0s" timeout="100s"/>
+            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="100s"/>
           </operations>
         </primitive>
       </clone>
@@ -158,7 +151,8 @@
       <rsc_order id="rabbitmq-then-keystone" kind="Optional" first="rabbitmq-clone" then="keystone-clone"/>
       <rsc_order id="keystone-then-nova-api" kind="Optional" first="keystone-clone" then="nova-api-clone"/>
       <rsc_order id="nova-api-then-dashboard" kind="Optional" first="nova-api-clone" then="dashboard-clone"/>
-      <rsc_order id="haproxy-then-keystone" first="haproxy-clone" then="keystone-clone" kind="Optional"/>
+      <rsc_order id="haproxy-then-keystone" kind="Optional" first="haproxy-clone" then="keystone-clone"/>
+      <rsc_order id="haproxy-then-nova-api" kind="Optional" first="haproxy-clone" then="nova-api-clone"/>
     </constraints>
     <rsc_defaults>
       <meta_attributes id="rsc-options">

@@ -3,30 +3,32 @@
 from __future__ import annotations
 
 import dataclasses
-import re
+from pathlib import Path
 
 import pytest
 
-from quorate.cib.topology.model import Node
+from quorate.lab import paths
 from quorate.lab.cluster import config, secrets
 from quorate.lab.docker import archive
-from quorate.lab.layout import make_layout
+from quorate.lab.layout import read_topology
 
-NODES = (Node("n1", "10.1.2.11"), Node("n2", "10.1.2.12"), Node("n3", "10.1.2.13"))
-LAYOUT = make_layout("alpha", NODES)
+TOPOLOGY = read_topology(paths.DEFAULT_TOPOLOGY)
+NODES = TOPOLOGY.nodes
 SECRETS = secrets.generate()
-FILES = {file.path: file for file in config.node_files(LAYOUT, SECRETS, NODES[0])}
+FILES = {file.path: file for file in config.node_files(TOPOLOGY, SECRETS, NODES[0])}
 
+NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
+KEYSTONE = "/etc/keystone/keystone.conf.d/60-quorate.conf"
 ALLOWED_FILES = {
     "corosync_key": {"/etc/corosync/authkey"},
     "erlang_cookie": {"/var/lib/rabbitmq/.erlang.cookie"},
-    "amqp_password": {"/etc/nova/nova.conf", "/etc/quorate/rabbitmq.login"},
-    "keystone_db_password": {"/etc/keystone/keystone.conf"},
-    "nova_db_password": {"/etc/nova/nova.conf"},
+    "amqp_password": {NOVA, "/etc/quorate/rabbitmq.login", "/etc/rabbitmq/conf.d/60-quorate.conf"},
+    "keystone_db_password": {"/etc/quorate/accounts.sql", KEYSTONE},
+    "nova_db_password": {"/etc/quorate/accounts.sql", NOVA},
     "admin_password": set(),
-    "nova_password": {"/etc/nova/nova.conf"},
+    "nova_password": {NOVA},
     "demo_password": set(),
-    "horizon_key": {"/etc/openstack-dashboard/local_settings.d/_9000_lab.py"},
+    "horizon_key": {"/etc/openstack-dashboard/local_settings.d/_6000_quorate.py"},
     "fencing_secret": {"/etc/quorate/fencing.secret"},
     "fernet_keys": {"/etc/keystone/fernet-keys/0", "/etc/keystone/fernet-keys/1"},
     "credential_keys": {"/etc/keystone/credential-keys/0", "/etc/keystone/credential-keys/1"},
@@ -67,50 +69,21 @@ def test_two_labs_share_no_secret() -> None:
 
 
 def test_services_connect_to_the_database_through_haproxy() -> None:
-    for path in ("/etc/keystone/keystone.conf", "/etc/nova/nova.conf"):
+    for path in (KEYSTONE, NOVA):
         text = FILES[path].content.decode()
         assert text.count("mysql+pymysql://") == text.count("@127.0.0.1:3307/") > 0
-    assert b"3306" not in FILES["/etc/nova/nova.conf"].content
+    assert b":3306" not in FILES[NOVA].content
 
 
 def test_nova_transport_url_lists_every_broker() -> None:
-    text = FILES["/etc/nova/nova.conf"].content.decode()
+    text = FILES[NOVA].content.decode()
     line = next(line for line in text.splitlines() if line.startswith("transport_url"))
     assert [f"@{node.address}:5672" in line for node in NODES] == [True] * 3
 
 
-def test_one_database_is_active_and_the_order_is_the_same_everywhere() -> None:
-    proxies = {config.haproxy_cfg(LAYOUT) for _ in NODES}
-    assert len(proxies) == 1
-    servers = [line.split() for line in proxies.pop().splitlines() if ":3306 " in line]
-    assert [("backup" in fields) for fields in servers] == [False, True, True]
-
-
-def test_galera_check_packets_follow_the_mysql_protocol() -> None:
-    login, query, row = config.galera_check()
-    assert int.from_bytes(login[:3], "little") == len(login) - 4
-    assert login[3] == 1
-    assert login[4 + 32 :] == b"haproxy\0\0"
-    assert query[4:] == b"\x03SHOW STATUS LIKE 'wsrep_local_state'"
-    assert row == b"\x11wsrep_local_state\x01".hex().upper() + "(34|32)"
-
-
-def test_ndb_check_requires_a_ready_data_node() -> None:
-    """The expected packets were captured from MySQL 9.7."""
-    login, query, row = config.ndb_check()
-    assert login[4 + 32 :] == b"haproxy\0\0caching_sha2_password\0"
-    assert query[4:] == b"\x03SHOW STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
-    pattern = re.compile(row)
-    replies = (b"\x1eNdb_number_of_ready_data_nodes\x01%d" % count for count in (0, 1, 3))
-    assert [bool(pattern.search(text.hex().upper())) for text in replies] == [False, True, True]
-    assert "tcp-check expect string caching_sha2_password\n" in config.haproxy_cfg(LAYOUT, ndb=True)
-
-
-def test_corosync_numbers_the_nodes_as_the_cib_does() -> None:
-    text = config.corosync_conf(LAYOUT)
-    assert text.index("name: n1") < text.index("nodeid: 1") < text.index("name: n2") < text.index("nodeid: 2")
-    assert "token: 1000" in text
-    assert "crypto_cipher: aes256" in text
+@pytest.mark.parametrize("path", [paths.POLLING_TOPOLOGY, paths.HEARTBEAT_TOPOLOGY], ids=lambda path: path.stem)
+def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
+    assert config.node_files(read_topology(path), SECRETS, NODES[0]) == tuple(FILES.values())
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
@@ -122,8 +95,3 @@ def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
     with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
         (entry,) = tar.getmembers()
     assert (entry.name, entry.uid, entry.gid, entry.mode) == ("etc/nova/nova.conf", 0, 64061, 0o640)
-
-
-def test_rabbitmq_backlog_allows_mass_reconnects() -> None:
-    assert f"\ntcp_listen_options.backlog = {config.ACCEPT_QUEUE}\n" in config.rabbitmq_conf()
-    assert config.ACCEPT_QUEUE >= 4096

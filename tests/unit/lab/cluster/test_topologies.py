@@ -87,11 +87,9 @@ def test_polling_topology_is_the_default_without_the_sentinel() -> None:
         yaml.safe_load(path.read_text(encoding="utf-8")) for path in (paths.POLLING_TOPOLOGY, paths.DEFAULT_TOPOLOGY)
     )
     sentinel = default["services"].pop("sentinel")
-    raw = default["extra"]["resources"]
-    assert 'id="haproxy-monitor-30s" name="monitor" interval="30s"' in raw
-    default["extra"]["resources"] = raw.replace(
-        'monitor-30s" name="monitor" interval="30s"', 'monitor-5s" name="monitor" interval="5s"'
-    )
+    monitor = default["frontend"]["haproxy"]["operations"]["monitor"]
+    assert monitor == {"interval": "30s"}
+    monitor["interval"] = "5s"
     assert default == polling
     assert list(sentinel) == ["parameters"]
     assert set(clones_of(cib(paths.DEFAULT_TOPOLOGY))) == {*clones_of(cib(paths.POLLING_TOPOLOGY)), "sentinel-clone"}
@@ -118,10 +116,8 @@ def test_quorum_topology_drops_the_mirrored_queue_workload() -> None:
 def test_sentinel_watches_the_haproxy_pid_file() -> None:
     root = etree.fromstring(cib(paths.DEFAULT_TOPOLOGY).encode())
     watch = root.xpath("string(.//primitive[@type='sentinel']//nvpair[@name='watch']/@value)")
-    assert parse_watch(str(watch)) == {
-        str(primitive.get("id")): str(primitive.xpath("string(.//nvpair[@name='pidfile']/@value)"))
-        for primitive in root.iterfind(".//clone/primitive[@provider='heartbeat']")
-    }
+    assert parse_watch(str(watch)) == {"haproxy": "/run/haproxy.pid"}
+    assert root.xpath("//clone[@id='haproxy-clone']/primitive[@class='systemd']/@id") == ["haproxy"]
 
 
 def test_removing_services_keeps_the_sentinel() -> None:

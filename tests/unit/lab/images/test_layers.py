@@ -75,7 +75,7 @@ def test_bytecode_does_not_affect_the_tag(copied: Path) -> None:
 
 def test_configuration_change_keeps_the_package_layers(copied: Path) -> None:
     before = tags()
-    (copied / "image/config/files/etc/mysql/mariadb.conf.d/60-quorate.cnf").write_text("[mysqld]\n")
+    (copied / "image/config/files/usr/lib/quorate-lab/seed.xml").write_text("<cib/>\n")
     assert changed(before) == ["config", "node"]
 
 

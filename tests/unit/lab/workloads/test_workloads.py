@@ -11,7 +11,6 @@ import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -20,7 +19,7 @@ from pika.exceptions import ChannelClosedByBroker
 from quorate.lab import workloads
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import ALL_WORKLOADS
-from quorate.lab.cluster import provision, secrets
+from quorate.lab.cluster import provision
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
@@ -255,10 +254,7 @@ def test_database_creation_is_retried_until_galera_is_ready(errors: list[str], m
     left = list(errors)
 
     class Fake:
-        secrets = secrets.generate()
-        layout = SimpleNamespace(subnet="172.30.0.0/24")
-
-        def exec(self, node: str, argv: list[str], *, stdin: str, timeout: float, check: bool) -> ExecResult:
+        def exec(self, node: str, argv: list[str], *, timeout: float, check: bool) -> ExecResult:
             error = left.pop(0)
             return ExecResult(int(bool(error)), "", error)
 

@@ -1,0 +1,38 @@
+# Defaults for the `config` section of every lab topology. None of them concerns high availability: they fit three nodes
+# on two cores, and suit the workloads.
+haproxy: {maxconn: 2000, nbthread: 1}
+
+galera:
+  max_connections: 400
+  innodb_buffer_pool_size: 128M
+  innodb_log_buffer_size: 8M
+  wsrep_provider_options: gcache.size=64M
+
+rabbitmq:
+  # Enough for thousands of clients that reconnect at once, because an alarm blocks publishers on all nodes.
+  vm_memory_high_watermark.absolute: 2500MB
+  # The default of 512 MB is a large part of a lab's disk.
+  raft.wal_max_size_bytes: 67108864
+  disk_free_limit.absolute: 200MB
+
+# Few schedulers, without busy-waiting.
+rabbitmq-env:
+  SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none +sbwtdcpu none +sbwtdio none
+  CTL_ERL_ARGS: +S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none
+
+openstack:
+  keystone:
+    database: {max_overflow: 10}
+    token: {expiration: 14400}
+    # An in-process cache replaces memcached, so there is one service fewer that can fail.
+    cache: {enabled: true, backend: dogpile.cache.memory, expiration_time: 30}
+  nova:
+    DEFAULT: {log_dir: /var/log/nova, log_file: nova-api.log, enabled_apis: osapi_compute}
+    api_database: {max_pool_size: 5, max_overflow: 10}
+    database: {max_overflow: 10}
+    keystone_authtoken: {region_name: RegionOne}
+    # Debian's default exists only while its unit runs.
+    oslo_concurrency: {lock_path: /var/lib/nova/tmp}
+
+# Tests load other CIBs into a running lab, so these are configured even if its topology omits them.
+other-services: [rabbitmq, keystone, nova-api, dashboard]
