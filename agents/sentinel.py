@@ -13,6 +13,7 @@ from quorate.lib.ocf.log import NAMES
 from quorate.lib.ocf.watch_records import SOCKET, is_valid_name
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
+from quorate.lib.system.addresses import numeric
 from quorate.lib.system.deadline import Deadline
 
 
@@ -79,10 +80,17 @@ class Sentinel(Daemon):
             "integer",
             "0",
             shortdesc="Metrics port",
-            longdesc="The TCP port on 127.0.0.1 that serves /metrics for Prometheus. 0 disables it.",
+            longdesc="The TCP port that serves /metrics for Prometheus. 0 disables it.",
             unique_group="metrics",
             minimum=0,
             maximum=65535,
+        ),
+        Parameter(
+            "metrics_address",
+            default="127.0.0.1",
+            shortdesc="Metrics address",
+            longdesc="The IPv4 or IPv6 address for metrics_port, such as ::1. With 0.0.0.0 or ::, other hosts can read "
+            "the metrics without authentication.",
         ),
         Parameter(
             "binary",
@@ -119,6 +127,8 @@ class Sentinel(Daemon):
         parse_watch(self.params.text("watch"))
         parse_peers(self.params.text("peers"))
         parse_ports(self.params.text("isolated_ports"))
+        if not numeric(address := self.params.text("metrics_address")):
+            raise OcfError(ERR_CONFIGURED, f"Parameter metrics_address must be an IP address, not '{address}'")
 
     def command(self) -> Command:
         params = self.params
@@ -132,6 +142,8 @@ class Sentinel(Daemon):
             argv += ["--watch", f"{resource}={path}"]
         if params.number("metrics_port"):
             argv += ["--metrics", params.text("metrics_port")]
+        if "metrics_address" in params.given:
+            argv += ["--metrics-address", params.text("metrics_address")]
         # Pacemaker passes its log file only to agents, so forward it to the daemon.
         environ = self.log.environ
         log = params.text("log") or next((environ[name] for name in NAMES if environ.get(name)), "")

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
+
 from quorate.agents.common.state import StateStore
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, parse_host
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,7 +21,7 @@ PEERS = Parameter(
     shortdesc="Cluster nodes",
     longdesc="All nodes that run the service, as name=address pairs separated by spaces, for example "
     "'n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3'. Use the Pacemaker node names. The order breaks ties in elections and "
-    "determines NDB node ids.",
+    "determines NDB node ids. Addresses are all IPv4 or all IPv6, such as n1=fd00::1, and have no port.",
 )
 
 # Seconds that a start waits for a peer that has crashed or must be stopped. It is short, because Pacemaker recovers
@@ -55,20 +58,22 @@ DATABASE_ABSENT_NODE_TIMEOUT = absent_node_timeout_parameter(
     default="0",
 )
 
-# The characters allowed in a host name or IPv4 address.
-ADDRESS_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-"
-
 
 def parse_peers(text: str) -> dict[str, str]:
     """Parse the ``peers`` parameter into ``{node: address}``, keeping its order. Raises OcfError(ERR_CONFIGURED)."""
     peers: dict[str, str] = {}
     for pair in text.split():
         name, equals, address = pair.partition("=")
-        if not (name and equals and address) or address.strip(ADDRESS_CHARACTERS):
+        if not (name and equals and address):
             raise OcfError(ERR_CONFIGURED, f"Parameter peers must contain name=address pairs, not '{pair}'")
         if name in peers:
             raise OcfError(ERR_CONFIGURED, f"Parameter peers lists {name} twice")
-        peers[name] = address
+        try:
+            peers[name] = parse_host(address)
+        except ValueError as error:
+            raise OcfError(ERR_CONFIGURED, f"Parameter peers has an invalid address for {name}: {error}") from None
+        if peers[name] in (ANY_IPV4, ANY_IPV6):
+            raise OcfError(ERR_CONFIGURED, f"Parameter peers needs the address of {name}, not the wildcard {address}")
     return peers
 
 
@@ -84,9 +89,23 @@ class Clustered(Daemon):
     def validate(self) -> None:
         super().validate()
         peers = self.peers()
+        if len({is_ipv6(address) for address in peers.values() if numeric(address)}) > 1:
+            raise OcfError(ERR_CONFIGURED, "Parameter peers mixes IPv4 and IPv6 addresses: use one address family")
         if self.context.action == "start" and self.node() not in peers:
             # Not ERR_CONFIGURED, which would make Pacemaker stop the service on every node.
             raise OcfError(ERR_ARGS, f"Parameter peers does not list this node ({self.node()})")
+
+    def address_for_peers(self) -> str:
+        """Return the address at which the other peers reach this node, or "" if there are none or it is unknown."""
+        peers = self.peers()
+        if len(peers) < 2:
+            return ""
+        try:
+            return peers.get(self.node(), "")
+        except OcfError:
+            # validate-all is also run before Pacemaker has started.
+            hostname = os.uname().nodename.partition(".")[0]
+            return next((address for node, address in peers.items() if node.partition(".")[0] == hostname), "")
 
     def node(self) -> str:
         try:

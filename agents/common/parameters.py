@@ -11,6 +11,15 @@ MYSQL_SOCKET = Parameter(
     shortdesc="UNIX socket",
     longdesc="The server's UNIX socket, which the monitor connects to.",
 )
+MYSQL_CREDENTIALS = Parameter(
+    "credentials_file",
+    default="",
+    shortdesc="Monitor credentials file",
+    longdesc="An option file such as /root/.my.cnf, readable only by root and its group. Its [client] group has the "
+    "monitor's password and optionally a user, which replaces monitor_user. Not needed with socket authentication. "
+    "A running server that refuses the login is reported as degraded, and is not restarted.",
+    reloadable=True,
+)
 MYSQL_OPTIONS = Parameter(
     "options",
     default="",

@@ -9,6 +9,7 @@ from quorate.agents.common.clustered import (
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import (
+    MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
     MYSQL_SOCKET,
     MYSQL_USER,
@@ -17,12 +18,14 @@ from quorate.agents.common.parameters import (
     port_parameter,
     supervision_parameters,
 )
+from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing
 from quorate.agents.galera.state import RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import Process
 
@@ -33,6 +36,8 @@ if TYPE_CHECKING:
 
 # MariaDB holds write locks on these files in its data directory.
 LOCK_FILES = ("aria_log_control", "ibdata1")
+# The fraction of its remaining time for which a start retries a refused login: IST may still bring a new password.
+LOGIN_SHARE = 0.1
 
 
 class Galera(Clustered):
@@ -45,8 +50,8 @@ class Galera(Clustered):
         "every node publishes its UUID and seqno, the most advanced node bootstraps, and the others join it. A node "
         "never bootstraps while another is running or bootstrapping. It also waits for any absent node that may have "
         "newer data, unless an operator overrides this with quorate-recover. The agent never deletes the data "
-        "directory. The monitor queries the wsrep status over the local socket with unix_socket authentication, so "
-        "no password is stored."
+        "directory. The monitor queries the wsrep status over the local socket with unix_socket authentication, or "
+        "with the password in credentials_file."
     )
     parameters = (
         PEERS,
@@ -73,8 +78,10 @@ class Galera(Clustered):
             "monitor_user",
             default="root",
             shortdesc="Database user for monitoring",
-            longdesc="A database account that the system user root can use with unix_socket authentication.",
+            longdesc="A database account for the system user root. It needs unix_socket authentication, or a password "
+            "in credentials_file.",
         ),
+        MYSQL_CREDENTIALS,
         MYSQL_OPTIONS,
         check_timeout_parameter(),
         disconnection_timeout_parameter(
@@ -115,12 +122,13 @@ class Galera(Clustered):
     unit_override = UnitOverride(arguments="$MYSQLD_OPTS --skip-wsrep-new-cluster")
     wrappers = ("mysqld_safe", "mariadbd-safe")
     probes_tcp_port = False
+    _login_deadline: Deadline | None = None
 
     def store(self) -> GaleraStore:
         return GaleraStore(self.context, self.params, self.node, self.peers)
 
     def client(self) -> GaleraClient:
-        return GaleraClient(self.host, self.params.text("socket"), self.params.text("monitor_user"))
+        return GaleraClient(SqlMonitor(self.host, self.params))
 
     def datadir(self) -> Datadir:
         from quorate.agents.galera.datadir import Datadir
@@ -133,6 +141,14 @@ class Galera(Clustered):
         # An interrupted SST can leave the directory empty.
         if not datadir.initialised and not datadir.joining:
             raise OcfError(ERR_ARGS, f"No database in {datadir.path}: run mariadb-install-db or fix parameter datadir")
+        if address := self.address_for_peers():
+            from quorate.agents.galera.layout import require_reachable, server_options
+
+            options = server_options(self.host, self.params, self.deadline)
+            require_reachable(options, address, self.params.number("group_port"))
+        # A start does not depend on the file, because socket authentication may still work.
+        if self.context.action == "validate-all":
+            SqlMonitor(self.host, self.params).validate(self.check_deadline())
 
     # --- start
 
@@ -152,7 +168,7 @@ class Galera(Clustered):
             f"--pid-file={params.text('pid_file')}",
             f"--port={params.number('port')}",
             f"--wsrep-node-name={node}",
-            f"--wsrep-node-address={peers[node]}:{params.number('group_port')}" if node in peers else "",
+            f"--wsrep-node-address={with_port(peers[node], params.number('group_port'))}" if node in peers else "",
             *params.text("options").split(),
             *extra,
         ]
@@ -163,7 +179,9 @@ class Galera(Clustered):
             self.host.files.make_dir(self.params.text(name).rpartition("/")[0], 0o755, self.params.text("user"))
 
     def listens_on(self) -> tuple[str, int]:
-        return ("127.0.0.1", self.params.number("port"))
+        from quorate.agents.galera.layout import client_address, server_options
+
+        return (client_address(server_options(self.host, self.params, self.deadline)), self.params.number("port"))
 
     def servers_on_data(self) -> list[Process]:
         from quorate.lib.system.ownership import servers_in
@@ -239,6 +257,12 @@ class Galera(Clustered):
         except NotReady as error:
             self.store().mark_connected(NodeState(RUN, error.uuid).encode())
             raise
+        except mysql.LoginRefused as error:
+            if self.context.action == "start":
+                self._login_deadline = self._login_deadline or self.deadline.share(LOGIN_SHARE)
+                if self._login_deadline.passed():
+                    raise OcfError(ERR_ARGS, error.detail) from None
+            raise
         self.store().mark_connected(NodeState(RUN, uuid).encode())
 
     def sentinel_check(self, deadline: Deadline) -> str:
@@ -267,7 +291,7 @@ class Galera(Clustered):
             timeout = self.params.seconds("non_primary_timeout")
             return diagnose_non_primary(error, self.store(), self.datadir(), self.log, timeout)
         overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
-        if overloaded or isinstance(error, NotReady):
+        if overloaded or isinstance(error, (NotReady, mysql.LoginRefused)):
             return OcfError(DEGRADED, error.detail)
         processes = self.service_processes()
         if error.refused and any(process.comm.startswith("wsrep_sst") for process in processes):

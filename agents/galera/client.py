@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from quorate.agents.galera.state import NO_UUID
-from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.sql_monitor import SqlMonitor
     from quorate.lib.system.deadline import Deadline
-    from quorate.lib.system.host import Host
 
 STATUS_QUERY = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN"
@@ -42,16 +41,14 @@ class NotReady(NotServing):
 
 
 class GaleraClient:
-    """A client that logs in as database *user* with unix_socket authentication."""
+    """Runs Galera's status queries and commands through *monitor*."""
 
-    def __init__(self, host: Host, socket: str, user: str) -> None:
-        self._host = host
-        self._socket = socket
-        self._user = user
+    def __init__(self, monitor: SqlMonitor) -> None:
+        self._monitor = monitor
 
     def variables(self, query: str, deadline: Deadline) -> dict[str, str]:
         """Run a *query* that returns name and value columns. Raises HealthCheckError."""
-        return {row[0]: row[1] for row in mysql.query(self._host, self._socket, self._user, query, deadline)}
+        return {row[0]: row[1] for row in self._monitor.query(query, deadline)}
 
     def cluster_uuid(self, deadline: Deadline) -> str:
         """Return the cluster state UUID, whatever the server's state. Raises HealthCheckError."""
@@ -103,7 +100,7 @@ class GaleraClient:
         errors = []
         for statement in (f"SET GLOBAL wsrep_provider_options='{options}'", f"SET {variables}"):
             try:
-                mysql.query(self._host, self._socket, self._user, statement, deadline)
+                self._monitor.query(statement, deadline)
                 return
             except HealthCheckError as error:
                 errors.append(error)

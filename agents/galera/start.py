@@ -35,6 +35,7 @@ from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from quorate.lib.system.process import BASE_PATH, TAG, PidRecord, read_recorded_process
@@ -364,7 +365,7 @@ class Start:
 
     def _cluster_address(self) -> str:
         group_port = self._params.number("group_port")
-        addresses = ",".join(f"{address}:{group_port}" for address in self._store.peers().values())
+        addresses = ",".join(with_port(address, group_port) for address in self._store.peers().values())
         return f"--wsrep-cluster-address=gcomm://{addresses}"
 
     def _joiner_problem(self) -> str:

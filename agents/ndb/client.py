@@ -6,6 +6,7 @@ A request takes 0.2 ms, compared with 180 ms for running ``ndb_mgm``.
 from __future__ import annotations
 
 from quorate.lib.probes.tcp import Connection, HealthCheckError, TlsVerificationError
+from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
@@ -99,7 +100,7 @@ class ManagementClient:
                 continue
             if any("=" in line for line in lines):
                 return lines + hosts
-            last_error = HealthCheckError(f"{address[0]}:{address[1]} returned no configuration for node {node_id}")
+            last_error = HealthCheckError(f"{with_port(*address)} returned no configuration for node {node_id}")
         raise last_error
 
     def request_stop(self, node_id: int, deadline: Deadline, *, is_last: bool) -> str:
@@ -177,7 +178,7 @@ def status(
     """Return ``{node id: status}`` for one *node_type* (``NDB``, ``MGM`` or ``API``). Raises HealthCheckError."""
     lines = request(host, address, ("get status", f"types: {node_type}"), deadline, certificate)
     if not lines or lines[0] != "node status":
-        raise HealthCheckError(f"{address[0]}:{address[1]} is not an NDB management node: unexpected status reply")
+        raise HealthCheckError(f"{with_port(*address)} is not an NDB management node: unexpected status reply")
     statuses: dict[int, NodeStatus] = {}
     for line in lines:
         key, _, value = line.partition(": ")

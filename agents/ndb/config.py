@@ -5,6 +5,8 @@ Each host runs one management node, one data node and one SQL node. Their node i
 
 from __future__ import annotations
 
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, numeric, with_port
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -122,7 +124,7 @@ def groups(nodes: Iterable[str], replicas: int) -> tuple[tuple[str, ...], ...]:
 def connectstring(peers: Mapping[str, str], port: int, own: str = "") -> str:
     """Return the management nodes' addresses with that of node *own* first: ``10.0.0.2:1186,10.0.0.1:1186``."""
     ordered = sorted(peers, key=lambda node: node != own)
-    return ",".join(f"{peers[node]}:{port}" for node in ordered)
+    return ",".join(with_port(peers[node], port) for node in ordered)
 
 
 def render(peers: Mapping[str, str], settings: Settings) -> str:
@@ -188,14 +190,9 @@ def render(peers: Mapping[str, str], settings: Settings) -> str:
 
 def _api_host(text: str) -> str:
     """Validate one entry of ``api_hosts``. Names are refused: ndb_mgmd does not start if one fails to resolve."""
-    from ipaddress import IPv4Address
-
-    try:
-        if not IPv4Address(text).is_unspecified:
-            return text
-    except ValueError:
-        pass
-    raise ValueError(f"api_hosts must list IPv4 addresses of single hosts, not '{text}'")
+    if numeric(text) not in ("", ANY_IPV4, ANY_IPV6):
+        return numeric(text)
+    raise ValueError(f"api_hosts must list IP addresses of single hosts, not '{text}'")
 
 
 def _option(text: str) -> tuple[str, str]:

@@ -128,7 +128,7 @@ class NdbMgmd(NdbNode):
             "api_hosts",
             default="",
             shortdesc="Additional hosts for NDB tools",
-            longdesc="IPv4 addresses, separated by spaces, that may run NDB API programs such as ndb_restore in "
+            longdesc="IP addresses, separated by spaces, that may run NDB API programs such as ndb_restore in "
             "addition to the peers. Each entry adds two API slots. Unless tls is require, every user of these hosts "
             "can read and write all NDB tables. A change causes a rolling restart of the data nodes.",
         ),

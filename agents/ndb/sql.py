@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import PEERS, disconnection_timeout_parameter
 from quorate.agents.common.parameters import (
+    MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
     MYSQL_SOCKET,
     MYSQL_USER,
@@ -12,6 +13,7 @@ from quorate.agents.common.parameters import (
     port_parameter,
     supervision_parameters,
 )
+from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
 from quorate.agents.ndb.client import STARTED
@@ -20,11 +22,10 @@ from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+from quorate.lib.system.addresses import connectable, numeric
 from quorate.lib.system.deadline import Deadline
 
 STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
-# MySQL error codes for a rejected login, which a restart would not fix.
-ACCESS_DENIED = (1045, 1698)
 # Seconds that a starting server waits for the data nodes, and for schema synchronisation, before accepting clients.
 WAIT_CONNECTED, WAIT_SETUP = 10, 20
 
@@ -35,7 +36,7 @@ class NdbSql(NdbNode):
     shortdesc = "Manages the SQL node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
         "Runs mysqld with the ndbcluster storage engine as an anonymous clone. Every instance can read and write the "
-        "same tables. The monitor queries the number of ready data nodes over the local socket, without a password. "
+        "same tables. The monitor queries the number of ready data nodes over the local socket. "
         "A server that reaches none is degraded while the data nodes are down, because it reconnects automatically. "
         "It fails if it stays disconnected while they are running."
     )
@@ -70,9 +71,10 @@ class NdbSql(NdbNode):
             "monitor_user",
             default="root",
             shortdesc="Database user for monitoring",
-            longdesc="A database account that can log in over the socket without a password. Restrict it to the "
-            "system user root: IDENTIFIED WITH auth_socket AS 'root'.",
+            longdesc="A database account for the system user root. It needs IDENTIFIED WITH auth_socket AS 'root', "
+            "or a password in credentials_file.",
         ),
+        MYSQL_CREDENTIALS,
         CERTIFICATES,
         MYSQL_OPTIONS,
         disconnection_timeout_parameter(
@@ -106,6 +108,9 @@ class NdbSql(NdbNode):
             raise OcfError(
                 ERR_ARGS, f"No database in {datadir}: run mysqld --initialize-insecure or fix parameter datadir"
             )
+        # A start does not depend on the file, because socket authentication may still work.
+        if self.context.action == "validate-all":
+            SqlMonitor(self.host, self.params).validate(self.check_deadline())
 
     def command(self) -> Command:
         params = self.params
@@ -118,7 +123,7 @@ class NdbSql(NdbNode):
             f"--socket={params.text('socket')}",
             f"--pid-file={params.text('datadir')}/mysqld.pid",
             f"--port={params.number('port')}",
-            f"--bind-address={params.text('bind') or self.address()}",
+            f"--bind-address={','.join(self._bind_addresses())}",
             f"--log-error={params.text('log')}",
             "--mysqlx=OFF",
             "--ndbcluster",
@@ -138,12 +143,13 @@ class NdbSql(NdbNode):
             self.host.files.make_dir(self.params.text(name).rpartition("/")[0], 0o755, self.params.text("user"))
 
     def listens_on(self) -> tuple[str, int]:
-        bind = self.params.text("bind").partition(",")[0]
-        return ("127.0.0.1" if bind == "*" else bind or self.address(), self.params.number("port"))
+        return (connectable(self._bind_addresses()[0]), self.params.number("port"))
+
+    def _bind_addresses(self) -> list[str]:
+        return [numeric(each) or each for each in (self.params.text("bind") or self.address()).split(",")]
 
     def check_health(self, deadline: Deadline) -> None:
-        params = self.params
-        rows = mysql.query(self.host, params.text("socket"), params.text("monitor_user"), STATUS_QUERY, deadline)
+        rows = SqlMonitor(self.host, self.params).query(STATUS_QUERY, deadline)
         if not rows:
             raise HealthCheckError("The ndbcluster storage engine is not enabled in mysqld")
         if rows[0][-1] == "0":
@@ -166,7 +172,8 @@ class NdbSql(NdbNode):
     def diagnose(self, error: HealthCheckError) -> OcfError:
         if isinstance(error, NoDataNodes):
             return self._diagnose_no_data_nodes(error)
-        if isinstance(error, mysql.SqlError) and error.code in (*mysql.TOO_MANY_CONNECTIONS, *ACCESS_DENIED):
+        overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
+        if overloaded or isinstance(error, mysql.LoginRefused):
             return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.common.state import StateStore
+from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.state import RUN, NodeState
 from quorate.lib.ocf.declare import Action, UnitOverride
@@ -81,12 +82,16 @@ class RabbitMQ(Clustered):
         return self._broker
 
     def validate(self) -> None:
+        from quorate.agents.rabbitmq.broker import ENV_TIMEOUT
+        from quorate.agents.rabbitmq.layout import require_supported
+
         super().validate()
         if not self.host.files.executable(self.params.text("ctl")):
             raise OcfError(ERR_INSTALLED, f"{self.params.text('ctl')} is not installed on this host (parameter ctl)")
         cookie = f"{self.params.text('home')}/.erlang.cookie"
         if not self.host.files.exists(cookie):
             raise OcfError(ERR_ARGS, f"{cookie} does not exist: install the same cookie on all nodes (parameter home)")
+        require_supported(self.host, self.params, self.address_for_peers(), self.deadline.at_most(ENV_TIMEOUT))
         # A problem with these files must not prevent a broker that has data from starting.
         if self.context.action == "validate-all":
             if path := self.params.text("credentials_file"):
@@ -194,7 +199,7 @@ class RabbitMQ(Clustered):
     # --- monitor
 
     def listens_on(self) -> tuple[str, int]:
-        return ("127.0.0.1", self.params.number("port"))
+        return local_endpoint(self.context, self.params)
 
     def check_health(self, deadline: Deadline) -> None:
         amqp_start(self.host, self.listens_on(), deadline)

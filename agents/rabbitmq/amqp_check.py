@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import sys
-
-from quorate.agents.openstack.db_check import DIST_PACKAGES
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import ERR_ARGS, OcfError
-from quorate.lib.system.secret_file import require_private
+from quorate.lib.system import site_packages
+from quorate.lib.system.secret_file import read_private
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,12 +43,7 @@ def read_login(host: Host, path: str) -> Login:
 
     Raises OcfError, without quoting the file: ERR_PERM if others can read it, ERR_ARGS if it is unusable.
     """
-    require_private(host, path, "credentials_file")
-    try:
-        text = host.files.read_secret(path).decode("utf-8", "replace")
-    except OSError as error:
-        cause = (error.strerror or str(error)).lower()
-        raise OcfError(ERR_ARGS, f"{path} cannot be read: {cause} (parameter credentials_file)") from None
+    text = read_private(host, path, "credentials_file").decode("utf-8", "replace")
     values = {}
     for line in text.splitlines():
         key, equals, value = line.partition("=")
@@ -62,13 +55,12 @@ def read_login(host: Host, path: str) -> Login:
     return Login(values["username"], values["password"], values.get("vhost", "/"))
 
 
-def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None:
+def publish_and_get(endpoint: tuple[str, int], login: Login, queue: str, timeout: float) -> None:
     """Send a test message through the local broker within *timeout* seconds. Uses SIGALRM.
 
     Raises AccessRefused, PublisherBlocked, HealthCheckError, or ImportError if pika is not installed.
     """
-    if DIST_PACKAGES not in sys.path:
-        sys.path.append(DIST_PACKAGES)
+    site_packages.enable()
     import signal
 
     import pika
@@ -81,8 +73,7 @@ def publish_and_get(port: int, login: Login, queue: str, timeout: float) -> None
         raise TimeoutError
 
     parameters = pika.ConnectionParameters(
-        "127.0.0.1",
-        port,
+        *endpoint,
         login.vhost,
         pika.PlainCredentials(login.username, login.password),
         connection_attempts=1,
@@ -139,10 +130,10 @@ def round_trip(channel: Any, queue: str, body: bytes) -> None:
         raise HealthCheckError("Test message was confirmed but is not in the queue")
 
 
-def tls_handshake(host: Host, port: int, deadline: Deadline) -> None:
-    """Check that *port* answers with AMQP's Connection.Start over TLS. Raises HealthCheckError.
+def tls_handshake(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
+    """Check that *endpoint* answers with AMQP's Connection.Start over TLS. Raises HealthCheckError.
 
-    The certificate is not verified, because it is not issued for 127.0.0.1.
+    The certificate is not verified, because it need not be issued for that address.
     """
     import ssl
 
@@ -152,7 +143,7 @@ def tls_handshake(host: Host, port: int, deadline: Deadline) -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    with Connection(host, ("127.0.0.1", port), deadline) as connection:
+    with Connection(host, endpoint, deadline) as connection:
         channel = TlsConnection(connection, context)
         channel.send(AMQP_HEADER)
         if channel.receive(1) != b"\x01":

@@ -8,11 +8,12 @@ from __future__ import annotations
 from quorate.agents.common.clustered import parse_peers
 from quorate.agents.rabbitmq import code_preload
 from quorate.agents.rabbitmq.ctl import Control
+from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.environment import NodeEnv, resolve
 from quorate.agents.rabbitmq.membership import Membership
 from quorate.agents.rabbitmq.state import DOWN, PAUSED, RUN
 from quorate.lib.ocf.declare import Command
-from quorate.lib.probes.tcp import accepts, tcp_check
+from quorate.lib.probes.tcp import accepts, refuses, tcp_check
 from quorate.lib.rc import OcfError
 from quorate.lib.system import ownership
 
@@ -141,13 +142,14 @@ class Broker:
         """
         params = self.params
         env = {**self._variables(), "ERL_AFLAGS": code_preload.flags()}
-        if join:
-            names = ",".join(f"'{self.name_of(node)}'" for node in join)
-            env["RABBITMQ_SERVER_START_ARGS"] = f"-rabbit cluster_nodes {{[{names}],disc}}"
         prefix, _, hostname = self.name().partition("@")
         log = params.text("log").replace("{nodename}", prefix).replace("{node}", hostname)
         argv = [params.text("binary"), "-rabbit", "cluster_partition_handling", params.text("partition_handling")]
         argv += _mnesia_flags(alone=alone)
+        if join:
+            # Not in RABBITMQ_SERVER_START_ARGS, where rabbitmq-env.conf may have options such as -proto_dist.
+            names = ",".join(f"'{self.name_of(node)}'" for node in join)
+            argv += ["-rabbit", "cluster_nodes", f"{{[{names}],disc}}"]
         return Command(argv, user=params.text("user"), env=env, cwd=params.text("home"), log=log)
 
     def control(self, deadline: Deadline | None = None) -> Control:
@@ -169,6 +171,10 @@ class Broker:
 
     # --- ports and processes
 
+    def endpoint(self, port_parameter: str = "port") -> tuple[str, int]:
+        """Return the address and port at which to reach the local broker. See :func:`local_endpoint`."""
+        return local_endpoint(self.context, self.params, port_parameter)
+
     def status_at(self, address: str) -> ObservedStatus:
         """Check the ports of the broker at *address*. A booting broker is indistinguishable from a paused one."""
         connected = tcp_check(self.host, (address, self.params.number("port")), CONNECT_TIMEOUT)
@@ -179,7 +185,8 @@ class Broker:
         return PAUSED if vm_alive else DOWN
 
     def is_paused(self) -> bool:
-        return self.status_at("127.0.0.1") == PAUSED
+        amqp_closed = refuses(self.host, self.endpoint(), CONNECT_TIMEOUT)
+        return amqp_closed and accepts(self.host, self.endpoint("distribution_port"), CONNECT_TIMEOUT)
 
     def find_processes(self) -> list[Process]:
         """Return the broker processes that use this resource's data, whoever started them."""

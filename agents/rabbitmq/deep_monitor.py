@@ -115,7 +115,7 @@ class DeepMonitor:
         try:
             login = amqp_check.read_login(self._host, path)
             timeout = self._deadline.at_most(2 * self._params.seconds("check_timeout"))
-            amqp_check.publish_and_get(self._params.number("port"), login, queue, timeout)
+            amqp_check.publish_and_get(self._broker.endpoint(), login, queue, timeout)
         except OcfError as error:
             return [error.reason]
         except ImportError:
@@ -158,7 +158,7 @@ class DeepMonitor:
 
         deadline = Deadline(self._host.clock, self._deadline.at_most(self._params.seconds("check_timeout")))
         try:
-            tls_handshake(self._host, self._params.number("tls_port"), deadline)
+            tls_handshake(self._host, self._broker.endpoint("tls_port"), deadline)
         except HealthCheckError as error:
             return [error.detail]
         return []

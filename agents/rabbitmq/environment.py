@@ -6,8 +6,8 @@ is untrusted: root must not modify anything at the paths it names.
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import ADDRESS_CHARACTERS
 from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.system.addresses import HOST_NAME_CHARACTERS
 from quorate.lib.system.process import BASE_PATH
 
 TYPE_CHECKING = False
@@ -20,7 +20,7 @@ DEFAULT_BASE = "/var/lib/rabbitmq/mnesia"
 DEFAULT_PREFIX = "rabbit"
 
 # A variable with the RABBITMQ_ prefix takes precedence over the same variable without it.
-SCRIPT = r"""
+PRELUDE = r"""
 cd "$HOME" || cd /
 CONF_ENV_FILE_PHASE=rabbitmq-prelaunch
 if [ -f "$1" ]; then . "$1" >/dev/null; fi
@@ -29,9 +29,14 @@ case ${RABBITMQ_USE_LONGNAME:-$USE_LONGNAME} in
     1 | [Tt]rue | TRUE | [Yy]es | YES) host=$(hostname -f) ;;
     *) host=$(uname -n); host=${host%%.*} ;;
 esac
+"""
+SCRIPT = (
+    PRELUDE
+    + r"""
 printf '%s\n' "$host" "$RABBITMQ_NODENAME" "$NODENAME" \
     "${RABBITMQ_MNESIA_BASE:-$MNESIA_BASE}" "${RABBITMQ_MNESIA_DIR:-$MNESIA_DIR}"
 """
+)
 
 
 class NodeEnv:
@@ -59,7 +64,7 @@ class NodeEnv:
 def is_node_name(name: str) -> bool:
     """Whether *name* is ``prefix@host``, and safe in a path, a node attribute and an Erlang atom."""
     prefix, _, host = name.partition("@")
-    return bool(prefix and host) and len(name) < 256 and not (prefix + host).strip(ADDRESS_CHARACTERS + "_")
+    return bool(prefix and host) and len(name) < 256 and not (prefix + host).strip(HOST_NAME_CHARACTERS + "_")
 
 
 def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:
@@ -90,6 +95,18 @@ def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:
     if not is_node_name(name):
         raise OcfError(ERR_ARGS, f"Invalid RabbitMQ node name: check NODENAME in {ENV_FILE} and parameter nodename")
     return NodeEnv(name, base, _absolute(directory or f"{base}/{name}", home))
+
+
+def read_variables(host: Host, params: Params, names: tuple[str, ...], timeout: float) -> dict[str, str]:
+    """Return the variables *names* of ``rabbitmq-env.conf``, and the default host part of the node name as ``host``.
+
+    The values may contain secrets. The result is empty if the file cannot be evaluated.
+    """
+    script = PRELUDE + r"""printf '%s\0' "$host" """ + " ".join(f'"${{RABBITMQ_{name}:-${name}}}"' for name in names)
+    env = {"PATH": BASE_PATH, "HOME": params.text("home")}
+    result = host.run(["/bin/sh", "-c", script, "sh", ENV_FILE], timeout=timeout, user=params.text("user"), env=env)
+    values = result.out.split("\0")[:-1]
+    return dict(zip(("host", *names), values)) if len(values) == len(names) + 1 else {}
 
 
 def _absolute(path: str, home: str) -> str:

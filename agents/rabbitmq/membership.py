@@ -46,11 +46,19 @@ class Membership:
 
     def name_of(self, peer: str) -> str:
         """The Erlang name of *peer*: as it published it, or else inferred from RabbitMQ's list of members."""
-        prefix = self._names[self._node].partition("@")[0]
-        names = {each: self._names.get(each, f"{prefix}@{each}") for each in (*self._peers, peer)}
+        names = {each: self._names.get(each, self._default_name(each)) for each in (*self._peers, peer)}
         unmatched = [each for each, name in names.items() if name not in self._members]
         spare = self._members - set(names.values())
         return min(spare) if peer not in self._names and unmatched == [peer] and len(spare) == 1 else names[peer]
+
+    def _default_name(self, peer: str) -> str:
+        """Name *peer* like this node: Pacemaker and RabbitMQ may each use names with or without the domain."""
+        prefix, _, host = self._names[self._node].partition("@")
+        if "." not in host:
+            peer = peer.partition(".")[0]
+        elif "." not in peer and host.startswith(f"{self._node}."):
+            peer += host.removeprefix(self._node)
+        return f"{prefix}@{peer}"
 
     def absent_from(self, names: frozenset[str]) -> frozenset[str]:
         """The peers that are certainly not among the Erlang *names*. An unrecognised name may be any unknown peer's."""

@@ -7,9 +7,9 @@ source port. So a healthy ``cluster_status`` remains valid while the links are u
 from __future__ import annotations
 
 import json
-import sys
 
-from quorate.lib.system.port_block import ESTABLISHED
+from quorate.lib.system.addresses import from_proc
+from quorate.lib.system.port_block import ESTABLISHED, read_tables
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -82,30 +82,17 @@ class StatusCache:
 
 
 def read_links(host: Host, port: int, addresses: Collection[str]) -> list[str]:
-    """Return the established connections with the IPv4 *addresses* that have the distribution *port* at either end."""
-    try:
-        lines = host.files.read("/proc/net/tcp").decode("ascii", "replace").splitlines()[1:]
-    except OSError:
-        return []
-    return parse_links(lines, port, addresses)
+    """Return the established connections with the IP *addresses* that have the distribution *port* at either end."""
+    return parse_links(read_tables(host), port, addresses)
 
 
 def parse_links(lines: list[str], port: int, addresses: Collection[str]) -> list[str]:
-    """Extract the links from *lines* of ``/proc/net/tcp``, as sorted "LOCAL REMOTE" pairs in the kernel's notation."""
-    hex_addresses, hex_port = {_hex_address(address) for address in addresses}, f"{port:04X}"
+    """Extract the links from *lines* of ``/proc/net/tcp`` and ``tcp6``, as sorted "LOCAL REMOTE" pairs in hex."""
+    suffix = f":{port:04X}"
     links = []
-    for line in lines:
-        fields = line.split()
+    for fields in (line.split() for line in lines if suffix in line):
         if len(fields) > 3 and fields[3] == ESTABLISHED:
-            address, _, remote_port = fields[2].partition(":")
-            if address in hex_addresses and hex_port in (remote_port, fields[1].rpartition(":")[2]):
+            address, remote_port = from_proc(fields[2])
+            if address in addresses and (remote_port == port or fields[1].endswith(suffix)):
                 links.append(f"{fields[1]} {fields[2]}")
     return sorted(links)
-
-
-def _hex_address(address: str) -> str:
-    """Format an IPv4 address as in ``/proc/net/tcp``. A host name gives an empty string, which matches nothing."""
-    parts = address.split(".")
-    if len(parts) != 4 or not all(part.isdecimal() and int(part) < 256 for part in parts):
-        return ""
-    return f"{int.from_bytes(bytes(map(int, parts)), sys.byteorder):08X}"

@@ -27,6 +27,7 @@ LIVENESS_TIMEOUT = 0.5
 MEMBERSHIP_TIME = 45.0
 QUORUM_CHECK = "check_if_node_is_quorum_critical"
 MIRROR_CHECK = "check_if_node_is_mirror_sync_critical"
+# epmd listens on the loopback address whatever ERL_EPMD_ADDRESS says.
 EPMD_PORT = 4369
 # https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#get-all-registered-names-from-epmd
 EPMD_NAMES_REQUEST = b"\x00\x01n"
@@ -48,7 +49,7 @@ def _is_serving(broker: Broker, record: PidRecord | None) -> bool:
         return False
     deadline = Deadline(broker.host.clock, broker.deadline().at_most(LIVENESS_TIMEOUT))
     try:
-        amqp_start(broker.host, ("127.0.0.1", broker.params.number("port")), deadline)
+        amqp_start(broker.host, broker.endpoint(), deadline)
     except HealthCheckError:
         return False
     return True
@@ -138,7 +139,7 @@ def clean_up(broker: Broker) -> None:
     broker.state.clear_monitor_markers()
     for name in ("port", "distribution_port"):
         port = broker.params.number(name)
-        if accepts(broker.host, ("127.0.0.1", port), CONNECT_TIMEOUT):
+        if accepts(broker.host, broker.endpoint(name), CONNECT_TIMEOUT):
             broker.log.warning(f"stop: broker stopped, but another process is listening on port {port} ({name})")
     if accepts(broker.host, ("127.0.0.1", EPMD_PORT), CONNECT_TIMEOUT):
         # This is harmless: all Erlang programs on a host share one epmd.

@@ -13,6 +13,7 @@ from quorate.cib.topology import keys
 from quorate.cib.topology.model import Node, Remote
 from quorate.cib.topology.names import node_name, parameter_name, plain_value, valid_id
 from quorate.cib.yaml_source import Entry
+from quorate.lib.system.addresses import is_ipv6, numeric, parse_host
 
 MAX_REMOTES = 20_000
 """A larger number is assumed to be a typo: Pacemaker's scheduler does not scale that far."""
@@ -51,6 +52,8 @@ def read_nodes(entry: Entry) -> tuple[Node, ...]:
             if value in lines:
                 raise items[key].place.problem(f"duplicate node {key} {value!r}, first given on line {lines[value]}")
             lines[value] = items[key].place.line
+        if nodes and is_ipv6(node.address) != is_ipv6(nodes[0].address):
+            raise items["address"].place.problem("cluster nodes must be all IPv4 or all IPv6, as Corosync requires")
         nodes.append(node)
     if not nodes:
         raise entry.place.problem("must list at least one node")
@@ -124,7 +127,7 @@ def _expand_addresses(entry: Entry, count: int) -> list[str]:
         if first.version != last.version or int(last) - int(first) + 1 != count:
             raise entry.place.problem(f"the range {text} must contain exactly {count} address(es), one per node")
         return [str(first + step) for step in range(count)]
-    if "[" not in text:
+    if "[" not in text or numeric(text):
         hosts = [text]
     else:
         hosts = list(expand(entry))
@@ -147,10 +150,15 @@ def _read_address(entry: Entry) -> str:
 
 
 def _parse_ip(entry: Entry, text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
+    if not (numeric(text) or (is_ipv6(text) and "%" in text)):
+        raise entry.place.problem(f"{text!r} is not an IP address")
     try:
-        return ipaddress.ip_address(text)
-    except ValueError:
-        raise entry.place.problem(f"{text!r} is not an IP address") from None
+        address = ipaddress.ip_address(parse_host(text))
+    except ValueError as error:
+        raise entry.place.problem(str(error)) from None
+    if address.is_unspecified or address.is_multicast:
+        raise entry.place.problem(f"{text!r} is not the address of a single host")
+    return address
 
 
 def _remote_name(entry: Entry, name: str) -> str:

@@ -1,8 +1,7 @@
 """A minimal MySQL client for monitors: log in over the UNIX socket and run one query.
 
-The server authenticates root by its uid (MariaDB's ``unix_socket`` plugin), so no password is needed. Importing a full
-client would cost 60 ms of CPU. Implements the version 10 handshake and text result sets of the MariaDB and MySQL
-client/server protocol.
+Importing a full client would cost 60 ms of CPU. Implements the version 10 handshake and text result sets of the MariaDB
+and MySQL client/server protocol. The server authenticates us by our uid, or by a password.
 """
 
 from __future__ import annotations
@@ -22,6 +21,13 @@ NULL = 0xFB
 
 # Global and per-user connection limits. The server is working, and a restart would only move its load elsewhere.
 TOO_MANY_CONNECTIONS = (1040, 1203, 1226)
+WRONG_CREDENTIALS = (1045, 1130, 1698)
+UNSUPPORTED_PLUGIN = 1251
+# The account's plugin is not loaded, its password has expired, it needs TLS, or it is locked or blocked.
+UNUSABLE_ACCOUNT = (1275, 1524, 1820, 1862, 3118, 3159, 3955, 4150, 4151)
+NATIVE_PASSWORD = b"mysql_native_password"
+# Replies of caching_sha2_password.
+FAST_AUTH_SUCCESS, FULL_AUTH_REQUIRED = b"\x01\x03", b"\x01\x04"
 
 
 class SqlError(HealthCheckError):
@@ -32,10 +38,16 @@ class SqlError(HealthCheckError):
         self.code = code
 
 
-def query(host: Host, path: str, user: str, statement: str, deadline: Deadline) -> list[list[str]]:
+class LoginRefused(SqlError):
+    """The server is alive but does not accept the account or its password. A restart would not change that."""
+
+
+def query(
+    host: Host, path: str, user: str, statement: str, deadline: Deadline, *, password: str = ""
+) -> list[list[str]]:
     """Run *statement* as *user* over the UNIX socket *path* and return its rows, with NULL as "".
 
-    Raises HealthCheckError, or its subclass SqlError for an error from the server.
+    Raises HealthCheckError, or its subclasses SqlError and LoginRefused for an error from the server.
     """
     with Connection(host, path, deadline) as connection:
         greeting = _packet(connection)
@@ -43,34 +55,53 @@ def query(host: Host, path: str, user: str, statement: str, deadline: Deadline) 
             raise _error(greeting)
         if greeting[:1] != b"\x0a":
             raise HealthCheckError(f"{path} sent an invalid MySQL handshake")
-        _login(connection, user)
+        _login(connection, greeting, user, password.encode("utf-8", "surrogateescape"))
         _send(connection, 0, COM_QUERY + statement.encode("utf-8"))
         rows = _result(connection)
         _send(connection, 0, COM_QUIT)
         return rows
 
 
-def _login(connection: Connection, user: str) -> None:
+def _login(connection: Connection, greeting: bytes, user: str, password: bytes) -> None:
+    proof = b""
+    if password:
+        from quorate.lib.probes.mysql_auth import greeting_nonce, scramble
+
+        proof = scramble(NATIVE_PASSWORD, password, greeting_nonce(greeting)) or b""
     flags = CLIENT_LONG_PASSWORD | CLIENT_PROTOCOL_41 | CLIENT_SECURE_CONNECTION | CLIENT_PLUGIN_AUTH
     response = (
         flags.to_bytes(4, "little")
         + (1 << 24).to_bytes(4, "little")
         + bytes([33])
         + bytes(23)
-        + user.encode("utf-8")
-        + b"\0\0"
-        + b"mysql_native_password\0"
+        + user.encode("utf-8", "surrogateescape")
+        + bytes([0, len(proof)])
+        + proof
+        + NATIVE_PASSWORD
+        + b"\0"
     )
     _send(connection, 1, response)
-    # An account can have several authentication plugins. Send each an empty response until one accepts our uid.
-    for _ in range(4):
+    # An account can have several authentication plugins. An empty response makes the server try the next one.
+    unsupported = b""
+    for _round in range(8):
         answer, sequence = _packet_with_sequence(connection)
         if answer[0] == OK:
             return
         if answer[0] == ERROR:
-            raise _error(answer)
-        _send(connection, sequence + 1, b"")
-    raise HealthCheckError(f"socket authentication failed for database user {user}")
+            error = _error(answer)
+            if not unsupported or error.code in TOO_MANY_CONNECTIONS:
+                raise error
+            break
+        if answer == FULL_AUTH_REQUIRED:
+            # The protocol sends the password itself over a UNIX socket, which it regards as secure.
+            _send(connection, sequence + 1, password + b"\0")
+        elif answer != FAST_AUTH_SUCCESS:
+            plugin, _, nonce = answer[1:].partition(b"\0")
+            reply = scramble(plugin, password, nonce) if password and answer[0] == AUTH_SWITCH else b""
+            unsupported = plugin if reply is None else unsupported
+            _send(connection, sequence + 1, reply or b"")
+    name = unsupported.decode("ascii", "replace") or "unknown"
+    raise LoginRefused(UNSUPPORTED_PLUGIN, f"database user {user} has an unsupported authentication plugin ({name})")
 
 
 def _result(connection: Connection) -> list[list[str]]:
@@ -116,7 +147,9 @@ def _row(packet: bytes, columns: int) -> list[str]:
 
 def _error(packet: bytes) -> SqlError:
     text = packet[3:].decode("utf-8", "replace")
-    return SqlError(int.from_bytes(packet[1:3], "little"), text[6:] if text[:1] == "#" else text)
+    code = int.from_bytes(packet[1:3], "little")
+    error_type = LoginRefused if code in (*WRONG_CREDENTIALS, UNSUPPORTED_PLUGIN, *UNUSABLE_ACCOUNT) else SqlError
+    return error_type(code, text[6:] if text[:1] == "#" else text)
 
 
 def _send(connection: Connection, sequence: int, payload: bytes) -> None:

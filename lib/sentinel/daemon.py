@@ -29,6 +29,7 @@ from quorate.lib.sentinel.reporter import Outcome, Reporter
 from quorate.lib.sentinel.server import Server, SocketInUseError
 from quorate.lib.sentinel.state_machine import ALIVE, StateMachine
 from quorate.lib.sentinel.status import ReportEntry
+from quorate.lib.system.addresses import numeric
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import PidRecord, read_recorded_process
@@ -46,15 +47,17 @@ if TYPE_CHECKING:
     class Options(TypedDict):
         pid_files: dict[str, str]
         metrics_port: int
+        metrics_address: str
         peers: dict[str, str]
         isolated_ports: str
         instance: str
 
 
 NAME = "quorate-sentinel"
+METRICS_ADDRESS = "127.0.0.1"
 USAGE = (
     f"usage: {NAME} {{daemon [--instance NAME] [--peer NODE=ADDRESS]... [--watch RESOURCE=PIDFILE]... "
-    "[--isolated PORT[,PORT]...] [--metrics PORT] | status [--json]}\n"
+    "[--isolated PORT[,PORT]...] [--metrics PORT] [--metrics-address ADDRESS] | status [--json]}\n"
 )
 RUN_DIR = watch_records.SOCKET.rpartition("/")[0]
 
@@ -75,7 +78,8 @@ class Sentinel:
         run_dir: Directory for the control socket, watch records and health leases.
         path: Search path for Pacemaker's tools.
         pid_files: Pid file by resource id, for resources that use other OCF providers.
-        metrics_port: Loopback port for Prometheus metrics, or 0 to disable them.
+        metrics_port: Port for Prometheus metrics, or 0 to disable them.
+        metrics_address: The IP address for that port.
         peers: Address by node name. Connections to these are closed when the cluster loses the node.
         isolated_ports: Comma-separated TCP ports on which lost nodes are blocked.
         instance: The sentinel's own resource id.
@@ -91,6 +95,7 @@ class Sentinel:
         path: str = ENVIRONMENT["PATH"],
         pid_files: dict[str, str] | None = None,
         metrics_port: int = 0,
+        metrics_address: str = METRICS_ADDRESS,
         peers: dict[str, str] | None = None,
         isolated_ports: str = "",
         instance: str = "",
@@ -103,6 +108,7 @@ class Sentinel:
         self._socket = run_dir + watch_records.SOCKET.removeprefix(RUN_DIR)
         self._pid_files = pid_files or {}
         self._metrics_port = metrics_port
+        self._metrics_address = metrics_address
         self._since = host.clock.time()
         self._machine = StateMachine()
         self._watched: dict[str, WatchRecord] = {}
@@ -126,7 +132,13 @@ class Sentinel:
         self._leases = HealthLeases(host, run_dir + health_lease.LEASE_DIR.removeprefix(RUN_DIR))
         self._instance = instance
         self._lost_nodes = (
-            LostNodeHandler(peers, Isolation(isolated_ports, self._cluster, log), self._cluster, log, instance)
+            LostNodeHandler(
+                peers,
+                Isolation(isolated_ports, self._cluster, log, peers.values()),
+                self._cluster,
+                log,
+                instance,
+            )
             if peers
             else None
         )
@@ -149,7 +161,7 @@ class Sentinel:
         self._open_control_socket()
         if self._metrics_port:
             try:
-                listener = server.listen_loopback(self._metrics_port)
+                listener = server.listen_tcp(self._metrics_address, self._metrics_port)
             except OSError as error:
                 # Failure detection does not depend on metrics, so keep running.
                 self._log.error(f"Metrics disabled: cannot listen on port {self._metrics_port}: {error.strerror}")
@@ -590,7 +602,7 @@ def parse_options(arguments: list[str]) -> Options | None:
     """Convert the options of ``daemon`` to keyword arguments for :class:`Sentinel`. Return None if one is invalid."""
     pid_files: dict[str, str] = {}
     peers: dict[str, str] = {}
-    port, isolated_ports, instance = 0, "", ""
+    address, port, isolated_ports, instance = METRICS_ADDRESS, 0, "", ""
     rest = list(arguments)
     while rest:
         option = rest.pop(0)
@@ -606,6 +618,8 @@ def parse_options(arguments: list[str]) -> Options | None:
             isolated_ports = value
         elif option == "--metrics" and value.isdecimal() and int(value) < 65536:
             port = int(value)
+        elif option == "--metrics-address" and numeric(value):
+            address = numeric(value)
         elif option == "--instance" and is_valid_name(value):
             instance = value
         else:
@@ -613,6 +627,7 @@ def parse_options(arguments: list[str]) -> Options | None:
     return {
         "pid_files": pid_files,
         "metrics_port": port,
+        "metrics_address": address,
         "peers": peers,
         "isolated_ports": isolated_ports,
         "instance": instance,

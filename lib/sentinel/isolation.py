@@ -14,27 +14,33 @@ from __future__ import annotations
 import shlex
 import time
 
+from quorate.lib.system.addresses import is_ipv6
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
     from quorate.lib.ocf.log import Log
     from quorate.lib.sentinel.pacemaker import Cluster
+    from quorate.lib.system.host import Result
 
 COMMAND_TIMEOUT = 3.0
 # Seconds until the rules expire. Fencing should have completed by then.
 RULE_LIFETIME = 60.0
 COMMENT = "quorate:lost"
-IPTABLES = ("iptables", "-w", "2")
 COMMAND_NOT_FOUND = 127
 
 
 class Isolation:
-    """Blocks lost nodes on *ports*, a comma-separated list of source or destination TCP ports. Empty disables it."""
+    """Blocks lost nodes on *ports*, a comma-separated list of source or destination TCP ports. Empty disables it.
 
-    __slots__ = ("_cluster", "_log", "_ports")
+    *addresses* are those of the peers. ip6tables is used only for IPv6, because it fails where that is disabled.
+    """
 
-    def __init__(self, ports: str, cluster: Cluster, log: Log) -> None:
+    __slots__ = ("_cluster", "_log", "_ports", "_programs")
+
+    def __init__(self, ports: str, cluster: Cluster, log: Log, addresses: Collection[str] = ()) -> None:
+        self._programs = {"iptables", *map(_program, addresses)}
         self._ports = ports
         self._cluster = cluster
         self._log = log
@@ -43,6 +49,8 @@ class Isolation:
         """Block *node* and return whether that succeeded. Errors are logged."""
         if not self._ports:
             return False
+        program = _program(address)
+        self._programs.add(program)
         expiry = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + RULE_LIFETIME))
         match = [
             *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", self._ports),
@@ -53,7 +61,7 @@ class Isolation:
             ("1", ["--syn", "-j", "REJECT", "--reject-with", "tcp-reset"]),
             ("2", ["--tcp-flags", "RST", "NONE", "-j", "DROP"]),
         ):
-            result = self._cluster.run([*IPTABLES, "-I", "OUTPUT", position, *match, *rule], COMMAND_TIMEOUT)
+            result = self._run(program, "-I", "OUTPUT", position, *match, *rule)
             if result.rc:
                 self._log.info(f"Cannot block lost node {node} on ports {self._ports}: {result.last_line()}")
                 return False
@@ -67,17 +75,27 @@ class Isolation:
         """Remove the rules for *addresses*. Raises OSError."""
         for rule in self._rules():
             if _address(rule) in addresses:
-                result = self._cluster.run([*IPTABLES, "-D", *rule], COMMAND_TIMEOUT)
+                result = self._run(_program(_address(rule)), "-D", *rule)
                 if result.rc:
                     raise OSError(result.last_line())
 
     def _rules(self) -> list[list[str]]:
         if not self._ports:
             return []
-        result = self._cluster.run([*IPTABLES, "-S", "OUTPUT"], COMMAND_TIMEOUT)
-        if result.rc and result.rc != COMMAND_NOT_FOUND:
-            raise OSError(result.last_line())
-        return [shlex.split(line)[1:] for line in result.out.splitlines() if COMMENT in line]
+        rules = []
+        for program in sorted(self._programs):
+            result = self._run(program, "-S", "OUTPUT")
+            if result.rc and result.rc != COMMAND_NOT_FOUND:
+                raise OSError(result.last_line())
+            rules += [shlex.split(line)[1:] for line in result.out.splitlines() if COMMENT in line]
+        return rules
+
+    def _run(self, program: str, *arguments: str) -> Result:
+        return self._cluster.run([program, "-w", "2", *arguments], COMMAND_TIMEOUT)
+
+
+def _program(address: str) -> str:
+    return "ip6tables" if is_ipv6(address) else "iptables"
 
 
 def _address(rule: list[str]) -> str:

@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 
 from quorate.lib.sentinel.isolation import RULE_LIFETIME
 from quorate.lib.sentinel.pacemaker import node_names, unclean_nodes
+from quorate.lib.system.addresses import bracketed, lookup
 from quorate.lib.system.cib import unmanaged_reason
 
 TYPE_CHECKING = False
@@ -115,7 +116,9 @@ class LostNodeHandler:
         try:
             if self._isolation.blocked_addresses():
                 names = node_names(ElementTree.fromstring(self._cluster.query()), members)
-                self._isolation.unblock([self._peers[name] for name in names if name in self._peers])
+                self._isolation.unblock(
+                    [each for name in names if name in self._peers for each in self._addresses(name)]
+                )
             self._unblocked = members
             self._last_unblock_error = ""
         except (OSError, ElementTree.ParseError) as error:
@@ -137,10 +140,18 @@ class LostNodeHandler:
     def _disconnect(self, gone: frozenset[int]) -> None:
         cib = ElementTree.fromstring(self._cluster.query())
         lost = [node for node in unclean_nodes(cib, gone) if node in self._peers and self._is_managed(cib, node)]
-        if [node for node in lost if self._isolation.block(node, self._peers[node])]:
+        targets = [(node, address) for node in lost for address in self._addresses(node)]
+        if [node for node, address in targets if self._isolation.block(node, address)]:
             time.sleep(PROPAGATION_DELAY)
-        for node in lost:
-            self._close_connections(node, self._peers[node])
+        for node, address in targets:
+            self._close_connections(node, address)
+
+    def _addresses(self, node: str) -> list[str]:
+        try:
+            return lookup(self._peers[node])
+        except OSError as error:
+            self._log.warning(f"Cannot resolve {self._peers[node]}, the address of {node}: {error.strerror}")
+            return []
 
     def _is_managed(self, cib: ElementTree.Element, lost: str) -> bool:
         for node in (lost, self._cluster.known_node):
@@ -151,9 +162,9 @@ class LostNodeHandler:
 
     def _close_connections(self, node: str, address: str) -> None:
         ss = ["ss", "--tcp", "--no-header"]
-        closed = self._cluster.run([*ss, "--kill", "dst", address], COMMAND_TIMEOUT)
+        closed = self._cluster.run([*ss, "--kill", "dst", bracketed(address)], COMMAND_TIMEOUT)
         # ss --kill silently skips sockets that the kernel cannot close.
-        remaining = self._cluster.run([*ss, "state", "established", "dst", address], COMMAND_TIMEOUT)
+        remaining = self._cluster.run([*ss, "state", "established", "dst", bracketed(address)], COMMAND_TIMEOUT)
         if remaining.rc or remaining.out:
             reason = remaining.last_line() if remaining.rc else "ss --kill needs a kernel with CONFIG_INET_DIAG_DESTROY"
             self._log.warning(f"Cannot close connections to lost node {node} ({address}): {reason}")

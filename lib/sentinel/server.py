@@ -8,6 +8,8 @@ import select
 import socket
 import stat
 
+from quorate.lib.system.addresses import family
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -181,12 +183,12 @@ def _remove_stale_socket(path: str) -> None:
     raise SocketInUseError(path)
 
 
-def listen_loopback(port: int) -> socket.socket:
-    """Listen at *port* of the loopback address only. Raises OSError."""
-    listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+def listen_tcp(address: str, port: int) -> socket.socket:
+    """Listen at *port* of the numeric *address*. Raises OSError."""
+    listener = socket.socket(family(address), socket.SOCK_STREAM)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind(("127.0.0.1", port))
+        listener.bind((address, port))
         listener.listen(64)
     except BaseException:
         listener.close()

@@ -7,6 +7,7 @@ A *host* is a numeric address or a host name, without brackets. Brackets are acc
 from __future__ import annotations
 
 import _socket
+import errno
 import sys
 
 ANY_IPV4, ANY_IPV6 = "0.0.0.0", "::"
@@ -82,12 +83,26 @@ def covers(bound: str, address: str) -> bool:
     return bound in (address, ANY_IPV6 if is_ipv6(address) else ANY_IPV4)
 
 
+def excludes(listener: str, address: str, port: int) -> bool:
+    """Return whether a configured *listener* (``HOST[:PORT]``) certainly receives nothing sent to *address* and *port*.
+
+    Host names and missing parts may match anything. So may ``::``, which usually includes IPv4.
+    """
+    bound, bound_port = split_port(listener)
+    if bound_port.isdecimal() and bound_port.lstrip("0") != str(port):
+        return True
+    bound, address = numeric(bound), numeric(address)
+    return bool(bound and address) and bound != ANY_IPV6 and not covers(bound, address)
+
+
 def lookup(host: str) -> list[str]:
     """Return the addresses of *host*, IPv4 first. A name is resolved without a timeout. Raises OSError."""
     if address := numeric(host):
         return [address]
+    if not host.isascii() or "\0" in host:
+        raise OSError(errno.EINVAL, "invalid address")
     # With bytes, getaddrinfo does not import the IDNA codec.
-    results = _socket.getaddrinfo(host.encode(errors="replace"), None, 0, _socket.SOCK_STREAM)
+    results = _socket.getaddrinfo(host.encode(), None, 0, _socket.SOCK_STREAM)
     return sorted(dict.fromkeys(str(result[4][0]) for result in results), key=is_ipv6)
 
 

@@ -115,14 +115,7 @@ class PortBlock:
         return connected
 
     def _connected(self) -> int:
-        lines = []
-        for table in TABLES:
-            try:
-                lines += self._host.files.read(table).decode("ascii", "replace").splitlines()[1:]
-            except OSError:
-                # IPv6 is disabled.
-                continue
-        return established(lines, self._port, self._addresses)
+        return established(read_tables(self._host), self._port, self._addresses)
 
     def _run(self, program: str, arguments: list[str], deadline: Deadline) -> Result:
         # -w: another program may hold the lock on the tables.
@@ -144,6 +137,18 @@ def rules_with_comment(listing: str, comment: str) -> list[list[str]]:
         if words[:1] == ["-A"] and comment in words and "REJECT" in words:
             rules.append(words[1:])
     return rules
+
+
+def read_tables(host: Host) -> list[str]:
+    """Return the lines of ``/proc/net/tcp`` and ``tcp6``, without their headers."""
+    lines = []
+    for table in TABLES:
+        try:
+            lines += host.files.read(table).decode("ascii", "replace").splitlines()[1:]
+        except OSError:
+            # IPv6 is disabled.
+            continue
+    return lines
 
 
 def established(lines: list[str], port: int, addresses: Collection[str]) -> int:

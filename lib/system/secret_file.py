@@ -1,8 +1,8 @@
-"""Permission check for files that contain credentials."""
+"""Access to files that contain credentials."""
 
 from __future__ import annotations
 
-from quorate.lib.rc import ERR_PERM, OcfError
+from quorate.lib.rc import ERR_ARGS, ERR_PERM, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,3 +22,13 @@ def require_private(host: Host, path: str, parameter: str) -> None:
             ERR_PERM,
             f"{path} holds credentials but its mode is {mode:04o}: use 0640 or stricter (parameter {parameter})",
         )
+
+
+def read_private(host: Host, path: str, parameter: str) -> bytes:
+    """Return the content of *path*. Raises OcfError: ERR_PERM if others can read it, ERR_ARGS if it is unreadable."""
+    require_private(host, path, parameter)
+    try:
+        return host.files.read_secret(path)
+    except OSError as error:
+        cause = (error.strerror or str(error)).lower()
+        raise OcfError(ERR_ARGS, f"{path} cannot be read: {cause} (parameter {parameter})") from None

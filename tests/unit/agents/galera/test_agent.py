@@ -173,7 +173,7 @@ def test_position_is_read_with_wsrep_recover_after_a_crash(cluster: FakeCluster)
     )
     others_wait_at(cluster, 41)
     assert node.act("start") == (SUCCESS, "")
-    assert "--wsrep-recover" in node.host.ran[0]
+    assert any("--wsrep-recover" in argv for argv in node.host.ran)
     assert f"boot:{U}:42:normal" in [value for _, _, value in cluster.history]
 
 
@@ -743,4 +743,4 @@ def test_invalid_peer_address_is_refused(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     rc, reason = node.act("start", peers="n1=10.0.0.1\\ n2=10.0.0.2")
     assert rc == ERR_CONFIGURED
-    assert reason == "Parameter peers must contain name=address pairs, not 'n1=10.0.0.1\\'"
+    assert "invalid address for n1" in reason

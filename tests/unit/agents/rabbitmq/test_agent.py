@@ -48,16 +48,14 @@ def test_fresh_node_joins_a_running_peer(cluster: FakeCluster) -> None:
     publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     assert node.act("start") == (SUCCESS, "")
-    (process,) = node.host.processes.values()
-    assert process.environ["RABBITMQ_SERVER_START_ARGS"] == "-rabbit cluster_nodes {['rabbit@n2'],disc}"
+    assert node.host.spawned[-1][-2:] == ["cluster_nodes", "{['rabbit@n2'],disc}"]
 
 
 def test_node_with_data_boots_without_joining(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
     assert node.act("start") == (SUCCESS, "")
-    (process,) = node.host.processes.values()
-    assert "RABBITMQ_SERVER_START_ARGS" not in process.environ
+    assert "cluster_nodes" not in node.host.spawned[-1]
     mnesia_flags = ["-mnesia", "max_wait_for_decision", "60000"]
     assert node.host.spawned[0][1:] == ["-rabbit", "cluster_partition_handling", "pause_minority", *mnesia_flags]
 
@@ -71,8 +69,7 @@ def test_member_with_an_unverified_join_boots_its_database(cluster: FakeCluster,
     node.host.files.put("/var/lib/rabbitmq/quorate-rabbitmq.joining")
     publish_states(cluster, n2="data", n3="data")
     assert node.act("start") == (SUCCESS, "")
-    (process,) = node.host.processes.values()
-    assert "RABBITMQ_SERVER_START_ARGS" not in process.environ
+    assert "cluster_nodes" not in node.host.spawned[-1]
     assert not node.host.files.exists("/var/lib/rabbitmq/quorate-rabbitmq.joining")
 
 
@@ -84,8 +81,7 @@ def test_incomplete_join_is_repeated(cluster: FakeCluster) -> None:
     publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 5672), AMQP_START)
     assert node.act("start") == (SUCCESS, "")
-    (process,) = node.host.processes.values()
-    assert process.environ["RABBITMQ_SERVER_START_ARGS"] == "-rabbit cluster_nodes {['rabbit@n2'],disc}"
+    assert node.host.spawned[-1][-2:] == ["cluster_nodes", "{['rabbit@n2'],disc}"]
 
 
 def test_invalid_policy_does_not_fail_the_start(cluster: FakeCluster) -> None:

@@ -38,7 +38,8 @@ class FakeAmqp:
         self.error: Exception | None = None
         monkeypatch.setattr(amqp_check, "publish_and_get", self.publish_and_get)
 
-    def publish_and_get(self, port: int, login: amqp_check.Login, queue: str, timeout: float) -> None:
+    def publish_and_get(self, endpoint: tuple[str, int], login: amqp_check.Login, queue: str, timeout: float) -> None:
+        _, port = endpoint
         self.calls.append((port, login.username, queue, timeout))
         if self.error:
             raise self.error
@@ -461,7 +462,7 @@ def test_wrong_or_missing_message_is_an_error(channel: Channel) -> None:
 
 def test_unresponsive_broker_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(HealthCheckError) as caught:
-        amqp_check.publish_and_get(silent.getsockname()[1], amqp_check.Login("a", "b", "/"), "q", 0.05)
+        amqp_check.publish_and_get(silent.getsockname(), amqp_check.Login("a", "b", "/"), "q", 0.05)
     assert caught.value.timed_out
 
 
@@ -469,7 +470,7 @@ def test_closed_port_is_a_failure_and_not_a_refused_login() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
     with pytest.raises(HealthCheckError, match="Cannot publish"):
-        amqp_check.publish_and_get(port, amqp_check.Login("a", "b", "/"), "q", 5)
+        amqp_check.publish_and_get(("127.0.0.1", port), amqp_check.Login("a", "b", "/"), "q", 5)
 
 
 # --- TLS
@@ -488,10 +489,10 @@ def test_tls_handshake(
     monkeypatch.setattr(host, "connect", lambda address, timeout: TlsSocket(tls_context, answer))
     deadline = Deadline(FakeClock(), 5)
     if not message:
-        amqp_check.tls_handshake(host, 5671, deadline)
+        amqp_check.tls_handshake(host, ("127.0.0.1", 5671), deadline)
         return
     with pytest.raises(HealthCheckError, match=message):
-        amqp_check.tls_handshake(host, 5671, deadline)
+        amqp_check.tls_handshake(host, ("127.0.0.1", 5671), deadline)
 
 
 def test_tls_failure_is_degraded(cluster: FakeCluster) -> None:

@@ -330,7 +330,7 @@ def test_auth_switch_gets_an_empty_response(database: Server) -> None:
 
 def test_auth_switches_are_limited(database: Server) -> None:
     database.handler = Script([SWITCH] * 20, [])
-    assert failure(query, database).detail == "socket authentication failed for database user root"
+    assert isinstance(failure(query, database), mysql.LoginRefused)
 
 
 def test_nulls_and_long_values(database: Server) -> None:

@@ -659,6 +659,7 @@ def test_the_options_are_read() -> None:
     assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s"]) == {
         "pid_files": {"a": "/run/a.pid", "b": "/run/b=.pid"},
         "metrics_port": 9000,
+        "metrics_address": "127.0.0.1",
         "peers": {"n2": "10.0.0.2"},
         "isolated_ports": "25672,4567",
         "instance": "s",

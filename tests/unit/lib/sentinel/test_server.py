@@ -19,7 +19,7 @@ from quorate.lib.sentinel.server import (
     has_http_headers,
     has_line,
     http,
-    listen_loopback,
+    listen_tcp,
     listen_unix,
 )
 
@@ -214,7 +214,7 @@ def test_regular_file_at_the_socket_path_is_kept(path: str) -> None:
 
 
 def test_the_metrics_are_on_the_loopback_only() -> None:
-    with listen_loopback(0) as listener:
+    with listen_tcp("127.0.0.1", 0) as listener:
         assert listener.getsockname()[0] == "127.0.0.1"
 
 

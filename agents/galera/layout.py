@@ -1,0 +1,52 @@
+"""The addresses in MariaDB's own configuration, and whether the peers can reach a server that uses them."""
+
+from __future__ import annotations
+
+from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.system import addresses
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.ocf.params import Params
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.host import Host
+
+# Seconds.
+READ_TIMEOUT = 5.0
+
+
+def server_options(host: Host, params: Params, deadline: Deadline) -> dict[str, str]:
+    """Return the settings from the option files and parameter ``options``, or none if they cannot be read.
+
+    Names are spelled with underscores. Values may be secret.
+    """
+    argv = [params.text("binary"), "--print-defaults"]
+    result = host.run(argv, timeout=deadline.at_most(READ_TIMEOUT), user=params.text("user"), env={})
+    if result.rc:
+        return {}
+    words = " ".join(f"{result.out} {params.text('options')}".split())
+    pairs = (option.partition("=") for option in words.split(" --")[1:])
+    return {name.replace("-", "_").removeprefix("loose_"): value for name, _, value in pairs}
+
+
+def client_address(options: dict[str, str]) -> str:
+    """Return an address at which the server will accept local TCP clients."""
+    return addresses.connectable(options.get("bind_address", "").partition(",")[0] or "*")
+
+
+def require_reachable(options: dict[str, str], address: str, port: int) -> None:
+    """Raise OcfError(ERR_ARGS) if group communication will certainly not listen on *address* and *port*.
+
+    Peers connect there to verify that this node is running, and before they bootstrap. Galera listens only on IPv4 by
+    default (https://mariadb.com/kb/en/wsrep_provider_options/#gmcastlisten_addr).
+    """
+    pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
+    provider = {name.strip(): value.strip() for name, _, value in pairs}
+    url = options.get("wsrep_provider_gmcast_listen_addr") or provider.get("gmcast.listen_addr", addresses.ANY_IPV4)
+    listener = url.rpartition("://")[2].partition("?")[0]
+    if options and addresses.excludes(listener, address, port):
+        raise OcfError(
+            ERR_ARGS,
+            f"Galera would listen on {listener}: set gmcast.listen_addr=tcp://{addresses.with_port(address, port)} "
+            "in wsrep_provider_options, or correct parameters peers and group_port",
+        )
