@@ -25,6 +25,7 @@ nav:
       - guides/deploy.md
       - guides/check-cib.md
       - guides/change-cib.md
+      - guides/layouts.md
       - guides/sentinel.md
       - guides/galera.md
       - guides/ndb.md

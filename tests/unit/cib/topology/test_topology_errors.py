@@ -46,6 +46,11 @@ def test_unmodified_topology_has_no_warnings() -> None:
         ),
         ("    agent:", "    agnet:", "t.yaml:10: fencing[0].agnet: ", "did you mean 'agent'?"),
         ("  galera: {}", "  galera: {afer: []}", "t.yaml:14: services.galera.afer: ", "did you mean 'after'?"),
+        # addresses
+        ("172.30.77.12}", '"[fd00::2]"}', "t.yaml:6: nodes[1].address: ", "all IPv4 or all IPv6"),
+        ("172.30.77.12}", '"fe80::2%eth0"}', "t.yaml:6: nodes[1].address: ", "link-local"),
+        ("172.30.77.12}", '"::ffff:172.30.77.11"}', "t.yaml:6: nodes[1].address: ", "duplicate"),
+        ("172.30.77.12}", "0.0.0.0}", "t.yaml:6: nodes[1].address: ", "single host"),
         # wrong types
         ("  name: quorate", "  name: [a]", "t.yaml:2: cluster.name: ", "must be an id, not a list"),
         ("  name: quorate", "  name: 7", "t.yaml:2: cluster.name: ", "not '7' (an integer)"),
