@@ -9,7 +9,7 @@ import pytest
 from quorate.lab.docker import engine
 from quorate.lab.images import layers
 from quorate.lib.rc import DEGRADED, ERR_ARGS, SUCCESS
-from tests.support.lab.pair import IPV4, IPV6, NAMES, Pair, listen_addresses
+from tests.support.lab.pair import IPV4, IPV6, NAMES, SMALL_VM, Pair, listen_addresses
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
 GALERA_FILE = "/etc/mysql/mariadb.conf.d/99-layout.cnf"
@@ -22,7 +22,7 @@ ENV_FILE, CONFIG_FILE = "/etc/rabbitmq/rabbitmq-env.conf", "/etc/rabbitmq/rabbit
 BOUND = "listeners.tcp.1 = $address:5672\ndistribution.listener.interface = $address\nloopback_users = none"
 INET6 = """
 SERVER_START_ARGS="-kernel inetrc '/etc/rabbitmq/erl_inetrc' -proto_dist inet6_tcp"
-CTL_ERL_ARGS="-proto_dist inet6_tcp"
+CTL_ERL_ARGS="-kernel inetrc '/etc/rabbitmq/erl_inetrc' -proto_dist inet6_tcp"
 """
 UNSUPPORTED_BROKERS = (
     ("", "", "-proto_dist inet6_tcp"),
@@ -91,7 +91,8 @@ def test_galera_joins_by_sst_and_ist(systemd_sandbox: Sandbox, addresses: tuple[
 def test_rabbitmq_forms_a_cluster(systemd_sandbox: Sandbox, addresses: tuple[str, str], long_names: bool) -> None:
     pair = Pair(systemd_sandbox, addresses)
     first, second = pair.nodes
-    pair.write(ENV_FILE, f"ERL_EPMD_ADDRESS=$address\n{'USE_LONGNAME=true' * long_names}{INET6 * (addresses == IPV6)}")
+    lines = (SMALL_VM, "ERL_EPMD_ADDRESS=$address", "USE_LONGNAME=true" * long_names, INET6 * (addresses == IPV6))
+    pair.write(ENV_FILE, "\n".join(lines))
     pair.write("/etc/rabbitmq/erl_inetrc", "{inet6, true}.")
     pair.write(CONFIG_FILE, BOUND)
     first.sh(r"umask 077; printf 'username = guest\npassword = guest\n' >/root/amqp")

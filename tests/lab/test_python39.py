@@ -12,7 +12,7 @@ import subprocess
 import pytest
 
 from quorate.agents.registry import CLASSES
-from tests.support.lab.pair import COOKIE
+from tests.support.lab.pair import COOKIE, SMALL_VM
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.sandbox import PEERS, Sandbox
 
@@ -35,6 +35,7 @@ except tcp.HealthCheckError as error:
 """
 CLUSTER = f"""
 {COOKIE}
+echo '{SMALL_VM}' >/etc/rabbitmq/rabbitmq-env.conf
 (umask 077; printf 'username = guest\\npassword = guest\\n' >/root/amqp; printf '[client]\\nuser=root\\n' >/root/sql)
 cat >/etc/corosync/corosync.conf <<END
 totem {{\nversion: 2\ncluster_name: test\n}}
