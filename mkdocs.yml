@@ -33,6 +33,7 @@ nav:
       - guides/recovery.md
       - guides/rabbitmq.md
       - guides/rabbitmq-recovery.md
+      - guides/openstack.md
       - guides/chaos.md
       - guides/benchmarks.md
   - Reference:

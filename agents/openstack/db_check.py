@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import sys
 
+from quorate.agents.openstack import oslo_config
 from quorate.lib.rc import OcfError
+from quorate.lib.system.addresses import numeric, split_port, with_port
 from quorate.lib.system.secret_file import require_private
 
 TYPE_CHECKING = False
@@ -35,7 +37,7 @@ class Connection:
     @property
     def label(self) -> str:
         """A description for exit reasons and logs, without the credentials."""
-        return f"the database {self.database} at {self.host}:{self.port} ([{self.section}])"
+        return f"the database {self.database} at {with_port(self.host, self.port)} ([{self.section}])"
 
 
 def parse_url(section: str, url: str) -> Connection | None:
@@ -58,7 +60,7 @@ def parse_url(section: str, url: str) -> Connection | None:
             return None  # Possibly a valid URL with '@' in its query. Neither reading is safe to quote.
         raise AmbiguousUrlError(f"the password in [{section}] connection contains an unescaped '@'; write it as %40")
     location, _, database = location.partition("/")
-    host, _, port = location.partition(":")
+    host, port = split_port(location)
     port = port or "3306"
     if not host or not (port.isascii() and port.isdecimal() and 0 < int(port[:6]) < 65536):
         return None
@@ -67,14 +69,8 @@ def parse_url(section: str, url: str) -> Connection | None:
 
 def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
     """Return the MySQL connections in *sections* of *text*, the content of an oslo.config file."""
-    from configparser import Error, RawConfigParser
-
-    parser = RawConfigParser(strict=False, interpolation=None, allow_no_value=True)
-    try:
-        parser.read_string(text)
-    except Error:
-        return []
-    found = [parse_url(section, parser.get(section, "connection", fallback="") or "") for section in sections]
+    options = oslo_config.parse(text)
+    found = [parse_url(section, options.get((section, "connection"), "")) for section in sections]
     return [connection for connection in found if connection]
 
 
@@ -87,7 +83,7 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
     """
     try:
         require_private(host, config, "config")
-        text = host.files.read(config).decode("utf-8", "replace")
+        text = oslo_config.read(host.files, config)
     except OcfError as error:
         return error.reason if deep else ""
     except OSError as error:
@@ -115,14 +111,8 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
 
 def _resolve(host: Host, name: str, timeout: float) -> str:
     """Resolve *name*, preferring IPv4. Return "" on failure or timeout."""
-    from socket import AF_INET, AF_INET6, inet_pton
-
-    for family in (AF_INET, AF_INET6):
-        try:
-            inet_pton(family, name)
-            return name
-        except (OSError, ValueError):
-            continue
+    if address := numeric(name):
+        return address
     # socket.getaddrinfo() has no timeout.
     found = [line.split()[0] for line in host.run(["getent", "ahosts", name], timeout=timeout).out.splitlines() if line]
     return next((address for address in found if ":" not in address), found[0] if found else "")

@@ -1,28 +1,25 @@
-"""The ``nova-api`` agent: OpenStack's compute API under uWSGI."""
+"""The ``nova-api`` agent: OpenStack's compute API."""
 
 from __future__ import annotations
 
-from quorate.agents.openstack.uwsgi import UwsgiApi, actions, parameters
+from quorate.agents.openstack.api import ApiService
 
 
-class NovaApi(UwsgiApi):
+class NovaApi(ApiService):
     name = "nova-api"
+    project = "nova"
+    default_unit = "nova-api"
+    port = 8774
+    health_path = "/"
     starts_after = ("keystone",)
+    start_timeout = 120
+    database_sections = ("api_database", "database")
+    wsgi_scripts = ("*/nova-api", "*/nova-api-wsgi*", "*/osapi_compute.py")
+    listen_options = ("osapi_compute_listen", "osapi_compute_listen_port")
     shortdesc = "Manages OpenStack's compute API (nova-api)"
     longdesc = (
-        "Runs nova-api under uWSGI on every node. The monitor requests the list of API versions, which needs neither "
-        "a token nor a database. At depth 10 it also logs in to both Nova databases with Nova's credentials. If only "
-        "a database is down, the service is reported as degraded, not failed. nova-api cannot start while its "
-        "database is down."
+        "Runs nova-api on every node: under uWSGI, under Apache or standalone. The monitor requests the list of API "
+        "versions, which needs neither a token nor a database. At depth 10 it also logs in to both Nova databases "
+        "with Nova's credentials. If only a database is down, the service is reported as degraded, not failed. "
+        "nova-api cannot start while its database is down."
     )
-    database_sections = ("api_database", "database")
-    parameters = parameters(
-        "nova",
-        ini="/etc/nova/nova-api-uwsgi.ini",
-        config="/etc/nova/nova.conf",
-        user="nova",
-        port=8774,
-        path="/",
-        log="/var/log/nova/nova-api.log",
-    )
-    actions = actions(start=120)

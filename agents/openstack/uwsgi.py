@@ -1,165 +1,155 @@
-"""Base class and declarations for OpenStack APIs that run under uWSGI."""
+"""An OpenStack API under uWSGI, as Debian packages it.
+
+Debian's units run an init script from openstack-pkg-tools, which enables TLS if it finds a certificate and reads
+``/etc/default/NAME``. The agent asks that script for its command line, so that direct supervision runs the same.
+"""
 
 from __future__ import annotations
 
-from quorate.agents.common.parameters import (
-    BLOCK_PORT,
-    check_timeout_parameter,
-    log_parameter,
-    port_parameter,
-)
-from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.declare import Action, Command, Parameter
-from quorate.lib.probes.tcp import HealthCheckError, http_status
-from quorate.lib.rc import DEGRADED, OcfError
-from quorate.lib.system.deadline import Deadline
+import shlex
+from functools import cached_property
+
+from quorate.agents.openstack.endpoint import Endpoint
+from quorate.agents.openstack.server import Server
+from quorate.lib.ocf.declare import Command
+from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.system.addresses import ANY_IPV4, split_port, with_port
+from quorate.lib.system.process import BASE_PATH
+from quorate.lib.system.systemd import Unit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.system.port_block import PortBlock
+    from quorate.agents.openstack.server import Api
 
-BACKEND_TIMEOUT = 3.0
-
-
-def parameters(
-    service: str, *, ini: str, config: str, user: str, port: int, path: str, log: str
-) -> tuple[Parameter, ...]:
-    """Return the parameters of *service*. The keyword arguments are their defaults."""
-    return (
-        Parameter(
-            "binary",
-            default="/usr/bin/uwsgi_python3",
-            shortdesc="uWSGI with Python",
-            longdesc="The uWSGI program that runs the service, with the Python 3 plugin built in.",
-        ),
-        Parameter(
-            "ini",
-            default=ini,
-            shortdesc="uWSGI configuration",
-            longdesc="The uWSGI configuration of the service, as the distribution ships it.",
-        ),
-        Parameter(
-            "config",
-            default=config,
-            shortdesc="Service configuration",
-            longdesc=f"The configuration file of {service}. The depth-10 monitor reads the database URL from it. "
-            "It must not be world-readable.",
-        ),
-        Parameter("user", default=user, shortdesc="User", longdesc="The system user that the service runs as."),
-        Parameter(
-            "bind",
-            default="0.0.0.0",
-            shortdesc="Listen address",
-            longdesc="The IPv4 address to listen on; 0.0.0.0 is every address of the node.",
-        ),
-        port_parameter("port", port, "Listen port", "The TCP port to listen on."),
-        Parameter(
-            "probe_path",
-            default=path,
-            shortdesc="Health check path",
-            longdesc="The path of the monitor's GET request. An HTTP status below 500 counts as healthy.",
-            reloadable=True,
-        ),
-        # When a database node dies, writes can block for 6 s and occupy all workers.
-        check_timeout_parameter("15s"),
-        BLOCK_PORT,
-        log_parameter(log, "The service's log"),
-    )
+HTTP_OPTIONS = ("http-socket", "http11-socket", "http", "https-socket", "https")
 
 
-def actions(start: int) -> tuple[Action, ...]:
-    """Return the actions. *start* is the start timeout in seconds, which must allow for a busy host."""
-    return (
-        Action("start", start),
-        Action("stop", 30),
-        Action("monitor", 20, interval=10, depth=0),
-        # The database check never triggers a recovery, so it can run less often.
-        Action("monitor", 30, interval=30, depth=10, watched_interval=120),
-        Action("reload-agent", 20),
-        Action("validate-all", 10),
-        Action("meta-data", 5),
-    )
+class Uwsgi(Server):
+    """uWSGI with an HTTP or HTTPS socket."""
 
-
-class UwsgiApi(Daemon):
-    """An OpenStack API run by uWSGI, active on every node."""
-
-    # Sections of the configuration that name a database the service cannot work without.
-    database_sections: tuple[str, ...] = ("database",)
-    # Workers that are blocked on a dead database cannot respond.
-    errors_may_come_from_backend = True
-    full_check_every = 5
-
-    def validate(self) -> None:
-        from quorate.lib.system.secret_file import require_private
-
-        super().validate()
-        self.require_files("ini", "config")
-        require_private(self.host, self.params.text("config"), "config")
+    service: Api
 
     def command(self) -> Command:
-        params = self.params
-        argv = [
-            params.text("binary"),
-            "--http-socket",
-            f"{params.text('bind')}:{params.number('port')}",
-            "--ini",
-            params.text("ini"),
-            # By default, uWSGI reloads on SIGTERM instead of exiting.
-            "--die-on-term",
-        ]
-        return Command(argv, user=params.text("user"), log=params.text("log"), env={"HOME": "/"})
+        # By default, uWSGI reloads on SIGTERM instead of exiting.
+        return self.service.service_command([*self._argv, "--die-on-term"])
 
-    def address(self) -> tuple[str, int]:
-        bind = self.params.text("bind")
-        return ("127.0.0.1" if bind == "0.0.0.0" else bind, self.params.number("port"))
+    def endpoint(self) -> Endpoint:
+        default = Endpoint("", self.params.number("port"), False, "", self.service.health_path)
+        found = self._sockets(self._argv) if self._command_is_known else []
+        return min(found, key=lambda each: each.port != default.port, default=default)
 
-    def port_block(self) -> PortBlock:
-        from quorate.lib.system.port_block import PortBlock
+    def is_own_command(self, argv: list[str]) -> bool:
+        return self.params.text("ini") in argv
 
-        return PortBlock(self.host, self.log, self.context.instance, self.address()[1], self.params.text("bind"))
+    def replaces_unit_command(self) -> bool:
+        return self._command_is_known and self._argv != self._packaged_argv
 
-    def listens_on(self) -> tuple[str, int]:
-        return self.address()
+    def validate(self) -> None:
+        if not self._command_is_known:
+            return
+        self.service.require_program(self._argv[0])
+        if _value(self._argv, "--ini") == self.params.text("ini"):
+            self.service.require_files("ini")
+        if not self._sockets(self._argv):
+            raise OcfError(ERR_ARGS, "uWSGI behind a proxy is not supported without an http-socket on a TCP port")
+        if self.endpoint().tls:
+            return
+        directory = f"/etc/{self.service.project}/ssl"
+        fix = f"{self.params.text('user')} must be able to read {directory}/private/*.pem and public/*.crt"
+        if self.service.requires_tls():
+            raise OcfError(ERR_ARGS, f"TLS is required, but uWSGI would serve plain HTTP: {fix}")
+        if self.params.text("tls") == "auto" and self._first_file(f"{directory}/private", ".pem"):
+            raise OcfError(
+                ERR_ARGS, f"A TLS key is installed, but uWSGI would serve plain HTTP: {fix}; or set tls=false"
+            )
 
-    def known_secrets(self) -> list[str]:
-        from urllib.parse import unquote
-
-        from quorate.lib.redact import find_secrets
-
+    @cached_property
+    def _command_is_known(self) -> bool:
+        """False if a unit runs something other than Debian's init script with its usual environment."""
+        if not self.service.uses_systemd() or self.params.given.keys() & {"binary", "ini"}:
+            return True
+        properties = ("ExecStart", "Environment", "EnvironmentFiles")
         try:
-            lines = self.host.files.read(self.params.text("config")).decode("utf-8", "replace").splitlines()
-        except OSError:
+            unit = Unit(self.host, self.service.unit_name()).show(self.service.deadline.share(0.2), *properties)
+        except OcfError:
+            return False
+        customised = "UWSGI_" in unit["Environment"] or unit["EnvironmentFiles"].startswith("/etc/")
+        return bool(self._packaged_argv) and f"{self._script} " in unit["ExecStart"] and not customised
+
+    @property
+    def _script(self) -> str:
+        return f"/etc/init.d/{self.service.default_unit}"
+
+    @cached_property
+    def _packaged_argv(self) -> list[str]:
+        """The uWSGI command line of the init script, or nothing if there is no such script."""
+        if not self.host.files.executable(self._script):
             return []
-        secrets = [secret for line in lines if not line.lstrip().startswith("#") for _, secret in find_secrets(line)]
-        return secrets + [unquote(secret) for secret in secrets]
+        try:
+            # Not as root: the script searches directories that the service's account controls.
+            result = self.host.run(
+                [self._script, "show-args"],
+                timeout=self.service.deadline.share(0.3).remaining(),
+                user=self.params.text("user"),
+                env={"PATH": BASE_PATH, "SYSTEMCTL_SKIP_REDIRECT": "1"},
+            )
+            argv = shlex.split(result.out)
+        except (KeyError, OSError, ValueError):
+            return []
+        return argv if result.rc == 0 and argv and "uwsgi" in argv[0] else []
 
-    def check_health(self, deadline: Deadline) -> None:
-        status = http_status(self.host, self.address(), self.params.text("probe_path"), deadline)
-        if status >= 500:
-            raise HealthCheckError(f"Health check on port {self.params.number('port')} returned HTTP status {status}")
+    @cached_property
+    def _argv(self) -> list[str]:
+        """The packaged command line, changed as the parameters say."""
+        given = self.params.given
+        argv = list(self._packaged_argv or self._default_argv())
+        argv[0] = given.get("binary", argv[0])
+        if "ini" in given and _value(argv, "--ini"):
+            argv[argv.index("--ini") + 1] = given["ini"]
+        at = next((at for at, word in enumerate(argv[:-1], 1) if word[2:] in HTTP_OPTIONS), 0)
+        if at:
+            socket, comma, certificate = argv[at].partition(",")
+            address, port = split_port(socket)
+            port = given.get("port", port)
+            if port.isdecimal():
+                argv[at] = with_port(given.get("bind", address), int(port)) + comma + certificate
+                without = argv[: at - 1] + argv[at + 1 :]
+                if any(each.port == int(port) for each in self._sockets(["--ini", _value(argv, "--ini")])):
+                    # The ini file opens this port itself, possibly with TLS.
+                    return without
+        return argv
 
-    def diagnose(self, error: HealthCheckError) -> OcfError:
-        # If the workers are blocked on a dead database, a restart would only prolong the outage.
-        if not error.refused:
-            problem = self.backend_problem(deep=False)
-            if problem:
-                return OcfError(DEGRADED, f"{error.detail}, and {problem}")
-        return super().diagnose(error)
+    def _default_argv(self) -> list[str]:
+        directory = f"/etc/{self.service.project}/ssl"
+        identity = [self._first_file(f"{directory}/public", ".crt"), self._first_file(f"{directory}/private", ".pem")]
+        socket = with_port(ANY_IPV4, self.service.port)
+        listen = ["--https-socket", ",".join([socket, *identity])] if all(identity) else ["--http-socket", socket]
+        return [self.params.text("binary"), *listen, "--ini", self.params.text("ini")]
 
-    def deep_check(self) -> None:
-        problem = self.backend_problem(deep=True)
-        if problem:
-            raise OcfError(DEGRADED, f"The API responds, but {problem}")
+    def _first_file(self, directory: str, suffix: str) -> str:
+        try:
+            names = sorted(self.host.files.listdir(directory))
+        except OSError:
+            return ""
+        return next((f"{directory}/{name}" for name in names if name.lower().endswith(suffix)), "")
 
-    def backend_problem(self, *, deep: bool) -> str:
-        """Describe the first problem with the service's databases, or return "" if there is none."""
-        from quorate.agents.openstack.db_check import database_problem
+    def _sockets(self, argv: list[str]) -> list[Endpoint]:
+        """Return the HTTP and HTTPS sockets of a command line and its ini file."""
+        settings = [word[2:] if "=" in word else f"{word[2:]}={value}" for word, value in zip(argv, [*argv[1:], ""])]
+        try:
+            settings += self.host.files.read(_value(argv, "--ini")).decode("utf-8", "replace").splitlines()
+        except OSError:
+            pass
+        options = [(name.strip(), value.strip()) for name, _, value in (each.partition("=") for each in settings)]
+        shared = {f"={at}": value for at, value in enumerate(v for name, v in options if name == "shared-socket")}
+        found = []
+        for name, value in options:
+            socket = value.partition(",")[0]
+            address, port = split_port(shared.get(socket, socket))
+            if name in HTTP_OPTIONS and port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536:
+                found.append(Endpoint(address or ANY_IPV4, int(port), "https" in name, "", self.service.health_path))
+        return found
 
-        return database_problem(
-            self.host,
-            self.params.text("config"),
-            self.database_sections,
-            self.deadline.at_most(BACKEND_TIMEOUT),
-            deep,
-        )
+
+def _value(argv: list[str], option: str) -> str:
+    return argv[argv.index(option) + 1] if option in argv[:-1] else ""

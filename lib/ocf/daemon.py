@@ -88,6 +88,10 @@ class Daemon(Supervised):
     def mark_publish_pending(self) -> None:
         """Record that the service is running but :meth:`on_running` has not succeeded yet."""
 
+    def leave_server_running(self) -> bool:
+        """Stop this resource's part of a server that others use, and return true. On an error, the server stops."""
+        return False
+
     def before_stop(self) -> None:
         """Prepare a graceful shutdown. An error or a timeout here is logged and does not fail the stop."""
 
@@ -256,6 +260,13 @@ class Daemon(Supervised):
         """
         # Unregister first, so that the sentinel does not report the exit as a failure.
         self.best_effort("notifying the sentinel", self._unregister)
+        shared: list[bool] = []
+        self.best_effort("leaving a shared server", lambda: shared.append(self.leave_server_running()), HANDOVER_SHARE)
+        if any(shared):
+            if block := self.port_block():
+                self.best_effort("unblocking the port", lambda: block and block.remove(self.deadline))
+            self.best_effort("removing the pid file", self._remove_record)
+            return
         if self.main_process() is None:
             self.best_effort("recording an external server", self._adopt_external_server)
         record = self.pid_record()

@@ -1,4 +1,4 @@
-"""TCP, HTTP and AMQP health checks with a deadline, using only modules that are cheap to import.
+"""TCP and AMQP health checks with a deadline, using only modules that are cheap to import.
 
 A failure of the service raises :class:`HealthCheckError`. A local lack of descriptors, ports or memory raises OcfError.
 """
@@ -98,22 +98,6 @@ class Connection:
                 timed_out=True,
             )
         return HealthCheckError(f"{self.label}: {(error.strerror or str(error)).lower()}")
-
-
-def http_status(host: Host, address: tuple[str, int], path: str, deadline: Deadline) -> int:
-    """Send a GET request for *path* and return the status code."""
-    with Connection(host, address, deadline) as connection:
-        connection.send(
-            f"GET {path} HTTP/1.0\r\nHost: {address[0]}\r\nUser-Agent: quorate-monitor\r\n"
-            "Accept: */*\r\nConnection: close\r\n\r\n".encode()
-        )
-        line = b""
-        while b"\n" not in line and len(line) < 4096:
-            line += connection.receive(256)
-    fields = line.split(b"\n", 1)[0].split()
-    if len(fields) < 2 or not fields[0].startswith(b"HTTP/") or not fields[1].isdigit() or len(fields[1]) != 3:
-        raise HealthCheckError(f"{address[0]}:{address[1]} sent an invalid HTTP response")
-    return int(fields[1])
 
 
 AMQP_HEADER = b"AMQP\x00\x00\x09\x01"

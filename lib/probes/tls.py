@@ -20,6 +20,23 @@ if TYPE_CHECKING:
 
     _Result = TypeVar("_Result")
 
+# OpenSSL's reasons when an HTTP server answers the handshake in plain text.
+NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
+
+
+def client_context(authorities: bytes | None = None, *, check_name: bool = False) -> ssl.SSLContext:
+    """Return a context that trusts only the PEM certificates in *authorities*, or verifies nothing if that is None.
+
+    Raises OSError or ValueError if *authorities* contains no certificate.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = check_name
+    if authorities is None:
+        context.verify_mode = ssl.CERT_NONE
+    else:
+        context.load_verify_locations(cadata=authorities.decode("ascii", "ignore"))
+    return context
+
 
 def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
     """Load a PEM certificate chain and its key, and trust the CA in that chain. Raises OSError.
@@ -39,11 +56,11 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
 class TlsConnection:
     """Upgrades *connection* to TLS using *context*. Raises TlsVerificationError if the handshake fails."""
 
-    def __init__(self, connection: Connection, context: ssl.SSLContext) -> None:
+    def __init__(self, connection: Connection, context: ssl.SSLContext, server_name: str = "") -> None:
         self.label = connection.label
         self._connection = connection
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._channel = context.wrap_bio(self._incoming, self._outgoing)
+        self._channel = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_name or None)
         self._until_done(self._channel.do_handshake)
 
     def send(self, data: bytes) -> None:
@@ -64,7 +81,10 @@ class TlsConnection:
                 self._flush()
                 self._incoming.write(self._connection.receive(16384))
             except ssl.SSLError as error:
-                raise TlsVerificationError(f"TLS connection to {self.label} failed: {error.reason or error}") from None
+                if error.reason in NOT_TLS and self._channel.server_hostname:
+                    raise HealthCheckError(f"{self.label} does not serve TLS") from None
+                reason = getattr(error, "verify_message", "") or error.reason or error
+                raise TlsVerificationError(f"TLS connection to {self.label} failed: {reason}") from None
             else:
                 self._flush()
                 return result

@@ -11,6 +11,10 @@ import stat
 
 from quorate.lib.system.paths import PIN, UNSET, Resolved, UnsafePathError, is_trusted, resolve, shared_writer
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
 CHUNK_SIZE = 64 * 1024
 MAX_FILE_SIZE = 4 * 1024 * 1024
 # For RabbitMQ definitions and /proc/net/tcp, which grow with the installation.
@@ -74,6 +78,18 @@ class RealFiles:
                 _sync(parent)
         except FileNotFoundError:
             pass
+
+    def try_lock(self, path: str) -> Callable[[], None] | None:
+        import fcntl
+
+        with _writable_parent(path) as parent:
+            fd = os.open(_name(path), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600, dir_fd=parent.fd)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(fd)
+            return None
+        return lambda: os.close(fd)
 
     def rename(self, old: str, new: str) -> None:
         with _writable_parent(new) as target, _writable_parent(old) as source:

@@ -68,6 +68,9 @@ if TYPE_CHECKING:
         def make_dir(self, path: str, mode: int, user: str = "root") -> None:
             """Create a directory owned by *user*, and its parents. An existing directory is left unchanged."""
 
+        def try_lock(self, path: str) -> Callable[[], None] | None:
+            """Create and lock a file in a root-only directory. Return the unlock function, or None if it is locked."""
+
         def rename(self, old: str, new: str) -> None: ...
         def link(self, path: str) -> str:
             """Return the target of a symbolic link, or "" if it cannot be read."""

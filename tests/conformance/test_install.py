@@ -19,6 +19,7 @@ from pathlib import Path
 import pytest
 
 from quorate import __version__
+from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, COMMANDS, load
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
@@ -335,7 +336,8 @@ def test_meta_data_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) ->
     assert not other & set(loaded)
 
 
-@every_agent
+# The probe of an HTTP service must parse its server's configuration.
+@pytest.mark.parametrize("name", [name for name in NAMES if not issubclass(BY_NAME[name], HttpService)])
 def test_probe_of_a_stopped_service_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) -> None:
     rc, loaded = spy(
         tree, tmp_path, name, "monitor", OCF_RESOURCE_INSTANCE=instance(), OCF_RESKEY_CRM_meta_interval="0"
@@ -445,6 +447,10 @@ def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
         # A start would have written the watch record.
         (tmp_path / "run/sentinel").mkdir()
         (tmp_path / f"run/sentinel/{resource}").write_text("{}")
+    if issubclass(BY_NAME[name], HttpService):
+        # A start would also have stored the endpoint.
+        monitor(tree, tmp_path, name, resource, listener)
+        listener.connections = 0
     rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
     assert listener.connections == 1

@@ -10,7 +10,8 @@ from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.ocf.dispatch import perform
 from quorate.lib.ocf.log import Log
-from quorate.lib.probes.tcp import HealthCheckError, http_status
+from quorate.lib.probes import http
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError, Rc
 from quorate.lib.system.deadline import Deadline
 
@@ -61,7 +62,7 @@ class Service(Daemon):
         return ("127.0.0.1", self.params.number("port"))
 
     def check_health(self, deadline: Deadline) -> None:
-        status = http_status(self.host, self.listens_on(), "/", deadline)
+        status = http.get(self.host, self.listens_on(), "/", deadline).status
         if status >= 500:
             raise HealthCheckError(f"answers with HTTP status {status}")
 

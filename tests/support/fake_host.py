@@ -152,6 +152,9 @@ class FakeFiles:
             self.directories.add(path)
             self.chown(path, user)
 
+    def try_lock(self, path: str) -> Callable[[], None] | None:
+        return lambda: None
+
     def rename(self, old: str, new: str) -> None:
         for path in [p for p in self.content if p == old or p.startswith(old + "/")]:
             self.content[new + path[len(old) :]] = self.content.pop(path)
@@ -211,6 +214,7 @@ class FakeSocket:
         pass
 
 
+HORIZON_SITE = "LoadModule wsgi_module x\nListen 80\nListen 8080\nWSGIScriptAlias /horizon /srv/horizon/wsgi.py\n"
 HTTP_OK = b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n"
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a"
 

@@ -15,7 +15,8 @@ from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.watch_records import WatchRecord
-from quorate.lib.probes.tcp import HealthCheckError, http_status
+from quorate.lib.probes import http
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
@@ -41,7 +42,7 @@ class HttpAgent(Daemon):
         if not self.params.number("port"):
             return ""
         try:
-            status = http_status(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline)
+            status = http.get(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline).status
         except HealthCheckError as error:
             return "" if error.timed_out and self.params.flag("ignore_timeout") else error.detail
         self._healthy = status == 200

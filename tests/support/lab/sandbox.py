@@ -93,6 +93,7 @@ def open_sandbox(client: DockerClient, image: str, *, systemd: bool = False) -> 
         hostname=NODE,
         extra_hosts={NODE: "127.0.0.1"},
         network_mode="none",
+        sysctls={"net.ipv6.conf.all.disable_ipv6": "0"},
         labels={IMAGE_LABEL: "sandbox"},
         **(container_options() if systemd else plain),
     )

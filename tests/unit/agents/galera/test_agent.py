@@ -15,7 +15,7 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import context, run_action
-from tests.support.fake_host import FakeCluster, FakeHost, FakeSocket
+from tests.support.fake_host import HORIZON_SITE, FakeCluster, FakeHost, FakeSocket
 from tests.support.galera_node import PEERS, GaleraNode, U, gvwstate, others_probed, others_wait_at, started
 from tests.support.rabbit_node import RabbitNode
 
@@ -728,7 +728,8 @@ def test_missing_system_user_is_err_installed(cluster: FakeCluster, agent: str) 
     if agent == "dashboard":
         host = FakeHost()
         for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
-            host.files.put(path, mode=0o755)
+            host.files.put(path, HORIZON_SITE, 0o755)
+        host.commands["/bin/sh"] = Result(0, "APACHE_RUN_USER=www-data", "")
         host.files.users = {"root"}
         rc, _ = run_action(Dashboard, host, "start", {})
     else:

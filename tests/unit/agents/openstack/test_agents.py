@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
-from quorate.agents.openstack.uwsgi import UwsgiApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.calling import run_action
-from tests.support.fake_host import HTTP_OK, SIGSTOP, FakeHost
+from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost
 
 DATABASE = ("127.0.0.1", 3306)
 CONF = (
@@ -22,7 +22,7 @@ CONF = (
 class Machine:
     """A node with one of the APIs installed."""
 
-    def __init__(self, agent: type[UwsgiApi]) -> None:
+    def __init__(self, agent: type[ApiService]) -> None:
         self.agent = agent
         self.host = FakeHost()
         default = {p.name: p.default or "" for p in agent.parameters}
@@ -59,7 +59,7 @@ def test_a_shallow_monitor_does_not_touch_the_database(machine: Machine) -> None
 
 @pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 503 Unavailable\r\n\r\n",)], ids=["timeout", "503"])
 def test_failed_check_is_degraded_if_the_database_is_down(machine: Machine, answers: tuple[bytes, ...]) -> None:
-    machine.host.serve(machine.port, *answers)
+    machine.host.serve(machine.port, *answers, closes=bool(answers))
     rc, reason = machine.act("monitor")
     assert rc == DEGRADED
     assert "at 127.0.0.1:3306" in reason
@@ -69,7 +69,7 @@ def test_failed_check_is_degraded_if_the_database_is_down(machine: Machine, answ
 
 @pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 500 Oops\r\n\r\n",)], ids=["timeout", "500"])
 def test_failed_check_is_a_failure_if_the_database_is_up(machine: Machine, answers: tuple[bytes, ...]) -> None:
-    machine.host.serve(machine.port, *answers)
+    machine.host.serve(machine.port, *answers, closes=bool(answers))
     machine.host.sockets[DATABASE] = lambda: mysql_handshake(machine.host)
     assert machine.act("monitor")[0] == ERR_GENERIC
 
@@ -135,12 +135,12 @@ def test_start_succeeds_while_the_database_is_down() -> None:
     assert machine.act("start") == (SUCCESS, "")
 
 
-@pytest.mark.parametrize(("status", "rc"), [(200, SUCCESS), (302, SUCCESS), (404, ERR_GENERIC), (500, ERR_GENERIC)])
+@pytest.mark.parametrize(("status", "rc"), [(200, SUCCESS), (302, ERR_GENERIC), (404, ERR_GENERIC), (500, ERR_GENERIC)])
 def test_the_dashboard_must_show_its_login_page(status: int, rc: int) -> None:
     host = FakeHost()
     for path, mode in (("/usr/sbin/apache2", 0o755), ("/etc/apache2/apache2.conf", 0), ("/etc/apache2/envvars", 0)):
-        host.files.put(path, mode=mode)
+        host.files.put(path, HORIZON_SITE, mode)
     host.on_spawn = lambda process: host.serve(("127.0.0.1", 80), HTTP_OK)
     assert run_action(Dashboard, host, "start", {}) == (SUCCESS, "")
-    host.serve(("127.0.0.1", 80), b"HTTP/1.1 %d x\r\n\r\n" % status)
+    host.serve(("127.0.0.1", 80), b"HTTP/1.1 %d x\r\n\r\n" % status, closes=True)
     assert run_action(Dashboard, host, "monitor", {})[0] == rc

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import AMQP_HEADER, HealthCheckError, accepts, amqp_start, http_status
+from quorate.lib.probes import http, mysql
+from quorate.lib.probes.tcp import AMQP_HEADER, HealthCheckError, accepts, amqp_start
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 
@@ -96,7 +96,7 @@ def database(tmp_path: Path) -> Iterator[Server]:
 
 
 def status(server: Server, timeout: float = TIMEOUT) -> int:
-    return http_status(RealHost(), server.address, "/v3", Deadline(time, timeout))
+    return http.get(RealHost(), server.address, "/v3", Deadline(time, timeout)).status
 
 
 def handshake(server: Server, timeout: float = TIMEOUT) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.openstack.dashboard import LOCK_DIR
+from quorate.agents.openstack.apache.program import LOCK_DIR
 from quorate.agents.registry import CLASSES, load
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.supervised import RUN_DIR
@@ -22,7 +22,7 @@ from quorate.lib.system.listeners import Listener
 from quorate.lib.system.ownership import AT_SECURE, has_open_file_in, write_lock_holders
 from quorate.lib.system.process import TAG
 from tests.support.calling import Service, run_action
-from tests.support.fake_host import HTTP_OK, FakeHost, FakeProcess
+from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeProcess
 
 MYSQL, RABBITMQ, WWW, NOBODY = 103, 105, 33, 65534
 PARAMETERS = {"peers": "n1=127.0.0.1", "datadir": "/data"}
@@ -135,6 +135,7 @@ def test_only_our_stale_apache_pid_file_is_removed(host: FakeHost, holder: str, 
     system = "/run/apache2/apache2.pid"
     for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars", system):
         host.files.put(path, "7", 0o755)
+    host.files.put("/etc/apache2/apache2.conf", HORIZON_SITE)
     host.files.put("/run/ours.pid", f"{host.add(holder).pid}\n")
     host.commands["/bin/sh"] = Result(0, 'PidFile: "/run/ours.pid"\n', "")
     assert run_action(load("dashboard"), host, "start", {"port": "8080"})[0] == SUCCESS
@@ -216,7 +217,7 @@ def test_apache_avoids_the_shared_lock_directory(host: FakeHost, tmp_path: Path,
     for name, text in files.items():
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
-        host.files.put(f"{tmp_path}/{name}", mode=0o755)
+        host.files.put(f"{tmp_path}/{name}", HORIZON_SITE, 0o755)
     outputs = []
 
     def shell(argv: Sequence[str]) -> Result:
@@ -226,5 +227,5 @@ def test_apache_avoids_the_shared_lock_directory(host: FakeHost, tmp_path: Path,
     host.commands["/bin/sh"] = shell
     parameters = {"port": "8080", **{name: f"{tmp_path}/{name}" for name in files}}
     assert run_action(load("dashboard"), host, "start", parameters)[0] == SUCCESS
-    assert outputs[0].out.strip() == used
+    assert outputs[-1].out.strip() == used
     assert not host.files.exists("/run/lock/apache2")

@@ -15,9 +15,8 @@ from quorate.lib.system.host import Result
 from quorate.lib.system.listeners import Listener
 from quorate.lib.system.port_block import established
 from tests.support.calling import run_action
-from tests.support.fake_host import FakeHost, FakeProcess
+from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeProcess
 
-HTTP_OK = b"HTTP/1.1 200 OK\r\n\r\n"
 CONFIG = {"/etc/keystone/keystone-uwsgi.ini": 0o644, "/etc/keystone/keystone.conf": 0o640}
 
 
@@ -282,11 +281,11 @@ def test_load_balancer_on_the_same_port_is_not_blocked(
 
 def test_dashboard_blocks_the_addresses_that_apache_listens_on(host: FakeHost) -> None:
     for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
-        host.files.put(path, mode=0o755)
+        host.files.put(path, HORIZON_SITE.replace("Listen ", "Listen 10.0.0.1:"), 0o755)
     host.listening[80] = [Listener("10.0.0.100", 0, 1)]
 
     def listen(process: FakeProcess) -> None:
-        host.serve(("127.0.0.1", 80), HTTP_OK)
+        host.serve(("10.0.0.1", 80), HTTP_OK)
         for inode, address in enumerate(("10.0.0.1", "fd00::1"), 2):
             host.listening[80].append(Listener(address, 0, inode))
             host.files.put(f"/proc/{process.pid}/fd/{inode}")

@@ -1,0 +1,1 @@
+"""OpenStack applications under Apache and mod_wsgi."""

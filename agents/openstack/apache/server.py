@@ -1,0 +1,249 @@
+"""A WSGI application in an Apache that other resources may share. :mod:`.sharing` states the rules."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+from functools import cached_property
+from posixpath import basename, normpath
+
+from quorate.agents.openstack import health
+from quorate.agents.openstack.apache import processes as apache_processes
+from quorate.agents.openstack.apache.config import Config, Mount
+from quorate.agents.openstack.apache.program import Program
+from quorate.agents.openstack.apache.sharing import RULE_FILE, STOPPED_MESSAGE, SharedState
+from quorate.agents.openstack.endpoint import Endpoint
+from quorate.agents.openstack.parameters import APACHE_BINARY, APACHE_LOG
+from quorate.agents.openstack.server import Server
+from quorate.lib.ocf.daemon import POLL_INTERVAL
+from quorate.lib.ocf.declare import Command
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
+from quorate.lib.system import process as processes
+from quorate.lib.system.addresses import numeric
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import PidRecord, Process
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.openstack.server import Service
+
+# Seconds for daemon processes to exit. mod_wsgi gives their requests 5 s (shutdown-timeout).
+UNLOAD_TIMEOUT = 8.0
+# Seconds for Apache to reject a request for a stopped application. It needs no Python for that.
+CONFIRM_TIMEOUT = 6.0
+
+
+class Apache(Server):
+    """Apache with mod_wsgi."""
+
+    may_have_several_sockets = True
+
+    def __init__(self, service: Service) -> None:
+        super().__init__(service)
+        given, instance = self.params.given, service.context.instance
+        httpd = self.params.text("unit").startswith("httpd")
+        binary = given.get("binary", "/usr/sbin/httpd" if httpd else APACHE_BINARY)
+        config = normpath(given.get(service.apache_config_parameter, apache_processes.default_config(binary)))
+        self._program = Program(self.host, instance, binary, config, self.params.text("envvars"))
+        self._shared = SharedState(self.host, instance, config)
+
+    # --- configuration
+
+    @cached_property
+    def _config(self) -> Config:
+        installed = self.host.files.exists(self._program.config)
+        variables = self._program.variables(self.service.deadline) if installed else {}
+        return Config(self.host.files, self._program.config, variables)
+
+    @cached_property
+    def _mounts(self) -> list[Mount]:
+        patterns = self.service.wsgi_scripts
+        return [mount for mount in self._config.mounts if any(fnmatchcase(mount.script, each) for each in patterns)]
+
+    def _has_other_applications(self) -> bool:
+        return len(self._mounts) < len(self._config.mounts)
+
+    def _is_configured(self) -> bool:
+        """Return whether Apache serves the application. With probe_path, the operator says that it does."""
+        return bool(self._mounts) or ("probe_path" in self.params.given and not self._has_other_applications())
+
+    def application_ports(self) -> set[int]:
+        """Return the ports on which Apache is configured to serve the application."""
+        return {port for mount in self._mounts for _, port, _ in self._config.sockets(mount)}
+
+    def endpoint(self) -> Endpoint:
+        service, wanted = self.service, self.params.number("port")
+        path = service.health_path.removeprefix(service.url_prefix)
+        found = [
+            Endpoint(numeric(address), port, tls, service.choose_host(mount.virtual_host.names), mount.prefix + path)
+            for mount in self._mounts
+            for address, port, tls in self._config.sockets(mount)
+            if port == wanted or "port" not in self.params.given
+        ]
+        if not found:
+            path = self._mounts[0].prefix + path if self._mounts else service.health_path
+            return Endpoint("", wanted, self._config.uses_tls(wanted), service.choose_host([]), path)
+        return max(found, key=lambda each: (each.tls and service.requires_tls(), each.port == wanted, each.port == 443))
+
+    def validate(self) -> None:
+        service, path, parameter = self.service, self._program.config, self.service.apache_config_parameter
+        service.require_program(self._program.binary)
+        service.require_files(*self.params.given.keys() & {"envvars"})
+        if not self.host.files.exists(path):
+            raise OcfError(ERR_ARGS, f"{path} does not exist on this host (parameter {parameter})")
+        unit = service.unit_name().removesuffix(".service")
+        default = path == apache_processes.default_config(self._program.binary)
+        if service.uses_systemd() and ("@" in unit if default else "unit" not in self.params.given):
+            raise OcfError(ERR_ARGS, f"Unit {unit} does not read {path}: set both unit and {parameter}")
+        if not self._is_configured():
+            raise OcfError(
+                ERR_INSTALLED, f"Apache has no WSGIScriptAlias for {service.name}: enable its site in {path}"
+            )
+        if not self._mounts:
+            return
+        endpoint = service.endpoint()
+        if "wsgi" not in self._config.modules:
+            raise OcfError(ERR_INSTALLED, f"mod_wsgi is not loaded in {path}")
+        if all(port != endpoint.port for _, port in self._config.listens):
+            raise OcfError(ERR_ARGS, f"Apache has no Listen directive for port {endpoint.port} (parameter port)")
+        if service.requires_tls() and not self._config.uses_tls(endpoint.port):
+            raise OcfError(ERR_ARGS, f"TLS is required, but Apache has no 'SSLEngine on' for port {endpoint.port}")
+        if self._has_other_applications():
+            self._validate_sharing()
+
+    def _validate_sharing(self) -> None:
+        config = self._config
+        others = {config.process_group(mount) for mount in config.mounts if mount not in self._mounts}
+        if common := (self._groups() & others) - {""}:
+            reason = f"WSGI process group {min(common)} also runs another application: give each its own"
+            raise OcfError(ERR_ARGS, reason)
+        if "alias" not in config.modules or not self._rule_path():
+            reason = "A shared Apache must load mod_alias, and include conf-enabled/*.conf or conf.d/*.conf"
+            raise OcfError(ERR_INSTALLED, reason)
+
+    def _groups(self) -> set[str]:
+        return set(map(self._config.process_group, self._mounts))
+
+    def _rule_path(self) -> str:
+        directories = [d for d in self._config.drop_in_directories if basename(d) in ("conf-enabled", "conf.d")]
+        return f"{directories[0]}/{RULE_FILE}" if directories else ""
+
+    def _install_rule(self) -> bool:
+        """Return whether the file has changed. Apache must then be started or reloaded."""
+        files, path = self.host.files, self._rule_path()
+        if not path or (files.exists(path) and files.read(path) == self._shared.rule()):
+            return False
+        files.write(path, self._shared.rule(), 0o644)
+        return True
+
+    # --- start and monitor
+
+    def command(self) -> Command:
+        return Command(self._program.argv("-DFOREGROUND"), log=self.params.given.get("log", APACHE_LOG))
+
+    def _find_main(self) -> Process | None:
+        for record in (self.service.pid_record(), *self._shared.other_users().values()):
+            if record and (main := processes.read_recorded_process(self.host, record)):
+                return main
+        return next(iter(apache_processes.main_processes(self.host, self._program.binary, self._program.config)), None)
+
+    def _register(self) -> None:
+        # If the site has been removed from the files, the running server still has the recorded scripts.
+        if self._mounts:
+            self._shared.register(mount.script for mount in self._mounts)
+
+    def attach(self) -> bool:
+        self.service.best_effort("registering with Apache's other resources", self._register)
+        if self._shared.is_marked() or not (self.service.pid_record() or self._is_configured()):
+            return False
+        if main := self._find_main():
+            self.service.use_server(main)
+        return True
+
+    def before_start(self) -> None:
+        if not self._shared.lock(self.service.deadline.share(0.5)):
+            raise OcfError(ERR_GENERIC, "Timed out waiting for another resource to start or stop Apache")
+        self._register()
+        main = self._find_main()
+        if main is None:
+            self._shared.mark_non_users()
+            if self._has_other_applications():
+                self._install_rule()
+        elif not self.service.main_process():
+            self.service.use_server(main)
+            self._reload_application(main)
+        self._shared.unmark()
+
+    def _reload_application(self, main: Process) -> None:
+        """Make a stopped or newly configured application read its current code and settings."""
+        ports = {port for _, port in self._config.listens if health.bound_addresses(self.host, main.pid, port)}
+        # A server that listens nowhere is still starting.
+        is_current = not ports or self.service.endpoint().port in ports
+        if is_current and self._shared.is_marked():
+            is_current = (self._unload(main) and "" not in self._groups()) or not self._shared.was_loaded()
+        if not is_current:
+            self.service.log.warning("start: reloading Apache, because the application has no daemon process in it")
+            self._program.reload(main.pid, self.service.deadline)
+
+    def prepare(self) -> None:
+        self._program.make_directories(self.service.deadline)
+        self._program.remove_stale_pid_file(self.service.deadline)
+
+    def spawned(self) -> None:
+        self._shared.unlock()
+
+    # --- stop
+
+    def leave_running(self) -> bool:
+        service = self.service
+        if not service.pid_record() and not self._is_configured():
+            return True
+        # On a timeout, the other resource is stopping a hung server.
+        self._shared.lock(service.deadline.share(0.4))
+        main = self._find_main()
+        if main is None:
+            return False
+        service.use_server(main)
+        users = ", ".join(self._shared.other_users())
+        if not users or main.stopped:
+            return False
+        self._register()
+        self._shared.mark()
+        # First, because requests for a hung application may occupy all of Apache's workers.
+        self._unload(main)
+        if self._install_rule():
+            self._program.reload(main.pid, service.deadline)
+        if not self._rejects_requests(main):
+            service.log.warning(f"stop: Apache does not reject requests, so it also stops for {users}")
+            return False
+        service.log.info(f"stop: Apache keeps running for {users}")
+        return True
+
+    def _unload(self, main: Process) -> bool:
+        """Terminate the application's daemon processes, which Apache replaces. Return whether there were any."""
+        daemons = apache_processes.daemon_processes(self.host, main, list(self._config.daemons), self._groups())
+
+        def remaining() -> list[Process]:
+            return [p for p in daemons if processes.read_recorded_process(self.host, PidRecord(p.pid, p.start))]
+
+        processes.terminate(self.host, remaining, 0, self._within(UNLOAD_TIMEOUT), 0.75)
+        return bool(daemons)
+
+    def _rejects_requests(self, main: Process) -> bool:
+        deadline, endpoint = self._within(CONFIRM_TIMEOUT), self.service.endpoint()
+        while not deadline.passed():
+            try:
+                if health.fetch(self.host, main.pid, endpoint, deadline, STOPPED_MESSAGE.encode())[1].matched:
+                    return True
+            except HealthCheckError:
+                pass
+            self.host.clock.sleep(POLL_INTERVAL)
+        return False
+
+    def _within(self, seconds: float) -> Deadline:
+        return Deadline(self.host.clock, self.service.deadline.at_most(seconds))
+
+    def after_stop(self) -> None:
+        if not self._find_main():
+            self._shared.unmark(everyone=True)
+        self._shared.unlock()

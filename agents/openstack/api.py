@@ -1,0 +1,121 @@
+"""The base class of OpenStack APIs, which distinguishes a failed service from a failed database."""
+
+from __future__ import annotations
+
+from quorate.agents.openstack import parameters
+from quorate.agents.openstack.http_service import HttpService
+from quorate.lib.ocf.declare import Action, Command, Parameter
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.openstack.server import Server
+
+BACKEND_TIMEOUT = 3.0
+APACHE_NAMES = ("apache", "httpd")
+
+
+class ApiService(HttpService):
+    """An API that runs under uWSGI, under Apache or standalone. Parameters ``binary`` and ``unit`` select the server.
+
+    Attributes:
+        project: The service's account, and its directory below ``/etc`` and ``/var/log``.
+        database_sections: Sections of the configuration that name a database the service cannot work without.
+        listen_options: The options for the address and port of the standalone binary, if there is one.
+    """
+
+    project: str
+    database_sections: tuple[str, ...] = ("database",)
+    listen_options: tuple[str, str] | None = None
+
+    health_text = b'"version'
+    # A list of versions, a path that needs a token, and a rate limit.
+    also_healthy = (300, 401, 429)
+    apache_config_parameter = "apache_config"
+    # The database check never triggers a recovery, so it can run less often.
+    deep_monitors = (Action("monitor", 30, interval=30, depth=10, watched_interval=120),)
+
+    @classmethod
+    def server_parameters(cls) -> tuple[Parameter, ...]:
+        return parameters.api(cls.default_unit, cls.project)
+
+    def create_server(self) -> Server:
+        if self._under_apache():
+            return super().create_server()
+        if "uwsgi" in self._program():
+            from quorate.agents.openstack.uwsgi import Uwsgi
+
+            return Uwsgi(self)
+        from quorate.agents.openstack.standalone import Standalone
+
+        return Standalone(self)
+
+    def _program(self) -> str:
+        return self.params.text("binary").rpartition("/")[2]
+
+    def _under_apache(self) -> bool:
+        named = any(name.startswith(APACHE_NAMES) for name in (self._program(), self.params.text("unit")))
+        return named or "apache_config" in self.params.given
+
+    def unit_name(self) -> str:
+        if self._under_apache() and "unit" not in self.params.given:
+            return "httpd.service" if self._program() == "httpd" else "apache2.service"
+        return super().unit_name()
+
+    def service_user(self) -> str:
+        return "root" if self._under_apache() else super().service_user()
+
+    def service_command(self, argv: list[str]) -> Command:
+        """Return the command that runs *argv* under the service's account."""
+        return Command(argv, user=self.params.text("user"), log=self.params.text("log"), env={"HOME": "/"})
+
+    def validate(self) -> None:
+        from quorate.agents.openstack.apache.server import Apache
+        from quorate.lib.system.secret_file import require_private
+
+        if not self._under_apache() and self.params.number("port") in Apache(self).application_ports():
+            raise OcfError(
+                ERR_ARGS, f"Apache is configured to serve {self.name}: set unit=apache2, or disable that site"
+            )
+        super().validate()
+        self.require_files("config")
+        require_private(self.host, self.params.text("config"), "config")
+
+    def known_secrets(self) -> list[str]:
+        from urllib.parse import unquote
+
+        from quorate.agents.openstack import oslo_config
+        from quorate.lib.redact import find_secrets
+
+        try:
+            lines = oslo_config.read(self.host.files, self.params.text("config")).splitlines()
+        except OSError:
+            return []
+        secrets = [secret for line in lines if not line.lstrip().startswith("#") for _, secret in find_secrets(line)]
+        return secrets + [unquote(secret) for secret in secrets]
+
+    def diagnose(self, error: HealthCheckError) -> OcfError:
+        # If the workers are blocked on a dead database, a restart would only prolong the outage.
+        if not error.refused and not isinstance(error, TlsVerificationError):
+            problem = self.backend_problem(deep=False)
+            if problem:
+                return OcfError(DEGRADED, f"{error.detail}, and {problem}")
+        return super().diagnose(error)
+
+    def deep_check(self) -> None:
+        problem = self.backend_problem(deep=True)
+        if problem:
+            raise OcfError(DEGRADED, f"The API responds, but {problem}")
+
+    def backend_problem(self, *, deep: bool) -> str:
+        """Describe the first problem with the service's databases, or return "" if there is none."""
+        from quorate.agents.openstack.db_check import database_problem
+
+        return database_problem(
+            self.host,
+            self.params.text("config"),
+            self.database_sections,
+            self.deadline.at_most(BACKEND_TIMEOUT),
+            deep,
+        )

@@ -1,0 +1,45 @@
+"""Choose a Host header that Horizon accepts. See https://docs.djangoproject.com/en/stable/ref/settings/#allowed-hosts."""
+
+from __future__ import annotations
+
+import ast
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Files
+
+DIRECTORY = "/etc/openstack-dashboard"
+
+
+def allowed_hosts(files: Files) -> list[str]:
+    """Return the string literals of the last assignment to ALLOWED_HOSTS. The settings are parsed, never executed."""
+    try:
+        snippets = sorted(name for name in files.listdir(f"{DIRECTORY}/local_settings.d") if name.endswith(".py"))
+    except OSError:
+        snippets = []
+    allowed = []
+    for name in ("local_settings", "local_settings.py", *(f"local_settings.d/{each}" for each in snippets)):
+        try:
+            statements = ast.parse(files.read(f"{DIRECTORY}/{name}")).body
+        except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
+            continue
+        for statement in statements:
+            if isinstance(statement, ast.Assign) and getattr(statement.targets[0], "id", "") == "ALLOWED_HOSTS":
+                values = _literals(statement.value)
+                allowed = [value.lower() for value in values if isinstance(value, str)]
+    return allowed
+
+
+def _literals(expression: ast.AST) -> list[object]:
+    if isinstance(expression, (ast.List, ast.Tuple, ast.Starred, ast.BinOp)):
+        return [value for child in ast.iter_child_nodes(expression) for value in _literals(child)]
+    return [expression.value] if isinstance(expression, ast.Constant) else []
+
+
+def choose_host(allowed: list[str], server_names: list[str]) -> str:
+    """Return a name that matches the patterns in *allowed*, preferring those of the virtual host, then localhost."""
+    candidates = [*map(str.lower, server_names), "localhost", *(pattern.lstrip(".") for pattern in allowed)]
+    for name in candidates:
+        if any(each in ("*", name) or (each.startswith(".") and f".{name}".endswith(each)) for each in allowed):
+            return name
+    return candidates[0]

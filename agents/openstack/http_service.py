@@ -1,0 +1,274 @@
+"""The base class of services that answer HTTP. A subclass is a declaration, from which its metadata is derived."""
+
+from __future__ import annotations
+
+from quorate.agents.common.parameters import supervision_parameters
+from quorate.agents.openstack import health, parameters
+from quorate.agents.openstack.endpoint import Endpoint
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
+from quorate.lib.ocf.supervised import RUN_DIR, Supervised
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, NOT_RUNNING, OcfError, Rc
+from quorate.lib.system.addresses import ANY_IPV4, bracketed, connectable, covers, numeric, parse_host, split_port
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.openstack.server import Server
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.port_block import PortBlock
+    from quorate.lib.system.process import Process
+
+
+class HttpService(Daemon):
+    """A stateless HTTP service that is active on every node. It runs under Apache unless a subclass says otherwise.
+
+    Attributes:
+        default_unit: The name of Debian's systemd unit, without the suffix.
+        port: The default TCP port.
+        health_path: The default path of the health check.
+        health_text: Text by which the application's own page is recognised after a redirect.
+        also_healthy: Status codes other than 2xx that show a working application.
+        url_prefix: The part of *health_path* that depends on where Apache mounts the application.
+        wsgi_scripts: Shell patterns that identify the application's script in a ``WSGIScriptAlias``.
+        start_timeout: Seconds, which must allow for a busy host.
+    """
+
+    default_unit: str
+    port: int
+    health_path: str
+    health_text = b""
+    also_healthy: tuple[int, ...] = ()
+    url_prefix = ""
+    wsgi_scripts: tuple[str, ...] = ()
+    start_timeout = 90
+    deep_monitors: tuple[Action, ...] = ()
+    apache_config_parameter = "config"
+
+    # Workers that are blocked on a dead database, or on a service that uses it, cannot respond.
+    errors_may_come_from_backend = True
+    # Every request is logged, and rendering Horizon's login page takes 9 ms.
+    full_check_every = 5
+
+    _server: Server | None = None
+    _endpoint: Endpoint | None = None
+    # Whether _endpoint has passed a health check and is stored for later actions.
+    _endpoint_saved = False
+
+    def __init_subclass__(cls) -> None:
+        if "port" not in cls.__dict__:
+            return
+        cls.parameters = (
+            *supervision_parameters(f"{cls.default_unit}.service"),
+            *cls.server_parameters(),
+            *parameters.health_check(cls.port, cls.health_path),
+        )
+        cls.actions = (
+            Action("start", cls.start_timeout),
+            Action("stop", 30),
+            Action("monitor", 20, interval=10, depth=0),
+            *cls.deep_monitors,
+            Action("reload-agent", 20),
+            Action("validate-all", 10),
+            Action("meta-data", 5),
+        )
+
+    # --- hooks for subclasses
+
+    @classmethod
+    def server_parameters(cls) -> tuple[Parameter, ...]:
+        """Return the parameters that describe the server."""
+        return parameters.apache_site()
+
+    def create_server(self) -> Server:
+        """Return the server that the parameters select."""
+        from quorate.agents.openstack.apache.server import Apache
+
+        return Apache(self)
+
+    def choose_host(self, server_names: list[str]) -> str:
+        """Return the Host header for a virtual host with *server_names*, or "" to send the address."""
+        return server_names[0] if server_names else ""
+
+    # --- the server
+
+    @property
+    def server(self) -> Server:
+        """The program that serves this resource."""
+        if self._server is None:
+            self._server = self.create_server()
+        return self._server
+
+    def command(self) -> Command:
+        return self.server.command()
+
+    def validate(self) -> None:
+        self._validate_health_check()
+        if self.uses_systemd() and self.server.replaces_unit_command():
+            self.unit_override = UnitOverride()
+        # Not Daemon.validate(): only the server knows which program will run.
+        Supervised.validate(self)
+        self.server.validate()
+
+    def _validate_health_check(self) -> None:
+        given = self.params.given
+        for name in given.keys() & {"bind", "host_header"}:
+            address, port = split_port(given[name]) if name == "host_header" else (given[name], "")
+            try:
+                parse_host(address if port.isdecimal() else given[name])
+            except ValueError as error:
+                raise OcfError(ERR_ARGS, f"Parameter {name}: {error}") from None
+        path = self.params.text("probe_path")
+        if not (path.startswith("/") and path.isascii() and path.isprintable()) or " " in path:
+            raise OcfError(ERR_ARGS, "Parameter probe_path must begin with '/' and be URL-encoded")
+        if "ca_file" in given:
+            if given.get("tls") == "false":
+                raise OcfError(ERR_ARGS, "Parameter ca_file cannot be combined with tls=false")
+            try:
+                health.verifying_context(self.host, given["ca_file"], check_name=False)
+            except TlsVerificationError as error:
+                raise OcfError(ERR_ARGS, error.detail) from None
+
+    def require_program(self, path: str) -> None:
+        """Raise OcfError(ERR_INSTALLED) unless the server program *path* is executable."""
+        if not self.host.files.executable(path):
+            raise OcfError(ERR_INSTALLED, f"{path} is not installed on this host (parameter binary)")
+
+    def use_server(self, main: Process) -> None:
+        """Record *main*, which this resource did not start, as its main process."""
+        if self.main_process():
+            return
+        # The sentinel may still watch a previous server.
+        self._unregister()
+        if self.context.action == "stop" or not self._adopt_unit():
+            self._adopt(main, "it serves this resource")
+
+    def monitor(self, depth: int) -> Rc:
+        if (self.context.probe or not self.main_process()) and not self.server.attach():
+            return NOT_RUNNING
+        return super().monitor(depth)
+
+    def start(self) -> None:
+        self.server.before_start()
+        super().start()
+
+    def prepare(self) -> None:
+        if not self.uses_systemd():
+            self.server.prepare()
+
+    def wait_until_ready(self, deadline: Deadline) -> None:
+        self.server.spawned()
+        super().wait_until_ready(deadline)
+
+    def leave_server_running(self) -> bool:
+        return self.server.leave_running()
+
+    def after_stop(self, *, was_running: bool) -> None:
+        self.server.after_stop()
+
+    def _remove_record(self) -> None:
+        super()._remove_record()
+        self.host.files.remove(self._endpoint_path())
+
+    # --- the health check
+
+    def requires_tls(self) -> bool:
+        """Return whether the operator has asked for HTTPS."""
+        return self.params.text("tls") == "true" or "ca_file" in self.params.given
+
+    def endpoint(self) -> Endpoint:
+        """Return the endpoint at which the running server last passed a check, or else the configured one."""
+        if self._endpoint is None:
+            try:
+                self._endpoint = Endpoint.decode(self.host.files.read(self._endpoint_path()), self._endpoint_key())
+            except OSError:
+                self._endpoint = None
+            self._endpoint_saved = self._endpoint is not None
+            self._endpoint = self._endpoint or self._discover()
+        return self._endpoint
+
+    def _discover(self) -> Endpoint:
+        """Combine the parameters, the server's sockets and its configuration, in this order of precedence."""
+        given, configured = self.params.given, self.server.endpoint()
+        port = int(given.get("port", configured.port))
+        bound = health.bound_addresses(self.host, self._pid(), port)
+        # A virtual host may be tied to one address of a wildcard socket.
+        reachable = configured.bind and any(covers(each, configured.bind) for each in bound)
+        bind = given.get("bind", configured.bind if reachable or not bound else bound[0])
+        tls = self.requires_tls() or (configured.tls and given.get("tls") != "false")
+        authority = given.get("host_header", configured.authority)
+        authority = bracketed(numeric(authority)) or authority
+        return Endpoint(numeric(bind) or bind, port, tls, authority, given.get("probe_path", configured.path))
+
+    def _pid(self) -> int:
+        record = self.pid_record()
+        return record.pid if record else 0
+
+    def _endpoint_path(self) -> str:
+        return f"{RUN_DIR}/{self.context.instance}.endpoint"
+
+    def _endpoint_key(self) -> str:
+        return ascii((self._pid(), self.params.given))
+
+    def listens_on(self) -> tuple[str, int]:
+        endpoint = self.endpoint()
+        return connectable(endpoint.bind or ANY_IPV4), endpoint.port
+
+    def port_block(self) -> PortBlock:
+        from quorate.lib.system.port_block import PortBlock
+
+        endpoint = self.endpoint()
+        bind = "" if self.server.may_have_several_sockets else endpoint.bind
+        return PortBlock(self.host, self.log, self.context.instance, endpoint.port, bind)
+
+    def check_health(self, deadline: Deadline) -> None:
+        try:
+            self._check(self.endpoint(), deadline)
+        except TlsVerificationError:
+            raise
+        except HealthCheckError as error:
+            if error.timed_out:
+                raise
+            self._check_again(deadline)
+        if not self._endpoint_saved:
+            try:
+                self.host.files.write(self._endpoint_path(), self.endpoint().encode(self._endpoint_key()))
+                self._endpoint_saved = True
+            except OSError as error:
+                self.log.warning(f"{self._endpoint_path()} cannot be written: {error.strerror}")
+
+    def _check_again(self, deadline: Deadline) -> None:
+        """Repeat a failed check, because a reload of the server may have aborted it or moved the endpoint."""
+        if self._endpoint_saved:
+            self._server, self._endpoint_saved = None, False
+        self._endpoint = endpoint = self._discover()
+        try:
+            self._check(endpoint, deadline)
+        except HealthCheckError as error:
+            answered = isinstance(error, health.BadResponseError)
+            if answered or error.refused or error.timed_out or self.requires_tls() or self.params.text("tls") != "auto":
+                raise
+            # A server drops a connection that uses the other protocol.
+            other = Endpoint(endpoint.bind, endpoint.port, not endpoint.tls, endpoint.authority, endpoint.path)
+            try:
+                self._check(other, deadline)
+            except HealthCheckError as second:
+                raise (second if isinstance(second, health.BadResponseError) else error) from None
+            self._endpoint = other
+
+    def _check(self, endpoint: Endpoint, deadline: Deadline, *, verify: bool = True) -> None:
+        ca_file = self.params.text("ca_file") if verify else ""
+        check_name = "host_header" in self.params.given
+        try:
+            tls = health.verifying_context(self.host, ca_file, check_name=check_name) if ca_file else None
+            last, response = health.fetch(self.host, self._pid(), endpoint, deadline, self.health_text, tls)
+        except TlsVerificationError:
+            if ca_file:
+                # A bad certificate must not hide a failed application.
+                self._check(endpoint, deadline, verify=False)
+            raise
+        health.require_healthy(endpoint, last, response, self.also_healthy)
+
+    def diagnose(self, error: HealthCheckError) -> OcfError:
+        # A restart does not renew a certificate, and it usually expires on all nodes at once.
+        return OcfError(DEGRADED, error.detail) if isinstance(error, TlsVerificationError) else super().diagnose(error)

@@ -1,0 +1,59 @@
+"""An OpenStack API that is its own HTTP server, such as ``/usr/bin/nova-api``."""
+
+from __future__ import annotations
+
+from quorate.agents.openstack import oslo_config
+from quorate.agents.openstack.endpoint import Endpoint
+from quorate.agents.openstack.server import Server
+from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.system.addresses import ANY_IPV4, covers, numeric, with_port
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.openstack.server import Api
+    from quorate.lib.ocf.declare import Command
+
+
+class Standalone(Server):
+    """The service's own binary. Its configuration file sets the address, the port and TLS."""
+
+    service: Api
+
+    def command(self) -> Command:
+        config = self.params.text("config")
+        argv = [self.params.text("binary"), f"--config-file={config}"]
+        if self.host.files.exists(f"{config}.d"):
+            # --config-file turns off the search for this directory.
+            argv.append(f"--config-dir={config}.d")
+        return self.service.service_command([*argv, f"--log-file={self.params.text('log')}"])
+
+    def is_own_command(self, argv: list[str]) -> bool:
+        configs = [word.rpartition("=")[2] for word in argv if word.endswith(".conf")]
+        return self.params.text("binary") in argv[:3] and (not configs or self.params.text("config") in configs)
+
+    def replaces_unit_command(self) -> bool:
+        return "binary" in self.params.given and "unit" not in self.params.given
+
+    def endpoint(self) -> Endpoint:
+        try:
+            options = oslo_config.parse(oslo_config.read(self.host.files, self.params.text("config")))
+        except OSError:
+            options = {}
+        address, port = (options.get(("default", name), "") for name in self.service.listen_options or ("", ""))
+        valid = port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536
+        # A value such as $my_ip is left to be read from the listening socket. The health check detects TLS.
+        bind = numeric(address or ANY_IPV4)
+        return Endpoint(bind, int(port) if valid else self.service.port, False, "", self.service.health_path)
+
+    def validate(self) -> None:
+        self.service.require_program(self.params.text("binary"))
+        if self.service.listen_options is None:
+            raise OcfError(ERR_ARGS, f"{self.service.name} has no standalone server: use uWSGI, or set unit=apache2")
+        configured, wanted = self.endpoint(), self.service.endpoint()
+        address = numeric(wanted.bind)
+        if configured.port != wanted.port or (configured.bind and address and not covers(configured.bind, address)):
+            raise OcfError(
+                ERR_ARGS,
+                f"Parameters bind and port disagree with {' and '.join(self.service.listen_options)} in "
+                f"{self.params.text('config')} ({with_port(configured.bind, configured.port)})",
+            )
