@@ -84,6 +84,7 @@ def _output_tail(out: bytes, err: bytes) -> str:
 
 
 def attach(exec_id: str, stdin: bytes | None, deadline: float) -> tuple[bytes, bytes]:
+    """Start a created exec and return its stdout and stderr. Raises TimeoutError at the monotonic *deadline*."""
     sock = _connect(deadline)
     with sock:
         body = json.dumps({"Detach": False, "Tty": False}).encode()

@@ -198,7 +198,7 @@ class Daemon(Supervised):
             return
         if remaining := self.service_processes():
             self.log.warning(f"start: terminating leftover processes: {processes.describe(remaining)}")
-        if remaining or self.uses_systemd():
+        if remaining or not self.supervisor.is_idle():
             # A unit without processes may still have a restart pending.
             self._terminate_processes(self.deadline)
         self.require_datadir_unused()
@@ -231,6 +231,7 @@ class Daemon(Supervised):
                 raise OcfError(
                     ERR_GENERIC, "cannot remove the port block, so clients are rejected: check 'iptables -S INPUT'"
                 )
+        self._mark_started()
         self._save_worker_uids()
         self._register()
         self.log.info(f"start: up after {self.deadline.length - self.deadline.remaining():.1f} s")

@@ -220,11 +220,15 @@ class Supervised(Agent):
         """Disable systemd's restarts of an adopted unit, but only once Pacemaker would restart it instead."""
 
         def take_over() -> None:
-            if self.may_change(f"disable Restart= of {self.unit_name()}"):
+            if not self.supervisor.is_taken_over() and self.supervisor.find_main(self.deadline):
+                self.host.files.write(self._marker("adopted"), b"")
+                if not self.may_change(f"disable Restart= of {self.unit_name()}"):
+                    return
                 self.supervisor.take_over(self.deadline)
-                self.host.files.remove(self._marker("adopted"))
+            self.host.files.remove(self._marker("adopted"))
 
-        if self._is_take_over_pending():
+        # The pid file outlives the drop-in if the service was handed to another agent and back.
+        if self._is_take_over_pending() or (self.context.probe and self.uses_systemd()):
             self.best_effort("taking over the unit", take_over)
 
     def _is_still_starting(self, main: Process) -> bool:

@@ -31,6 +31,8 @@ NAMES = sorted(BY_NAME)
 COMMAND = "usr/sbin/quorate-sentinel"
 SITE = "usr/lib/python3/dist-packages"
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a"
+# The agents must not adopt or stop the systemd units of the machine that runs the tests.
+DIRECT = {"OCF_RESKEY_supervisor": "direct"}
 # Importing any of these costs a significant fraction of the interpreter's startup time, or more.
 HEAVY = {
     "argparse",
@@ -114,7 +116,8 @@ def instance() -> str:
 
 
 def launch(tree: Path, name: str, *argv: str, **environ: str) -> subprocess.CompletedProcess[str]:
-    """Execute an installed agent with exactly the environment *environ*."""
+    """Execute an installed agent with the environment *environ*."""
+    environ = {**DIRECT, **environ}
     agent = tree / "usr/lib/ocf/resource.d/quorate" / name
     return subprocess.run([agent, *argv], env=environ, capture_output=True, text=True, cwd="/", check=False, timeout=60)
 
@@ -297,7 +300,7 @@ def spy(
     out = tmp_path / "loaded.json"
     subprocess.run(
         [PYTHON, "-I", "-S", "-c", SPY, path, run, out, action],
-        env=environ,
+        env={**DIRECT, **environ},
         cwd="/",
         capture_output=True,
         check=True,

@@ -35,6 +35,10 @@ class Supervisor:
         """Return the main process if the supervisor is running the service, whoever asked it to."""
         return None
 
+    def is_idle(self) -> bool:
+        """Return whether :meth:`find_main` saw nothing that :meth:`stop` would have to end or cancel."""
+        return True
+
     def pending_start(self) -> str:
         """Describe a start that the supervisor had scheduled when :meth:`find_main` found nothing, or return ""."""
         return ""
@@ -46,6 +50,10 @@ class Supervisor:
     def processes(self) -> list[Process]:
         """Return the current processes of the service that an earlier call has found or started."""
         return []
+
+    def is_taken_over(self) -> bool:
+        """Return whether :meth:`take_over` or :meth:`spawn` is in effect, possibly from an earlier action."""
+        return True
 
     def take_over(self, deadline: Deadline) -> None:
         """Leave restarts and the shutdown order to Pacemaker from now on, without disturbing the service."""

@@ -88,7 +88,7 @@ class SystemdSupervisor(Supervisor):
     def spawn(self, command: Command, deadline: Deadline) -> int:
         files = self._host.files
         self._refresh(deadline)
-        if self._override and not self._is_idle():
+        if self._override and not self.is_idle():
             reason = f"Unit {self._unit.name} is running another server: stop it, or set parameter unit or supervisor"
             raise OcfError(ERR_GENERIC, reason)
         settings = self._install_drop_in(deadline)
@@ -109,6 +109,9 @@ class SystemdSupervisor(Supervisor):
         finally:
             files.remove(self._command_path)
         return main.pid if main else 0
+
+    def is_taken_over(self) -> bool:
+        return self._host.files.exists(_drop_in_path(self._unit.name))
 
     def take_over(self, deadline: Deadline) -> None:
         self._install_drop_in(deadline)
@@ -190,7 +193,7 @@ class SystemdSupervisor(Supervisor):
     def _check_owner(self, main: Process | None) -> None:
         self._foreign = main is not None and not self._is_ours(main, self._state["ActiveState"] == "active")
 
-    def _is_idle(self) -> bool:
+    def is_idle(self) -> bool:
         return self._state["ActiveState"] in ("inactive", "failed") and not self._state["Job"]
 
     def find_main(self, deadline: Deadline) -> Process | None:
@@ -229,7 +232,7 @@ class SystemdSupervisor(Supervisor):
             # If systemd does not respond, the agent must still find the processes.
             self._state["ControlGroup"] = f"/system.slice/{self._unit.name}"
         self._check_owner(self._refresh(deadline.share(0.5)))
-        if self._foreign or self._is_idle():
+        if self._foreign or self.is_idle():
             return
         for process in self.processes():
             if process.stopped:

@@ -16,6 +16,12 @@ from quorate.cli.main import main
 Captured = pytest.CaptureFixture[str]
 
 
+@pytest.fixture(autouse=True)
+def without_systemd(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the agents away from the units of the machine that runs the tests."""
+    monkeypatch.setattr("quorate.lib.system.systemd.is_booted", lambda host: False)
+
+
 def quorate(capsys: Captured, *argv: str) -> tuple[int, str, str]:
     with pytest.raises(SystemExit) as ended:
         main(["agent", *argv])
