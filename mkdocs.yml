@@ -23,6 +23,7 @@ nav:
   - Guides:
       - guides/lab.md
       - guides/deploy.md
+      - guides/migrate.md
       - guides/check-cib.md
       - guides/change-cib.md
       - guides/layouts.md

@@ -163,7 +163,7 @@ def roll_back(
     new_failures = count_last_failure_records(after) - count_last_failure_records(before)
     failed = sorted(new_failures.keys() & before.by_id.keys())
     if failed:
-        _wait_until_settled(cluster, timeout, timeout.now() + timeout.seconds)
+        wait_until_settled(cluster, timeout, timeout.now() + timeout.seconds)
         for resource in failed:
             cluster.run(["crm_resource", "--cleanup", "--resource", resource], timeout=60)
     seconds, deviations = _settle_and_verify(cluster, _previous_state(old), timeout)
@@ -192,7 +192,7 @@ def _settle_and_verify(
     deadline = started_at + timeout.seconds
     attempts = 0
     while True:
-        error = _wait_until_settled(cluster, timeout, deadline)
+        error = wait_until_settled(cluster, timeout, deadline)
         cib = _query_with_retry(cluster, timeout, deadline)
         if not cib:
             return timeout.now() - started_at, (error or "cannot verify the result: the CIB query failed",)
@@ -216,7 +216,7 @@ def _query_with_retry(cluster: Cluster, timeout: SettleTimeout, deadline: float)
             timeout.sleep(1.0)
 
 
-def _wait_until_settled(cluster: Cluster, timeout: SettleTimeout, deadline: float) -> str:
+def wait_until_settled(cluster: Cluster, timeout: SettleTimeout, deadline: float) -> str:
     """Wait until no actions are pending. Return an error message if *deadline* passes, otherwise an empty string."""
     detail = "timed out before `crm_resource --wait` could run"
     while (remaining := deadline - timeout.now()) > 0:

@@ -11,10 +11,13 @@ import copy
 
 from lxml import etree
 
+from quorate.cib.agent_equivalents import translate
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.crmsh.render import crm_text
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
 from quorate.cib.plan.update import OPTION_SETS
+from quorate.cib.query.cluster import CibView, read_cib
 from quorate.lib.errors import Problem
 
 _USE_PLAN = "use `quorate cib plan` and `quorate cib apply`"
@@ -26,10 +29,11 @@ def render_update(current: etree._Element, target: etree._Element) -> str:
     *target* must come from :func:`~quorate.cib.plan.update.update`, which deletes no object.
 
     Raises:
-        Problem: crmsh would not load the change correctly, or it gives an existing resource another agent.
+        Problem: crmsh would not load the change correctly, or it gives an existing service another agent.
     """
     old, changed = configuration(current), copy.deepcopy(configuration(target))
     _refuse_replaced_resources(old, changed)
+    _refuse_second_resource(read_cib(current), read_cib(target))
     for section in changed.iterchildren(etree.Element):
         before = {_content(each) for each in old.iterfind(f"{section.tag!s}/*")}
         different = [each for each in section.iterchildren(etree.Element) if _content(each) not in before]
@@ -66,6 +70,18 @@ def _refuse_replaced_resources(old: etree._Element, new: etree._Element) -> None
         if parent != parents[identifier]:
             # crmsh would also rewrite the constraints that refer to the resource.
             raise Problem(f"{identifier} would move into or out of a group or clone; {_USE_PLAN}")
+
+
+def _refuse_second_resource(old: CibView, new: CibView) -> None:
+    """Two resources for one server would stop and restart it against each other."""
+    added = {e.type: e.id for e in new.primitives if e.provider == QUORATE_PROVIDER and e.id not in old.by_id}
+    for resource in old.primitives:
+        equivalent = translate(resource) if added else None
+        if equivalent and not equivalent.assumed and equivalent.service in added:
+            raise Problem(
+                f"{resource.id} already runs {equivalent.service} with {resource.agent}; see the guide 'Migrate an "
+                f"existing cluster', or {_USE_PLAN} to add {added[equivalent.service]} as well"
+            )
 
 
 def _parents(section: etree._Element) -> dict[str, str | None]:

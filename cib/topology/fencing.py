@@ -1,4 +1,4 @@
-"""Read the ``fencing`` section of a topology: a list of devices, or ``none``."""
+"""Read the ``fencing`` section of a topology: a list of devices, ``existing`` or ``none``."""
 
 from __future__ import annotations
 
@@ -25,15 +25,19 @@ NO_FENCING_WARNING = (
 
 @dataclass(frozen=True)
 class Fencing:
-    """The fencing configuration. *watchdog* is ``stonith-watchdog-timeout``, or empty without watchdog fencing."""
+    """The fencing configuration. *watchdog* is ``stonith-watchdog-timeout``, or empty without watchdog fencing.
+
+    *existing* means that the cluster has devices which the topology does not describe.
+    """
 
     devices: tuple[FencingDevice, ...] = ()
     watchdog: str = ""
+    existing: bool = False
 
     @property
     def enabled(self) -> bool:
         """Whether a device or a watchdog is configured."""
-        return bool(self.devices or self.watchdog)
+        return bool(self.devices or self.watchdog or self.existing)
 
 
 def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...] = ()) -> Fencing:
@@ -41,8 +45,8 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
 
     A watchdog covers all members but no remote nodes. Only the explicit value ``none`` disables fencing.
     """
-    if entry.kind == "str" and entry.text == "none":
-        return Fencing()
+    if entry.kind == "str" and entry.text in ("none", "existing"):
+        return Fencing(existing=entry.text == "existing")
     elements = entry.sequence("a list of fencing devices, or 'none'")
     if not elements:
         raise entry.place.problem("must list at least one device; to disable fencing, write 'fencing: none'")

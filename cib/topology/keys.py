@@ -110,6 +110,7 @@ _PLACEMENT = {
 SERVICE = Record(
     {
         "id": Key(_ID, "Id of the primitive."),
+        "clone_id": Key(_ID, "Id of the clone. Default: ID-clone."),
         "parameters": Key(Table(VALUE), "Agent parameters, as listed by `quorate agent show NAME`."),
         "operations": Key(
             Table(_options_record({**options.OPERATION, "interval": options.TIME}, "operation attribute"))
@@ -269,8 +270,8 @@ TOPOLOGY = Record(
         "nodes": Key(Sequence(NODE, min_items=1), "Cluster nodes, in corosync node id order.", required=True),
         "remotes": Key(Sequence(REMOTE), "pacemaker_remote nodes."),
         "fencing": Key(
-            Either((Scalar(choices=("none",)), Sequence(DEVICE, min_items=1))),
-            "Fencing devices, or `none` to disable fencing.",
+            Either((Scalar(choices=("none", "existing")), Sequence(DEVICE, min_items=1))),
+            "Fencing devices, `existing` to keep the cluster's own, or `none` to disable fencing.",
             required=True,
         ),
         "levels": Key(Sequence(LEVEL), "Fencing levels: the order in which devices are tried."),

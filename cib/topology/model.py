@@ -162,6 +162,7 @@ class Service:
 
     name: str
     id: str
+    clone_id: str
     parameters: Pairs
     operations: tuple[Operation, ...]
     sentinel_operations: tuple[Operation, ...]
@@ -171,11 +172,6 @@ class Service:
     notify: bool
     placement: Placement = Placement()
     utilization: Pairs = ()
-
-    @property
-    def clone_id(self) -> str:
-        """The id of the service's clone."""
-        return f"{self.id}-clone"
 
 
 @dataclass(frozen=True)

@@ -61,9 +61,11 @@ def _read_service(
     items = entry.mapping()
     notify = any(action.name == "notify" for action in agent.actions)
     placement = read_placement(items, nodes)
+    primitive_id = identifier(items["id"]) if "id" in items else agent.name
     return Service(
         name=agent.name,
-        id=identifier(items["id"]) if "id" in items else agent.name,
+        id=primitive_id,
+        clone_id=identifier(items["clone_id"]) if "clone_id" in items else f"{primitive_id}-clone",
         parameters=_read_parameters(agent, entry, items.get("parameters"), allowed_nodes(placement, nodes)),
         operations=_read_operations(agent, items.get("operations"), with_sentinel=False),
         sentinel_operations=_read_operations(agent, items.get("operations"), with_sentinel=True),

@@ -29,6 +29,8 @@ COMMANDS = {
     "plan": "cib.plan:plan_command",
     "apply": "cib.plan:apply_command",
     "rollback": "cib.plan:rollback_command",
+    "import": "cib.migrate:import_command",
+    "migrate": "cib.migrate:migrate_command",
     "why": "cib.why:why_command",
 }
 

@@ -121,7 +121,7 @@ def plan_command(new: str, against: str, file: str | None, prune: bool, lab: str
     """
     reloadable: Reloadable = builtin_reloadable_parameters
     if against == LIVE:
-        cluster = _cluster(lab)
+        cluster = open_cluster(lab)
         current = parse_document(query(cluster), cluster.name)
         reloadable = read_reloadable_parameters(cluster)
     elif lab is not None:
@@ -180,7 +180,7 @@ def apply_command(
     4 the configuration changed after the plan was made; 5 rolled back.
     """
     outcome = apply(
-        load(file), _cluster(lab), method=method, rollback=rollback_on_failure, timeout=SettleTimeout(timeout)
+        load(file), open_cluster(lab), method=method, rollback=rollback_on_failure, timeout=SettleTimeout(timeout)
     )
     _print_outcome(outcome, "applied and verified" if outcome.backup else "nothing to do", as_json)
 
@@ -205,18 +205,19 @@ def rollback_command(backup: str, timeout: float, lab: str | None, as_json: bool
     """
     document = parse_document(read_text(backup), backup)
     outcome = roll_back(
-        document.xml(), _cluster(lab), timeout=SettleTimeout(timeout), backup_dir=backups.default_directory()
+        document.xml(), open_cluster(lab), timeout=SettleTimeout(timeout), backup_dir=backups.default_directory()
     )
     _print_outcome(outcome, "rolled back and verified", as_json)
 
 
-def _cluster(lab: str | None) -> Cluster:
+def open_cluster(lab: str | None) -> Cluster:
+    """Return the lab named by ``--lab``, or else the cluster that this machine is a node of."""
     return LocalCluster() if lab is None else LabCluster(open_lab(lab, engine.connect()))
 
 
 def _document(source: str, lab: str | None) -> Document:
     if source == LIVE:
-        cluster = _cluster(lab)
+        cluster = open_cluster(lab)
         return parse_document(query(cluster), cluster.name)
     return document_of(source)
 

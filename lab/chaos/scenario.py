@@ -48,6 +48,7 @@ class Scenario:
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:
     """Drop pings of services that *topology* lacks, and the mirrored-queue workload if it sets ``mirror=none``."""
     present = {service.name for service in topology.services}
+    present |= {name for fragment in topology.extra for name in fragment.resources}
     unsupported = {name for name, service in PING_SERVICES.items() if service not in present}
     if any(("mirror", "none") in service.parameters for service in topology.services):
         unsupported.add(MIRRORED)

@@ -1,0 +1,283 @@
+"""Describe an existing CIB as a topology, and list what the topology does not cover."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+import yaml
+from lxml import etree
+
+from quorate.agents import registry
+from quorate.cib import options, secret
+from quorate.cib.agent_equivalents import Translation, translate
+from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
+from quorate.cib.plan.update_resources import CLONE_STRUCTURE
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.fencing import Device
+from quorate.cib.query.nvpairs import Pairs, value
+from quorate.cib.query.placement import preferences
+from quorate.cib.query.resources import Primitive
+from quorate.cib.query.values import INFINITY, boolean
+from quorate.cib.topology.reader import parse_topology
+from quorate.cib.yaml_source import suggest
+from quorate.lib.errors import Problem
+from quorate.lib.system.addresses import numeric
+
+UNKNOWN_ADDRESS = "UNKNOWN"
+
+_OPERATOR_STATE = ("target-role", "is-managed", "maintenance", "maintenance-mode", "stop-all-resources")
+"""Temporary settings. In a topology, every load would restore them."""
+_RETRY_LIMITS = ("migration-threshold", "failure-timeout", "start-failure-is-fatal")
+"""Settings that were chosen for the old agents, and would override what the clustered agents need."""
+
+
+@dataclass(frozen=True)
+class Imported:
+    """A topology as YAML *text*, which begins with the *notes* as comments. Neither contains a secret.
+
+    The topology is valid unless some nodes are *without_address*.
+    """
+
+    text: str
+    notes: tuple[str, ...]
+    without_address: tuple[str, ...]
+
+
+def import_cib(root: etree._Element, addresses: Mapping[str, str], resolve: Callable[[str], str]) -> Imported:
+    """Return the topology for the ``<cib>`` element *root*.
+
+    Args:
+        root: The CIB. Its status section is not needed.
+        addresses: IP addresses by node name. They take precedence over those in the resources' parameters.
+        resolve: Returns the IP address of a host name, or an empty string.
+
+    Raises:
+        Problem: The CIB has no nodes, or *addresses* has an unknown node or an invalid address.
+    """
+    cib = read_cib(root)
+    if not cib.members:
+        raise Problem("the CIB has no cluster nodes; use the complete output of `cibadmin --query`")
+    for name, address in addresses.items():
+        if name not in cib.members:
+            raise Problem(f"--address: the CIB has no cluster node {name!r}{suggest(name, cib.members)}")
+        if not numeric(address):
+            raise Problem(f"--address: {address!r} is not an IP address; use {name}=ADDRESS")
+    importer = _Importer(cib)
+    importer.run()
+    for name, node in importer.nodes.items():
+        host = addresses.get(name) or importer.hosts.get(name, name)
+        node["address"] = numeric(host) or resolve(host) or UNKNOWN_ADDRESS
+    missing = tuple(name for name, node in importer.nodes.items() if node["address"] == UNKNOWN_ADDRESS)
+    notes = tuple(" ".join(note.split()) for note in importer.notes)
+    text = "".join(f"# {note}\n" for note in notes) + _dump(importer.topology)
+    if not missing:
+        parse_topology(text, "imported topology")
+    return Imported(text, notes, missing)
+
+
+def _dump(topology: Mapping[str, Any]) -> str:
+    return yaml.safe_dump(topology, sort_keys=False, width=10_000)
+
+
+class _Importer:
+    """Builds the topology one value at a time, keeping only values that the topology reader accepts."""
+
+    def __init__(self, cib: CibView) -> None:
+        self.cib = cib
+        self.notes: list[str] = []
+        self.hosts: dict[str, str] = {}
+        names = sorted(cib.members, key=lambda name: cib.node_by_name[name].id.zfill(10))
+        # Temporary addresses keep the topology valid while it is built.
+        self.nodes: dict[str, dict[str, Any]] = {
+            name: {"name": name, "address": f"192.0.2.{number}"} for number, name in enumerate(names, start=1)
+        }
+        self.topology: dict[str, Any] = {
+            "cluster": {},
+            "nodes": list(self.nodes.values()),
+            "fencing": "existing" if cib.fencing_enabled else "none",
+            "services": {},
+        }
+
+    def run(self) -> None:
+        parse_topology(_dump(self.topology), "imported topology")
+        self._cluster()
+        imported = self._services() | self._fencing()
+        self.notes += (f"not imported, stays in the cluster: {each}" for each in self._others(imported))
+
+    def _set(self, parent: dict[str, Any], key: str, item: object) -> str:
+        """Set *key* in a part of the topology. If that is invalid, undo it and return the reason."""
+        before = dict(parent)
+        parent[key] = item
+        try:
+            parse_topology(_dump(self.topology))
+        except Problem as problem:
+            parent.clear()
+            parent.update(before)
+            return re.sub(r"^topology:\d+: ", "", str(problem))
+        return ""
+
+    def _set_values(self, parent: dict[str, Any], key: str, values: Mapping[str, str], label: str) -> None:
+        for name, text in values.items():
+            if secret.objection(name, text):
+                self.notes.append(f"{label} {name} contains a secret, and is not imported")
+            elif self._set(parent, key, {**parent.get(key, {}), name: text}):
+                self.notes.append(f"{label} {name} is not valid in a topology, and is not imported")
+
+    def _cluster(self) -> None:
+        cib, cluster = self.cib, self.topology["cluster"]
+        if name := value(cib.properties, "cluster-name"):
+            self._set(cluster, "name", name)
+        skipped = (*PACEMAKER_MANAGED_PROPERTIES, *options.RESERVED_PROPERTIES, "stonith-watchdog-timeout")
+        for key, label, pairs in (
+            ("options", "property", cib.properties),
+            ("resource-defaults", "resource default", cib.rsc_defaults),
+            ("operation-defaults", "operation default", cib.op_defaults),
+        ):
+            self._set_values(cluster, key, _settings(pairs, *skipped, *_RETRY_LIMITS), label)
+
+    def _services(self) -> set[str]:
+        """Import at most one resource per service, and return their ids."""
+        found = [(each, result) for each in self.cib.services if (result := translate(each))]
+        imported: dict[str, str] = {}
+        for resource, result in sorted(found, key=lambda pair: pair[1].assumed):
+            other = imported.get(result.service)
+            reason = f"{other} is already imported as that service" if other else self._service(resource, result)
+            if reason:
+                self.notes.append(f"{resource.id}: cannot become {result.service}: {reason}")
+            else:
+                imported[result.service] = resource.id
+        return set(imported.values())
+
+    def _service(self, resource: Primitive, result: Translation) -> str:
+        """Add the service for *resource*, or return why that is not possible."""
+        clone = self.cib.clone_of(resource.id)
+        if clone and (clone.kind == "bundle" or clone.unique):
+            return "bundles and globally unique clones are not supported"
+        if resource.element.xpath("instance_attributes/rule | ../instance_attributes/nvpair"):
+            return "its parameters depend on rules or on its parent"
+        if result.service == "galera" and result.assumed and not clone:
+            return "it runs on one node, so it is not a Galera cluster"
+        nodes = self._nodes_of(resource, result)
+        if not nodes:
+            return "it may not run on any cluster node"
+        service: dict[str, Any] = {} if resource.id == result.service else {"id": resource.id}
+        own_clone = None if resource.group else clone
+        if own_clone and own_clone.id != f"{resource.id}-clone":
+            service["clone_id"] = own_clone.id
+        if reason := self._set(self.topology["services"], result.service, service):
+            return reason
+        if len(nodes) < len(self.nodes):
+            service["on"] = [result.service]
+            for name in nodes:
+                self.nodes[name].setdefault("roles", []).append(result.service)
+        self.hosts = result.hosts | self.hosts
+        self._service_settings(service, resource, result, own_clone.own_meta if own_clone else {})
+        if not own_clone:
+            result.notes.append(f"must be the only member of the clone {resource.id}-clone before you switch")
+        if result.assumed:
+            result.notes.append(f"{resource.agent} is assumed to run {result.service}; if not, delete that service")
+        result.notes += (f"parameter {name} has no equivalent" for name in result.remaining)
+        self.notes += (f"{resource.id}: {note}" for note in result.notes)
+        return ""
+
+    def _service_settings(
+        self, service: dict[str, Any], resource: Primitive, result: Translation, clone: Pairs
+    ) -> None:
+        replaced = {*(CLONE_STRUCTURE - {"clone-max"}), *dict(registry.load(result.service).meta)}
+        for key, label, values in (
+            ("parameters", "parameter", result.parameters),
+            ("meta", "meta attribute", _settings({**clone, **resource.own_meta}, *replaced)),
+            ("utilization", "utilization", _settings(resource.utilization)),
+        ):
+            self._set_values(service, key, values, f"{resource.id}: {label}")
+        for action, old_actions in (("start", ("start", "promote")), ("stop", ("stop", "demote"))):
+            # The old timeouts may have been raised for a long SST. The heartbeat agent starts the server in promote.
+            longest = max((each.timeout for each in resource.operations if each.name in old_actions), default=0) // 1000
+            if longest > registry.load(result.service).action_timeout(action, 0):
+                self._set(service, "operations", {**service.get("operations", {}), action: {"timeout": f"{longest}s"}})
+
+    def _nodes_of(self, resource: Primitive, result: Translation) -> list[str]:
+        """Return the nodes that the resource lists, or else those that its permanent constraints allow."""
+        if result.hosts and result.hosts.keys() <= self.cib.node_names:
+            return [name for name in self.nodes if name in result.hosts]
+        now = datetime.now().astimezone()
+        scores = {
+            name: [each for each in preferences(self.cib, resource.id, name, now) if not each.id.startswith("cli-")]
+            for name in self.nodes
+        }
+        exclusive = [name for name in scores if any(each.discovery == "exclusive" for each in scores[name])]
+        symmetric = boolean(value(self.cib.properties, "symmetric-cluster")) is not False
+        return [
+            name
+            for name in exclusive or scores
+            if (symmetric or scores[name]) and all(each.score > -INFINITY for each in scores[name])
+        ]
+
+    def _fencing(self) -> set[str]:
+        """Import all fencing devices or none, so that a load cannot change which nodes they fence. Return their ids."""
+        cib = self.cib
+        if not cib.fencing_enabled:
+            return set()
+        devices = [_device(each) for each in cib.devices]
+        if cib.watchdog:
+            timeout = value(cib.properties, "stonith-watchdog-timeout")
+            devices.append({"name": "watchdog", "template": "watchdog", "timeout": timeout})
+        if not all(map(_is_simple, cib.devices)) or self._set(self.topology, "fencing", devices):
+            self.notes.append("fencing is set to 'existing', because a topology cannot describe these devices exactly")
+            return set()
+        for device in cib.devices:
+            for name, pair in device.primitive.parameters.items():
+                if secret.objection(name, pair.value):
+                    self.notes.append(f"{device.id}: parameter {name} is a secret, and stays only in the cluster")
+        return {each.id for each in cib.devices}
+
+    def _others(self, imported: set[str]) -> Iterator[str]:
+        cib = self.cib
+        yield from (f"resource {each.id} ({each.agent})" for each in cib.primitives if each.id not in imported)
+        for label, path in (
+            ("bundles", "resources/bundle/@id"),
+            ("constraints", "constraints/*/@id"),
+            ("fencing levels", "fencing-topology/*/@id"),
+            ("node attributes", "nodes//nvpair/@name"),
+            ("rule-based settings", "(crm_config | rsc_defaults | op_defaults)/*[rule]/@id"),
+            *((name, f"{name}/*/@id") for name in ("tags", "alerts", "acls")),
+        ):
+            if names := dict.fromkeys(cib.configuration.xpath(path)):
+                yield f"{label} {', '.join(names)}"
+
+
+def _settings(pairs: Pairs, *skipped: str) -> dict[str, str]:
+    omitted = (*skipped, *_OPERATOR_STATE)
+    return {name: pair.value for name, pair in pairs.items() if name not in omitted and not pair.conditional}
+
+
+def _is_simple(device: Device) -> bool:
+    """Whether *device* has a static host list, and no rule or operation that its topology entry would lose."""
+    resource = device.primitive
+    special = any(each.on_fail or each.parameters or not each.enabled for each in resource.operations)
+    return bool(device.hosts) and not special and resource.element.find("instance_attributes/rule") is None
+
+
+def _device(device: Device) -> dict[str, Any]:
+    resource = device.primitive
+    parameters = _settings(resource.parameters, "pcmk_host_list")
+    operations = {
+        each.name: {
+            "timeout": f"{each.timeout // 1000}s",
+            **({"interval": f"{each.interval // 1000}s"} if each.interval else {}),
+        }
+        for each in resource.operations
+        if each.recurring or each.name == "start"
+    }
+    entry = {
+        "name": device.id,
+        "agent": resource.type,
+        "nodes": sorted(device.hosts or ()),
+        "parameters": {name: text for name, text in parameters.items() if not secret.objection(name, text)},
+        "operations": operations,
+    }
+    return {key: item for key, item in entry.items() if item}

@@ -1,0 +1,201 @@
+"""Give running resources other agents without restarting them.
+
+Pacemaker restarts a resource whose agent differs from its operation history. So the definitions are replaced in
+maintenance mode, the history is deleted, and the new agents' probes find the services running. The whole cluster is in
+maintenance mode, because a resource counts as stopped until its probe returns, which would stop its dependents.
+
+Invariant: maintenance mode ends only if the scheduler, given the real probe results, would take no action.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from lxml import etree
+
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.canonical.normalize import configuration
+from quorate.cib.migrate.target import Switch, find_switches, switched
+from quorate.cib.plan import backups
+from quorate.cib.plan.apply import SettleTimeout, wait_until_settled
+from quorate.cib.plan.cluster import Cluster, query
+from quorate.cib.plan.errors import RolledBack
+from quorate.cib.plan.history_workarounds import delete_probe_records
+from quorate.cib.plan.merge import digest
+from quorate.cib.plan.nvsets import unset
+from quorate.cib.plan.predict import current_time
+from quorate.cib.plan.push import load
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.nvpairs import value
+from quorate.cib.query.resources import base_id
+from quorate.cib.query.status import failed_operations
+from quorate.cib.query.values import boolean
+from quorate.cib.scheduler.runner import parse, simulate
+from quorate.cib.secret import Redactor
+from quorate.cib.topology.model import SENTINEL
+from quorate.lib.errors import Failed, Problem
+
+_MAINTENANCE = "maintenance-mode"
+_CHECKS = 3
+"""Checks of the probe results, one second apart. A promotion score reaches the CIB later than the probe's result."""
+
+
+def migrate(
+    cluster: Cluster, source: etree._Element, timeout: SettleTimeout, report: Callable[[str], None], *, dry_run: bool
+) -> None:
+    """Switch the resources of *cluster* to the agents that they have in the CIB *source*, after saving a backup.
+
+    A cluster that was in maintenance mode stays in it. *timeout* applies to each step. *report* gets progress lines.
+
+    Raises:
+        Problem: The resources cannot be switched, or the cluster is not healthy. Nothing was changed.
+        RolledBack: The new agents did not find the services as they were, and the old agents manage them again.
+        Failed: Another step failed. The message says if the cluster is still in maintenance mode.
+    """
+    text = query(cluster)
+    before, wanted = read_cib(parse(text)), read_cib(source)
+    switches = find_switches(before, wanted)
+    if not switches:
+        report("nothing to switch: no resource has the same id and another agent")
+        return
+    switched(before.root, wanted, switches)  # refuses bad constraints before anything is changed
+    migration = _Migration(cluster, switches, timeout, _running_instances(before, switches))
+    for each in switches:
+        report(f"{each.resource}: {each.old} → {each.new}")
+    if dry_run:
+        return
+    report(f"CIB backup: {backups.save(text, backups.default_directory())}")
+    was_managed = not boolean(value(before.properties, _MAINTENANCE))
+    try:
+        report("probing with the new agents, in maintenance mode")
+        failure = migration.switch_or_restore(wanted, before)
+        if was_managed:
+            migration.run("crm_attribute", "--name", _MAINTENANCE, "--delete")
+    except (Problem, KeyboardInterrupt) as error:
+        raise Failed(
+            f"{str(error) or 'interrupted'}; the cluster may still be in maintenance mode: see 'If the switch fails' "
+            "in the guide 'Migrate an existing cluster'"
+        ) from None
+    migration.settle()
+    if failure:
+        raise RolledBack(f"{failure}; the previous agents were restored, and nothing was restarted")
+    if problems := migration.problems():
+        raise Failed(f"the agents were switched, but {problems}")
+    report("switched" if was_managed else "switched; the cluster stays in maintenance mode")
+
+
+def _managed(root: etree._Element) -> etree._Element:
+    result = copy.deepcopy(root)
+    for section in result.iterfind("configuration/crm_config"):
+        unset(section, "cluster_property_set", [_MAINTENANCE])
+    return result
+
+
+def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[str, str]]:
+    """Return (resource, node) for each instance to switch. Raises Problem unless the cluster is ready for that."""
+    state = simulate(_managed(cib.root), run=False, now=current_time())
+    ids = {each.resource for each in switches}
+    instances = [each for each in state.active if each.resource in ids]
+    obstacles = [f"node {name} is offline" for name in cib.members if name not in state.online]
+    obstacles += [f"{name} is not running" for name in sorted(ids - {each.resource for each in instances})]
+    obstacles += sorted(
+        f"{each.resource} on {each.node} is {'failed' if each.failed else each.role if each.managed else 'unmanaged'}"
+        for each in instances
+        if each.failed or not each.managed or each.role not in ("Started", "Promoted")
+    )
+    obstacles += [f"Pacemaker is about to {action}" for action in state.actions if not action.blocked]
+    if any(cib.by_id[name].provider == QUORATE_PROVIDER for name in ids):
+        # It would keep checking the services with our agents, and report the other agents' planned stops as failures.
+        sentinels = {each.id for each in cib.primitives if (each.provider, each.type) == (QUORATE_PROVIDER, SENTINEL)}
+        obstacles += {f"{each.owner} must be stopped first" for each in state.active if each.resource in sentinels}
+    if obstacles:
+        raise Problem(f"{'; '.join(obstacles)}; nothing was changed")
+    return {(each.resource, each.node) for each in instances}
+
+
+class _Migration:
+    """The steps of one migration. *running* holds the (resource, node) pairs that must stay active."""
+
+    def __init__(
+        self, cluster: Cluster, switches: Sequence[Switch], timeout: SettleTimeout, running: set[tuple[str, str]]
+    ) -> None:
+        self.cluster = cluster
+        self.switches = switches
+        self.timeout = timeout
+        self.running = running
+
+    def switch_or_restore(self, wanted: CibView, before: CibView) -> str:
+        """Enter maintenance mode and switch. If that fails, switch back and return the reason."""
+        self.run("crm_attribute", "--name", _MAINTENANCE, "--update", "true")
+        try:
+            self._switch_to(wanted)
+        except (Problem, KeyboardInterrupt) as error:
+            failure = str(error) or "interrupted"
+            try:
+                self._switch_to(before)
+            except Problem as second:
+                raise Failed(f"{failure}; restoring the previous agents also failed: {second}") from None
+            return failure
+        return ""
+
+    def _switch_to(self, source: CibView) -> None:
+        self.settle()
+        current = parse(query(self.cluster))
+        target = switched(current, source, self.switches)
+        if digest(target) != digest(current):
+            section = etree.tostring(configuration(target), encoding="unicode", with_tail=False)
+            load(self.cluster, current, section, "", "cibadmin", self.timeout.sleep)
+            self._probe()
+        for _ in range(_CHECKS):
+            if not (problems := self.problems()):
+                with suppress(Failed):
+                    delete_probe_records(self.cluster, parse(query(self.cluster)))
+                return
+            self.timeout.sleep(1.0)
+        raise Failed(problems)
+
+    def _probe(self) -> None:
+        """Delete the resources' history, and wait for the probes that Pacemaker then runs."""
+        self.settle()
+        for each in self.switches:
+            self.run("crm_resource", "--refresh", "--force", "--resource", each.clone)
+        deadline = self.timeout.now() + self.timeout.seconds
+        # The refresh returns before the CIB is updated, so the cluster can look idle.
+        while self._has_old_history() and self.timeout.now() < deadline:
+            self.timeout.sleep(0.5)
+        self.settle()
+
+    def _has_old_history(self) -> bool:
+        cib = read_cib(parse(query(self.cluster)))
+        return any(
+            (history.get("provider") or "") != cib.by_id[resource].provider
+            for resource, node in self.running
+            for history in cib.node_states[node].iter("lrm_resource")
+            if base_id(history.get("id", "")) == resource
+        )
+
+    def problems(self) -> str:
+        """Describe the instances that are not running, or else what Pacemaker would do outside maintenance mode."""
+        cib = read_cib(parse(query(self.cluster)))
+        state = simulate(_managed(cib.root), run=False, now=current_time())
+        found = []
+        for resource, node in sorted(self.running - {(e.resource, e.node) for e in state.active if not e.failed}):
+            reasons = [each.exit_reason or f"exit code {each.rc}" for each in failed_operations(cib, resource, node)]
+            found.append(
+                f"{cib.by_id[resource].agent} reports for {resource} on {node}: {['not running', *reasons][-1]}"
+            )
+        found = found or [f"Pacemaker would {action}" for action in state.actions if not action.blocked]
+        return Redactor([cib.root]).redact("; ".join(found))
+
+    def settle(self) -> None:
+        """Wait until no actions are pending. Raises Failed."""
+        if error := wait_until_settled(self.cluster, self.timeout, self.timeout.now() + self.timeout.seconds):
+            raise Failed(error)
+
+    def run(self, *argv: str) -> None:
+        """Run a command on the cluster. Raises Failed."""
+        result = self.cluster.run(argv, timeout=self.timeout.seconds)
+        if result.rc:
+            raise Failed(f"`{' '.join(argv)}` failed: {result.summary}")

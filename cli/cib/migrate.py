@@ -1,0 +1,87 @@
+"""The commands ``quorate cib import`` and ``migrate``."""
+
+from __future__ import annotations
+
+import ipaddress
+
+import click
+
+from quorate.cib.document import LIVE, document_of, load_document
+from quorate.cib.files import refuse_overwriting, write_atomically
+from quorate.cib.migrate.importer import UNKNOWN_ADDRESS, import_cib
+from quorate.cib.migrate.switch import migrate
+from quorate.cib.plan.apply import SettleTimeout
+from quorate.cli.cib.plan import LAB, TIMEOUT, open_cluster
+from quorate.lib.errors import Failed
+from quorate.lib.system.addresses import lookup
+
+
+@click.command("import")
+@click.argument("source", metavar="[live|CIB]", default=LIVE)
+@click.option("-o", "--output", metavar="FILE", help="Write to FILE, atomically, instead of standard output.")
+@click.option(
+    "--address",
+    "addresses",
+    metavar="NODE=IP",
+    multiple=True,
+    help="The address of NODE. By default it is taken from the resources, or its name is resolved. Can be repeated.",
+)
+def import_command(source: str, output: str | None, addresses: tuple[str, ...]) -> None:
+    """Describe an existing cluster as a topology, and list what cannot be imported.
+
+    Galera, RabbitMQ, Apache and OpenStack resources become services with the same ids. The list goes to standard
+    error, and into the topology as comments. Secrets are left out. The cluster is not modified.
+
+    \b
+    Examples:
+      quorate cib import live -o topology.yaml
+      quorate cib import saved.xml --address n1=192.0.2.11 --address n2=192.0.2.12 --address n3=192.0.2.13
+
+    \b
+    Exit codes: 0 success; 1 the topology was written, but lacks an address; 2 invalid input; 3 cluster unavailable.
+    """
+    refuse_overwriting(output, source)
+    imported = import_cib(load_document(source).root, dict(each.partition("=")[::2] for each in addresses), _resolve)
+    if output is None or output == "-":
+        click.echo(imported.text, nl=False)
+    else:
+        write_atomically(output, imported.text)
+    for note in imported.notes:
+        click.echo(note, err=True)
+    if imported.without_address:
+        raise Failed(
+            f"no address found for {', '.join(imported.without_address)}: replace {UNKNOWN_ADDRESS} in the topology, "
+            "or use --address NODE=IP"
+        )
+
+
+def _resolve(host: str) -> str:
+    """Return the first address of *host* that other nodes can use. Debian resolves a node's own name to 127.0.1.1."""
+    try:
+        found = [ipaddress.ip_address(each) for each in lookup(host)]
+    except OSError:
+        return ""
+    return next((str(each) for each in found if not (each.is_loopback or each.is_link_local)), "")
+
+
+@click.command("migrate")
+@click.argument("source", metavar="TOPOLOGY|CIB")
+@click.option("--dry-run", is_flag=True, help="Only check the cluster and list the resources that would be switched.")
+@TIMEOUT
+@LAB
+def migrate_command(source: str, dry_run: bool, timeout: float, lab: str | None) -> None:
+    """Switch running resources to or from the ocf:quorate agents, without restarting them.
+
+    Each resource that has another agent in the given file gets its definition from there. The cluster is in maintenance
+    mode while the new agents probe the services. Unless they find every instance running, the old agents are restored.
+
+    \b
+    Examples:
+      quorate cib migrate topology.yaml
+      quorate cib migrate before.xml      (back to the agents of a saved CIB)
+
+    \b
+    Exit codes: 0 success; 1 failed; 2 invalid input, or the cluster is not healthy; 3 tool or cluster unavailable;
+    5 the old agents were restored.
+    """
+    migrate(open_cluster(lab), document_of(source).root, SettleTimeout(timeout), click.echo, dry_run=dry_run)

@@ -1,0 +1,134 @@
+"""The guide "Migrate an existing cluster", run on three nodes with the ocf:heartbeat agents under client load."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import pairwise
+from pathlib import Path
+from threading import Event
+
+import pytest
+
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.scheduler.runner import parse
+from quorate.lab import layout, paths
+from quorate.lab.chaos import runner
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.checkers.base import VALID
+from quorate.lab.cluster import bringup, health
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from quorate.lab.faults.base import Injected
+from quorate.lab.history import OK, Op
+from quorate.lab.images import apt
+from quorate.lab.services import service
+from quorate.lab.workloads.base import LoadProfile
+from tests.support.lab import migration_guide as guide
+from tests.support.lab.pacemaker_shell import PacemakerShell
+
+pytestmark = pytest.mark.heartbeat
+
+NAME = "migration"
+SUBNET = "172.30.81.0/24"
+SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
+WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
+PROFILES = dict.fromkeys(WORKLOADS, LoadProfile(rate=10))
+RESTART = "restart n1"
+
+
+@pytest.fixture
+def heartbeat_lab() -> Iterator[Lab]:
+    opened = open_lab(NAME, engine.connect(), paths.HEARTBEAT_TOPOLOGY, SUBNET)
+    try:
+        bringup.up(opened, apt.DEFAULT_RELEASE, layout.topology_text(paths.HEARTBEAT_TOPOLOGY, SUBNET))
+        yield opened
+    finally:
+        bringup.down(NAME, opened.client)
+
+
+class Migration:
+    """The guide as a fault for the chaos runner. *steps* gets the start and end of each step in Unix time."""
+
+    name = "migration"
+    description = "switch to the ocf:quorate agents, restart one node, and switch back"
+
+    def __init__(self, shell: PacemakerShell) -> None:
+        self.shell = shell
+        self.steps: dict[str, tuple[float, float]] = {}
+
+    def unavailable_reason(self, lab: Lab) -> str:
+        return ""
+
+    @contextmanager
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        # This host cannot resolve the nodes' names.
+        self.shell(guide.IMPORT.strip() + "".join(f" --address {node}={lab.address(node)}" for node in lab.nodes))
+        self._step(lab, "switch", guide.SWITCH + guide.LOAD, "quorate", set())
+        self._step(lab, RESTART, guide.RESTART_N1, "quorate", {"n1"})
+        lab.exec("n1", ["sh", "-ec", guide.UPDATE_PID_FILES])
+        self._step(lab, "switch back", guide.SWITCH_BACK, "heartbeat", set())
+        yield Injected(lab.nodes, self.description)
+
+    def _step(self, lab: Lab, name: str, script: str, provider: str, restarted: set[str]) -> None:
+        before, began, finished = server_pids(lab), time.time(), Event()
+        with ThreadPoolExecutor(1) as pool:
+            unreachable = pool.submit(nodes_not_serving, lab, finished)
+            try:
+                print(self.shell(script), flush=True)
+                health.wait_serving(lab)
+            finally:
+                finished.set()
+        self.steps[name] = began, time.time()
+        assert unreachable.result() == restarted, name
+        assert {node for node, pids in server_pids(lab).items() if pids != before[node]} == restarted, name
+        resources = read_cib(parse(lab.cib())).by_id
+        assert {resources[each].provider for each in SERVICES} == {provider}, name
+
+
+def server_pids(lab: Lab) -> dict[str, str]:
+    return {node: lab.exec(node, ["sh", "-ec", f"{guide.SERVER_PIDS}; pgrep -ou nova uwsgi"]).out for node in lab.nodes}
+
+
+def nodes_not_serving(lab: Lab, finished: Event) -> set[str]:
+    """Contact every instance once a second until *finished*, and return the nodes on which one did not respond."""
+    found: set[str] = set()
+    while not finished.wait(1):
+        found |= {
+            node
+            for node in set(lab.nodes) - found
+            if any(service(name).connection_problem(lab.address(node), timeout=10) for name in SERVICES)
+        }
+    return found
+
+
+def longest_gap(ops: list[Op]) -> float:
+    return max(later - earlier for earlier, later in pairwise(sorted(op.ended for op in ops if op.outcome == OK)))
+
+
+@pytest.mark.timeout(1800)
+def test_migration_and_back_under_load(heartbeat_lab: Lab, tmp_path: Path) -> None:
+    """Run with ``-s`` to see the figures for docs/results/migration.md."""
+    migration = Migration(PacemakerShell(heartbeat_lab.layout.container("n1"), tmp_path))
+    # The audits would report the intended changes to the CIB.
+    scenario = Scenario(
+        migration.name, migration.description, migration, WORKLOADS, profiles=PROFILES, audit=False, steady_load=10
+    )
+    outcome = runner.run(scenario, heartbeat_lab, tmp_path / "run", seed=1)
+    assert outcome.error == ""
+    started = migration.steps["switch"][0]
+    failures = []
+    for step, (began, ended) in {"before": (started - 10, started), **migration.steps}.items():
+        for workload in WORKLOADS:
+            ops = [op for op in outcome.history.of(workload) if began <= op.wall <= ended]
+            failed = [op for op in ops if op.outcome != OK]
+            failures += failed if step != RESTART else []
+            print(
+                f"{step} ({ended - began:.0f} s), {workload}: {len(failed)} of {len(ops)} failed, "
+                f"longest gap {longest_gap(ops):.2f} s"
+            )
+    assert {each.checker: each.message for each in outcome.verdicts if each.value != VALID} == {}
+    assert failures == []

@@ -1,0 +1,146 @@
+"""Importing a CIB, and the configuration after a switch. tests/lab/test_migration*.py switch real services."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+import yaml
+
+from quorate.cib.canonical.normalize import normalize
+from quorate.cib.document import document_of, document_of_text, parse_document
+from quorate.cib.migrate.importer import Imported, import_cib
+from quorate.cib.migrate.target import find_switches, switched
+from quorate.cib.plan.crmsh_update import render_update
+from quorate.cib.plan.update import update
+from quorate.cib.query.cluster import read_cib
+from quorate.lab import paths
+from quorate.lib.errors import Problem
+
+NODES = "node 1: n1\nnode 2: n2\nnode 3: n3\n"
+HOSTS = {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3", "db1": "10.1.0.1"}
+GALERA = """\
+primitive db ocf:heartbeat:galera params wsrep_cluster_address="gcomm://db1:4444,10.1.0.2:4444" \
+    cluster_host_map="n1:db1;n2:10.1.0.2" pid=/run/db.pid check_passwd=hunter2 two_node_mode=true op promote timeout=900
+ms db-master db meta master-max=2 target-role=Master priority=5 migration-threshold=1
+"""
+
+
+def imported(cluster: str) -> Imported:
+    return import_cib(parse_document(NODES + cluster, "cib").root, {}, lambda host: HOSTS.get(host, ""))
+
+
+def topology(cluster: str) -> Any:
+    return yaml.safe_load(imported(cluster).text)
+
+
+def test_galera() -> None:
+    result = imported(GALERA)
+    parsed = yaml.safe_load(result.text)
+    assert parsed["services"]["galera"] == {
+        "id": "db",
+        "clone_id": "db-master",
+        "on": ["galera"],
+        "parameters": {"pid_file": "/run/db.pid", "group_port": "4444"},
+        "meta": {"priority": "5"},
+        "operations": {"start": {"timeout": "900s"}},
+    }
+    assert [node["address"] for node in parsed["nodes"]] == ["10.1.0.1", "10.1.0.2", "10.0.0.3"]
+    assert "two_node_mode" in result.text
+    assert "hunter2" not in result.text
+
+
+@pytest.mark.parametrize(
+    ("definition", "service", "parameters"),
+    [
+        ("systemd:mysqld", "galera", {"unit": "mysqld.service"}),
+        ("systemd:rabbitmq-server.service", "rabbitmq", {"mirror": "none"}),
+        ("systemd:openstack-keystone", "keystone", {"unit": "openstack-keystone.service"}),
+        ("ocf:openstack:nova-api params os_password=hunter2", "nova-api", {"binary": "/usr/bin/nova-api"}),
+        ("ocf:openstack:keystone params config=/etc/k.conf", "keystone", {"config": "/etc/k.conf"}),
+        ("apache params statusurl=http://localhost:5000/v3", "keystone", {"unit": "apache2.service"}),
+        (
+            """rabbitmq-cluster params set_policy='ha ^q {"ha-mode":"exactly","ha-params":3}'""",
+            "rabbitmq",
+            {"mirror": "exactly", "mirror_pattern": "^q", "mirror_sync": "manual", "mirror_count": "3"},
+        ),
+    ],
+)
+def test_agents(definition: str, service: str, parameters: dict[str, str]) -> None:
+    services = topology(f"primitive p {definition}\nclone p-clone p")["services"]
+    assert services == {service: {"id": "p", "parameters": parameters}}
+
+
+@pytest.mark.parametrize(
+    "cluster",
+    [
+        "primitive other ocf:openstack:glance-api",
+        "primitive other systemd:mariadb",
+        "primitive other galera\nbundle b docker image=i primitive other",
+        "primitive other systemd:apache2\nprimitive horizon apache",
+    ],
+)
+def test_what_cannot_be_mapped_is_listed(cluster: str) -> None:
+    result = imported(cluster)
+    assert "other" not in str(yaml.safe_load(result.text))
+    assert any("resource other" in note for note in result.notes)
+
+
+def test_only_permanent_constraints_restrict_a_service() -> None:
+    nodes = topology("primitive k systemd:keystone\nlocation l k -inf: n3\nlocation cli-ban-k k -inf: n2")["nodes"]
+    assert [node["name"] for node in nodes if "roles" in node] == ["n1", "n2"]
+
+
+@pytest.mark.parametrize("hosts", ['pcmk_host_list="n1 n2 n3"', 'pcmk_host_list="n1 n2 n3 compute"', ""])
+def test_loading_the_import_keeps_fencing_and_its_password(hosts: str) -> None:
+    cluster = f"primitive f stonith:fence_apc params password=hunter2 {hosts} op monitor interval=1h timeout=30"
+    text, current = imported(cluster).text, parse_document(NODES + cluster, "cib").root
+    new = document_of_text(text, "topology")
+    assert normalize(current).settings.items() <= normalize(update(current, new.root, new.implied).cib).settings.items()
+    assert "hunter2" not in text
+
+
+def test_addresses_are_not_invented() -> None:
+    result = imported("node 4: unresolvable")
+    assert result.without_address == ("unresolvable",)
+    with pytest.raises(Problem, match="address"):
+        document_of_text(result.text, "topology")
+
+
+def test_every_service_of_the_heartbeat_lab_is_switched() -> None:
+    current = document_of(str(paths.HEARTBEAT_TOPOLOGY)).root
+    source = document_of_text(import_cib(current, {}, HOSTS.__getitem__).text, "topology").root
+    assert len(find_switches(read_cib(current), read_cib(source))) == 5
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("colocation c inf: s-clone:Master db-master:Master", "colocation c inf: s-clone:Master db-master:Started"),
+        (
+            'xml <rsc_order id="o" first="db-master" first-action="promote" then="s-clone"/>',
+            "order o Mandatory: db-master:start s-clone:promote",
+        ),
+        ("order o Mandatory: db-master:promote ( s-clone v )", "order o Mandatory: db-master:start ( s-clone v )"),
+    ],
+)
+def test_constraints_on_the_promoted_role_are_rewritten_and_restored(before: str, after: str) -> None:
+    resources = f"{NODES}{GALERA}primitive v Dummy\nprimitive s Stateful\nms s-clone s\n"
+    old = read_cib(parse_document(resources + before, "cib").root)
+    source = read_cib(document_of_text(imported(GALERA).text, "topology").root)
+    new = switched(old.root, source, find_switches(old, source))
+    assert normalize(new).constraint_ids == normalize(parse_document(resources + after, "cib").root).constraint_ids
+    assert normalize(switched(new, old, find_switches(read_cib(new), old))) == normalize(old.root)
+
+
+def test_a_resource_that_is_not_cloned_is_not_switched() -> None:
+    cluster = "primitive k systemd:keystone"
+    source = document_of_text(imported(cluster).text, "topology").root
+    with pytest.raises(Problem, match="k must be"):
+        find_switches(read_cib(parse_document(cluster, "cib").root), read_cib(source))
+
+
+def test_a_load_does_not_add_a_second_resource_for_a_service() -> None:
+    current = parse_document(NODES + GALERA, "cib").root
+    with pytest.raises(Problem, match="db already"):
+        render_update(current, update(current, document_of(str(paths.DEFAULT_TOPOLOGY)).root).cib)
