@@ -131,8 +131,9 @@ def _run(
 ) -> int:
     def rebuild_lab() -> None:
         text = state.topology_file(lab.name).read_text(encoding="utf-8")
+        with_systemd = lab.has_systemd
         bringup.down(lab.name, lab.client)
-        bringup.up(lab, release, text)
+        bringup.up(lab, release, text, with_systemd=with_systemd)
 
     interrupted = False
     with terminable(), write.ReportWriter(folder, lab) as writer:

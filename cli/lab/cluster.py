@@ -75,7 +75,14 @@ def setup() -> int:
 @SUBNET
 @RELEASE
 @click.option("--bare", is_flag=True, help="Stop when the nodes have formed a cluster, with an empty CIB.")
-def up(name: str, topology: Path | None, db: str, subnet: str | None, release: int, bare: bool) -> None:
+@click.option(
+    "--systemd/--no-systemd",
+    default=None,
+    help="Boot systemd, or let the agents supervise the services directly.  [default: systemd if Docker can run it]",
+)
+def up(
+    name: str, topology: Path | None, db: str, subnet: str | None, release: int, bare: bool, systemd: bool | None
+) -> None:
     """Create or update the lab and wait until it is healthy.
 
     \b
@@ -90,7 +97,7 @@ def up(name: str, topology: Path | None, db: str, subnet: str | None, release: i
     text = layout.topology_text(source, subnet)
     opened = open_lab(name, engine.connect(), source, subnet)
     with state.exclusive_lock(name):
-        fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare)
+        fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare, with_systemd=systemd)
     click.echo(f"lab {name!r} is up{'' if fresh else ' (already existed)'}: {', '.join(_node_addresses(opened))}")
 
 
@@ -184,7 +191,10 @@ def shell(name: str, node: str) -> None:
 @click.argument("node", default="")
 @click.option("-n", "--lines", default=50, show_default=True, help="Number of lines to show from each log.")
 @click.option(
-    "--service", default="pacemaker", show_default=True, help="Log to show: pacemaker, corosync, boot, mysql, nova, …"
+    "--service",
+    default="pacemaker",
+    show_default=True,
+    help="Log to show: pacemaker, corosync, journal, mysql, nova, …",
 )
 def logs(name: str, node: str, lines: int, service: str) -> None:
     """Show the last log lines of NODE, or of every node.

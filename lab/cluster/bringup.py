@@ -24,13 +24,13 @@ from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.secrets import PLACEHOLDERS
 from quorate.lab.cluster.state import Record
-from quorate.lab.docker import archive, containers, disks
+from quorate.lab.docker import archive, containers, disks, engine, systemd
 from quorate.lab.docker.archive import File
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.layout import read_topology
 from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES, Service
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Problem, Unavailable
 
 CODE_FILE = "/var/lib/quorate-lab.code"
 """File on each node with the tag of the image that its agents came from."""
@@ -44,12 +44,23 @@ START_TIMEOUT = 420.0
 """Seconds to wait for every service to start on every node."""
 
 
-def up(lab: Lab, release: int, topology_text: str, progress: Progress | None = None, *, bare: bool = False) -> bool:
+def up(
+    lab: Lab,
+    release: int,
+    topology_text: str,
+    progress: Progress | None = None,
+    *,
+    bare: bool = False,
+    with_systemd: bool | None = None,
+) -> bool:
     """Bring *lab* up on Debian *release* and return whether it had to be created from scratch.
 
     A fully provisioned lab is reused, and its agents and CIB are updated. An incomplete or outdated lab is removed and
     recreated. With *bare*, stop once the nodes have formed a cluster with an empty CIB. *topology_text* is saved for
     later commands.
+
+    *with_systemd* selects how the nodes boot. By default an existing lab stays as it is, and a new one uses systemd if
+    the Docker engine can run it. Raises Unavailable if systemd is requested and cannot run.
     """
     progress = progress or Progress()
     image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb)
@@ -57,8 +68,10 @@ def up(lab: Lab, release: int, topology_text: str, progress: Progress | None = N
     with state.locked(lab.name):
         record = state.read(lab.name)
         fresh = not _is_reusable(lab, record, release, layer, bare)
+        fresh = fresh or with_systemd not in (None, lab.has_systemd)
         if fresh:
-            record = _create_cluster(lab, release, image, layer, topology_text, progress)
+            record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
+            record = _create_cluster(lab, record, image, layer, topology_text, progress)
         else:
             _refresh(lab, image, progress)
             state.save_topology(lab.name, topology_text)
@@ -87,6 +100,19 @@ def down(
     return existed
 
 
+def _use_systemd(lab: Lab, image: str, requested: bool | None, progress: Progress) -> bool:
+    """Decide whether new nodes boot systemd, and tell the user if they cannot."""
+    if requested is False:
+        return False
+    with progress.step("checking that systemd boots in a container"):
+        reason = systemd.unavailable_reason(lab.client, image, {engine.LAB_LABEL: lab.name})
+    if reason and requested:
+        raise Unavailable(f"{reason}. Use --no-systemd for direct supervision")
+    if reason:
+        progress.note(f"Falling back to direct supervision, without systemd. {reason}")
+    return not reason
+
+
 def _config_digest(lab: Lab) -> str:
     """Hash the containers' configuration. If the hash changes, the lab must be recreated."""
     sources = (_GATEWAY_SOURCE, Path(containers.__file__), Path(disks.__file__))
@@ -95,8 +121,9 @@ def _config_digest(lab: Lab) -> str:
 
 
 def cib_xml(lab: Lab) -> str:
-    """Render the CIB for the lab's topology."""
-    return render_cib(build(lab.topology))
+    """Render the CIB for the lab's topology. Without systemd, ``systemd:`` resources use Debian's init scripts."""
+    xml = render_cib(build(lab.topology))
+    return xml if lab.has_systemd else xml.replace(' class="systemd"', ' class="lsb"')
 
 
 def remove_clones(xml: str, clones: Collection[str]) -> str:
@@ -158,7 +185,7 @@ def _address(lab: Lab, attributes: dict[str, dict[str, dict[str, dict[str, dict[
     return (endpoint.get("IPAMConfig") or {}).get("IPv4Address", "")
 
 
-def _create_cluster(lab: Lab, release: int, image: str, layer: str, topology_text: str, progress: Progress) -> Record:
+def _create_cluster(lab: Lab, record: Record, image: str, layer: str, topology_text: str, progress: Progress) -> Record:
     """Create and start the nodes and the fencing gateway, and wait for a cluster with an empty CIB."""
     has_leftovers = bool(containers.of_lab(lab.client, lab.name) or containers.networks_of(lab.client, lab.name))
     try:
@@ -170,7 +197,7 @@ def _create_cluster(lab: Lab, release: int, image: str, layer: str, topology_tex
     if has_leftovers:
         with progress.step("removing leftovers of an earlier run"):
             containers.remove(lab.client, lab.name)
-    state.write(lab.name, Record(release))
+    state.write(lab.name, record)
     with progress.step("creating data disks"):
         if reason := disks.make(lab.client, lab.layout, image):
             progress.detail(f"continuing without data disks: {reason}")
@@ -186,7 +213,7 @@ def _create_cluster(lab: Lab, release: int, image: str, layer: str, topology_tex
             list(pool.map(lab.power_on, lab.nodes))
     with progress.step("forming the cluster"):
         lab.wait_online(MEMBERSHIP_TIMEOUT)
-    record = Record(release, created)
+    record = replace(record, containers=created)
     state.write(lab.name, record)
     return record
 
@@ -216,7 +243,7 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     gateway.start()
     created = [gateway]
     for node in lab.topology.nodes:
-        container = containers.create_node(lab.client, lab.layout, node, image, layer)
+        container = containers.create_node(lab.client, lab.layout, node, image, layer, with_systemd=lab.has_systemd)
         files = (*node_files(lab.topology, secrets, node), File(CODE_FILE, image.encode()))
         archive.put_files(container, files, accounts)
         created.append(container)

@@ -65,6 +65,12 @@ class Lab:
         return any(service.name == "ndb-sql" for service in self.topology.services)
 
     @property
+    def has_systemd(self) -> bool:
+        """Whether the nodes boot systemd. True for a lab that has not been created yet."""
+        record = state.read(self.name)
+        return record is None or record.systemd
+
+    @property
     def secrets(self) -> Secrets:
         """The lab's secrets, generated and saved on first use."""
         return load_or_generate(self.folder)

@@ -19,11 +19,15 @@ _TOPOLOGY = "topology.yaml"
 
 @dataclass(frozen=True)
 class Record:
-    """The progress of a lab's creation: Debian *release*, ids of its *containers*, and whether it is provisioned."""
+    """The progress of a lab's creation: Debian *release*, ids of its *containers*, and whether it is provisioned.
+
+    *systemd* is whether the nodes boot systemd.
+    """
 
     release: int
     containers: tuple[str, ...] = ()
     provisioned: bool = False
+    systemd: bool = True
 
 
 def read(name: str) -> Record | None:

@@ -12,7 +12,7 @@ import docker.types
 
 from quorate.cib.topology.model import Node
 from quorate.lab import paths
-from quorate.lab.docker import disks, engine
+from quorate.lab.docker import disks, engine, systemd
 from quorate.lab.layout import Layout, kernel_routes, overlapping
 from quorate.lib.errors import Failed, Problem
 
@@ -30,6 +30,13 @@ ACCEPT_QUEUE = 4096
 """RabbitMQ's listen backlog. The node's ``net.core.somaxconn`` must be at least this large."""
 NODE_MEMORY = "4g"
 GATEWAY_MEMORY = "128m"
+_WITHOUT_SYSTEMD: dict[str, Any] = {
+    "init": True,
+    "cap_add": list(systemd.CAPABILITIES),
+    "shm_size": "256m",
+    # As on a real machine, a power cycle must empty /run.
+    "tmpfs": {"/run": "mode=755,size=64m"},
+}
 _ROUTES = Path("/proc/net/route")
 
 
@@ -113,8 +120,10 @@ def _used_subnets(client: docker.DockerClient, name: str) -> list[tuple[str, str
     return found + [(owner, cidr) for owner, cidr in routes if owner not in own]
 
 
-def create_node(client: docker.DockerClient, layout: Layout, node: Node, image: str, layer: str) -> Container:
-    """Create the container of *node* without starting it."""
+def create_node(
+    client: docker.DockerClient, layout: Layout, node: Node, image: str, layer: str, *, with_systemd: bool
+) -> Container:
+    """Create the container of *node* without starting it. Its PID 1 is systemd, or else a minimal init system."""
     return _create(
         client,
         layout,
@@ -122,16 +131,12 @@ def create_node(client: docker.DockerClient, layout: Layout, node: Node, image: 
         name=layout.container(node.name),
         hostname=node.name,
         address=node.address,
-        command=[BOOT],
+        command=[BOOT, "systemd"] if with_systemd else [BOOT],
         labels={engine.ROLE_LABEL: "node", engine.NODE_LABEL: node.name, IMAGE_TAG_LABEL: layer},
-        # Corosync needs real-time priority, and network faults need iptables.
-        cap_add=["NET_ADMIN", "SYS_NICE", "IPC_LOCK", "SYS_PTRACE"],
-        shm_size="256m",
         mem_limit=NODE_MEMORY,
         sysctls={"net.core.somaxconn": str(ACCEPT_QUEUE)},
-        # As on a real machine, a power cycle must empty /run.
-        tmpfs={"/run": "mode=755,size=64m"},
         volumes=disks.volumes(layout, node.name),
+        **(systemd.container_options() if with_systemd else _WITHOUT_SYSTEMD),
     )
 
 
@@ -148,6 +153,7 @@ def create_gateway(client: docker.DockerClient, layout: Layout, image: str, laye
         address=layout.gateway,
         command=["python3", "-u", GATEWAY_PROGRAM, layout.name, GATEWAY_SECRET],
         labels={engine.ROLE_LABEL: "gateway", IMAGE_TAG_LABEL: layer},
+        init=True,
         mem_limit=GATEWAY_MEMORY,
         volumes={path: {"bind": "/var/run/docker.sock", "mode": "rw"}},
         # Otherwise fencing would be unavailable after a restart of the Docker engine.
@@ -170,7 +176,6 @@ def _create(
         return client.containers.create(
             image,
             name=name,
-            init=True,
             network=layout.network,
             networking_config={layout.network: endpoint},
             extra_hosts=layout.hosts,

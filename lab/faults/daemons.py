@@ -62,7 +62,7 @@ class KillDaemon:
             raise NotInjected(f"cannot kill {self.daemon}: node {node} is {before[0]}")
         with healed_by(
             partial(helpers.power_on_if_off, lab, node),
-            partial(helpers.retry_while_powered, lab, node, partial(_reset_if_corosync_down, lab, node)),
+            partial(helpers.retry_while_powered, lab, node, partial(_reset_if_cluster_stack_down, lab, node)),
         ):
             try:
                 # The daemon is respawned immediately. Do not kill the new process.
@@ -79,8 +79,10 @@ class KillDaemon:
             yield Injected((node,), message, {"pid": pid, **facts})
 
 
-def _reset_if_corosync_down(lab: Lab, node: str) -> None:
-    """Reset a node that has lost Corosync but was not fenced, as an operator would."""
-    if not Processes("", (_COROSYNC,)).find(lab, node):
+def _reset_if_cluster_stack_down(lab: Lab, node: str) -> None:
+    """Reset a node that has lost Corosync or Pacemaker but was not fenced, as an operator would."""
+    # systemd restarts a failed Pacemaker, but leaves it inactive after a fatal error (exit status 100).
+    unit_state = lab.exec(node, ["systemctl", "is-active", "pacemaker"], check=False).out if lab.has_systemd else ""
+    if unit_state.strip() in ("inactive", "failed") or not Processes("", (_COROSYNC,)).find(lab, node):
         lab.power_off(node)
         lab.power_on(node)

@@ -18,6 +18,7 @@ from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.redact import REDACTED, redact
 
+_JOURNAL = "journalctl --quiet --merge --no-pager --output=short-iso-precise"
 COMMANDS = {
     "crm_mon.txt": "crm_mon -1 --inactive --show-detail --failcounts --operations",
     "cib.xml": "cibadmin --query",
@@ -28,6 +29,8 @@ COMMANDS = {
     "sockets.txt": "ss -tanp",
     "iptables.txt": "iptables -S",
     "grastate.txt": "cat /var/lib/mysql/grastate.dat",
+    "journal.log": _JOURNAL,
+    "units.txt": "systemctl list-units --type=service --all",
     "packages.txt": "dpkg-query -W",
 }
 """Commands to run on each node, by output file. Service configuration is omitted because it contains passwords."""
@@ -187,6 +190,8 @@ def _collect_since(lab: Lab, node: str, folder: Path, offsets: Mapping[str, int]
     pacemaker = texts.get(PACEMAKER.removeprefix("/var/log/"), "")
     texts["actions.log"] = "".join(f"{line}\n" for line in pacemaker.splitlines() if _ACTION.match(line))
     texts |= _node_state(lab, node)
+    if lab.has_systemd:
+        texts["journal.log"] = _command_output(lab, node, f"{_JOURNAL} --since=@{int(since)}")
     texts["boot.log"] = lab.container(node).logs(timestamps=True, since=int(since)).decode("utf-8", "replace")
     for name, text in texts.items():
         if text:
@@ -199,12 +204,17 @@ def _collect_gateway(lab: Lab, root: Path) -> None:
 
 
 def tail(lab: Lab, node: str, service: str, lines: int) -> list[str]:
-    """Return the last *lines* lines of each log of *service* on *node*. ``boot`` selects the console output."""
+    """Return the last *lines* lines of each log of *service* on *node*.
+
+    ``boot`` selects the console output, and ``journal`` systemd's journal.
+    """
+    if service == "journal":
+        return _command_output(lab, node, f"{_JOURNAL} --lines={lines}").splitlines()
     if service == "boot":
         return lab.container(node).logs(tail=lines).decode("utf-8", "replace").splitlines()
     known = [path for path in LOGS if Path(path).stem == service]
     if not known:
-        names = ", ".join(["boot", *(Path(path).stem for path in LOGS)])
+        names = ", ".join(["boot", "journal", *(Path(path).stem for path in LOGS)])
         raise Problem(f"there is no log of {service!r} (known: {names})")
     script = 'find "$1" -type f -name "*.log" -exec tail -q -n "$2" {} +'
     return lab.exec(node, ["sh", "-c", script, "tail", known[0], str(lines)], check=False).out.splitlines()
