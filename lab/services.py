@@ -46,9 +46,11 @@ class Service:
 
 _MIB = 1024 * 1024
 _HTTP = b"GET / HTTP/1.0\r\n\r\n"
+# Debian's units run uWSGI under the name of their Python version.
+_UWSGI = ("uwsgi", "uwsgi_python3", "uwsgi_python311", "uwsgi_python313", "uwsgi-core")
 SERVICES = (
-    Service("keystone", ("uwsgi", "uwsgi_python3", "uwsgi-core"), "keystone", 5000, _HTTP),
-    Service("nova-api", ("uwsgi", "uwsgi_python3", "uwsgi-core"), "nova", 8774, _HTTP),
+    Service("keystone", _UWSGI, "keystone", 5000, _HTTP),
+    Service("nova-api", _UWSGI, "nova", 8774, _HTTP),
     Service("dashboard", ("apache2",), "", 80, _HTTP),
     Service("rabbitmq", ("beam.smp",), "rabbitmq", 5672, b"AMQP\0\0\t\1", (25672,), "/var/lib/rabbitmq", 1536 * _MIB),
     Service("galera", ("mariadbd", "mysqld"), "mysql", 3306, b"", (4567,), "/var/lib/mysql", 1536 * _MIB),

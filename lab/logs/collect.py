@@ -43,7 +43,6 @@ LOGS = (
     "/var/log/keystone",
     "/var/log/nova",
     "/var/log/apache2",
-    "/var/log/haproxy.log",
     "/var/log/quorate",
 )
 
