@@ -10,9 +10,9 @@ from lxml import etree
 
 from quorate.cib.plan.history_workarounds import clear_stale_history
 from quorate.cib.query.cluster import read_cib
+from quorate.cib.scheduler.agent_attributes import set_promotion_scores
 from quorate.cib.scheduler.result import PlannedAction, Simulation
 from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
-from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 from quorate.lib.errors import Failed
 
 _NO_OP_ACTIONS = ("leave",)
@@ -144,7 +144,7 @@ def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> 
     while len(runs) < MAX_TRANSITIONS:
         last = runs[-1]
         root = clear_stale_history(parse(last.after))
-        scores_added = add_promotion_scores(root, {(each.resource, each.node) for each in last.active} - unscored)
+        scores_added = set_promotion_scores(root, last, unscored)
         if not (scores_added or last.steps):
             return tuple(runs)
         runs.append(simulate(root, now=now))

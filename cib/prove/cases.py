@@ -98,37 +98,31 @@ def failures(cib: CibView, state: Simulation) -> Iterator[Failure | FailedStart]
             yield FailedStart(active.instance, active.node, interval)
 
 
+def remote_losses(cib: CibView, state: Simulation) -> Iterator[NodeLoss]:
+    """Yield the loss of each online remote node whose connection is monitored."""
+    for name, connection in cib.remotes.items():
+        if connection.id == name and name in state.online and connection.monitor_interval("Started"):
+            yield NodeLoss((name,))
+
+
 def _injectable_instances(cib: CibView, state: Simulation) -> list[ActiveInstance]:
-    """Return the instances whose failure can be simulated: managed, on a cluster node and not in a bundle."""
+    """Return the managed instances of configured primitives. A failed remote connection counts as a node loss."""
     return [
         active
         for active in sorted(state.active, key=lambda item: (item.resource, item.node, item.instance))
-        if active.resource in cib.by_id
-        and active.node in cib.members
-        and active.managed
-        and cib.top_level[cib.top_level_id(active.resource)].kind != "bundle"
+        if active.resource in cib.by_id and active.resource not in cib.remotes and active.managed
     ]
 
 
 def skipped_faults(cib: CibView, state: Simulation) -> Iterator[str]:
     """Yield a message for each fault that cannot be simulated."""
-    injectable = set(_injectable_instances(cib, state))
-    for active in sorted(state.active - injectable, key=lambda item: (item.instance, item.node)):
+    for active in sorted(state.active, key=lambda item: (item.instance, item.node)):
         if not active.managed:
             reason = "it is not managed"
-        elif active.resource not in cib.by_id and active.owner not in cib.top_level:
-            reason = "it is a guest node connection, which fails together with the guest's resource"
-        elif active.node not in cib.members:
-            reason = "crm_simulate cannot inject failures on remote or guest nodes"
+        elif active.resource not in cib.by_id:
+            reason = "it is an implicit resource of a bundle or guest node"
+        elif cib.by_id[active.resource].monitor_interval(active.role) is None:
+            reason = f"no recurring monitor is configured for role {active.role}"
         else:
-            reason = "it is part of a bundle, whose components fail together"
+            continue
         yield f"failure of {active.instance} on {active.node}: not checked, because {reason}"
-    for active in _injectable_instances(cib, state):
-        if cib.by_id[active.resource].monitor_interval(active.role) is None:
-            yield (
-                f"failure of {active.instance} on {active.node}: not checked, because no recurring monitor "
-                f"is configured for role {active.role}"
-            )
-    for node in cib.nodes:
-        if node.name not in cib.members:
-            yield f"loss of {node.name}: not checked, because crm_simulate cannot inject the loss of a remote node"

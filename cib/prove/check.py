@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from quorate.cib.prove.invariants import ACTIVE, FENCING, RECOVERY, UNDISTURBED, UNIQUE, Invariants
-from quorate.cib.prove.links import followers
-from quorate.cib.prove.simulator import Phase
-from quorate.cib.query.cluster import CibView
-from quorate.cib.query.resources import PROMOTED_ROLES, TopLevelResource, base_id
+from quorate.cib.prove.baseline import unmodelled_attributes
+from quorate.cib.prove.dependencies import Dependencies, members
+from quorate.cib.prove.disruption import Disruptions
+from quorate.cib.prove.instances import configured_id, healthy
+from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, RECOVERY, UNDISTURBED, UNIQUE, Invariants
+from quorate.cib.prove.ordering import premature_starts
+from quorate.cib.prove.simulator import NOW, Phase
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.nvpairs import value
+from quorate.cib.query.placement import locations_of, preferences
+from quorate.cib.query.resources import PROMOTED_ROLES, base_id
+from quorate.cib.query.values import INFINITY, boolean
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
-
-_DISRUPTIVE_ACTIONS = ("stop", "restart", "recover", "move", "migrate", "demote")
-_RUNNING_ROLES = ("Started", "Promoted", "Unpromoted", "Master", "Slave")
+from quorate.cib.scheduler.runner import parse
 
 
 @dataclass(frozen=True)
@@ -40,22 +46,6 @@ def fencing_problem(cib: CibView) -> str | None:
     return None if cib.has_fencing_method else "no fencing device is configured"
 
 
-def healthy(state: Simulation, nodes: Iterable[str] | None = None) -> frozenset[ActiveInstance]:
-    """Return the instances that are running without failure on online nodes, optionally restricted to *nodes*."""
-    online = state.online if nodes is None else state.online & frozenset(nodes)
-    return frozenset(
-        active
-        for active in state.active
-        if not active.failed and not active.orphaned and active.role in _RUNNING_ROLES and active.node in online
-    )
-
-
-def count(service: TopLevelResource, active: Iterable[ActiveInstance], promoted: bool) -> int:
-    """Count the complete instances of *service* (the minimum over its primitives), or only the *promoted* ones."""
-    found = [item for item in active if not promoted or item.role in PROMOTED_ROLES]
-    return min((sum(item.resource == name for item in found) for name in service.primitives), default=0)
-
-
 class InvariantChecker:
     """Checks the invariants of a cluster whose fault-free steady state is *baseline*."""
 
@@ -63,19 +53,26 @@ class InvariantChecker:
         self._cib = cib
         self._invariants = invariants
         self._baseline = healthy(baseline)
-        self._followers = followers(cib)
-        self._promoted = {
-            name: any(item.role in PROMOTED_ROLES for item in self._baseline if item.resource in service.primitives)
-            for name, service in cib.top_level.items()
-        }
+        self._baseline_cib = read_cib(parse(baseline.after), NOW)
+        self._dependencies = Dependencies(cib)
+        self._promoted = {item.owner for item in self._baseline if item.role in PROMOTED_ROLES}
+        running = {configured_id(cib, item.resource) for item in self._baseline}
+        self._members = {name: running.intersection(members(cib, name)) for name in cib.top_level}
         self.counts = self.count_all(self._baseline)
         """The number of instances of each service in the baseline, excluding fencing devices."""
 
     def count_all(self, active: Iterable[ActiveInstance]) -> Mapping[str, int]:
-        """Count instances per service. If a service has promoted instances in the baseline, only those count."""
-        found = tuple(active)
+        """Count the complete instances of each service: the minimum over its primitives that run in the baseline.
+
+        If a service has promoted instances in the baseline, only those count.
+        """
+        found = Counter(
+            configured_id(self._cib, item.resource)
+            for item in active
+            if item.role in PROMOTED_ROLES or item.owner not in self._promoted
+        )
         return {
-            name: count(service, found, self._promoted[name])
+            name: min((found[member] for member in self._members[name]), default=0)
             for name, service in self._cib.top_level.items()
             if not service.has_fence_device
         }
@@ -85,7 +82,7 @@ class InvariantChecker:
         for name, active in self.counts.items():
             minimum = self._minimum(name)
             explicit = name in self._invariants.services or self._invariants.active > 1
-            if active < minimum and (active or explicit):
+            if active < minimum and (active or (explicit and not unmodelled_attributes(self._cib))):
                 message = f"{name} has {active} active with every node online; {minimum} required"
                 yield Violation(ACTIVE, name, "", message, -1)
 
@@ -94,7 +91,8 @@ class InvariantChecker:
         found: list[Violation] = []
         for index, phase in enumerate(phases):
             if phase.quorate:
-                found += self._check_active(index, phase)
+                found += self._check_active(index, phase, phases[:index])
+                found += self._check_ordered(index, phase)
                 found += self._check_undisturbed(index, phase)
             if phase.healing:
                 found += self._check_recovery(index, phase)
@@ -105,51 +103,53 @@ class InvariantChecker:
     def _minimum(self, name: str) -> int:
         return self._invariants.min_active(name, self._cib.top_level[name].primitives)
 
-    def _check_active(self, index: int, phase: Phase) -> Iterator[Violation]:
+    def _check_active(self, index: int, phase: Phase, earlier: tuple[Phase, ...]) -> Iterator[Violation]:
         before = self.count_all(healthy(phase.before))
-        survivors = self.count_all(item for item in healthy(phase.before) if not self._is_affected(item, phase))
+        survivors = self.count_all(item for item in healthy(phase.before) if not phase.affects(item))
         ends = [self.count_all(healthy(transition)) for transition in phase.transitions]
         for name, service in self._cib.top_level.items():
             minimum = self._minimum(name)
             # A single-instance service may be down while it is recovered, so only its final state counts. A clone
             # must keep enough instances throughout.
-            replicated = service.is_clone and self.counts.get(name, 0) > 1
+            replicated = not service.is_singleton and self.counts.get(name, 0) > 1
             if service.has_fence_device or self.counts[name] < minimum or before[name] < minimum:
                 continue
+            if name in self._cib.remotes and name in phase.lost:
+                continue
             remaining = min(survivors[name], *(end[name] for end in ends)) if replicated else ends[-1][name]
-            if remaining < minimum:
+            # Several faults in a row can use up every node, whatever the configuration.
+            if remaining < minimum and (
+                not earlier or phase.healing or self._spare_nodes(name, (*earlier, phase)) >= minimum
+            ):
                 yield Violation(ACTIVE, name, "", f"{name} has {remaining} active; {minimum} required", index)
 
-    def _check_undisturbed(self, index: int, phase: Phase) -> Iterator[Violation]:
-        unaffected = {
-            (item.resource, item.node) for item in healthy(phase.before) if not self._is_affected(item, phase)
+    def _spare_nodes(self, service: str, phases: tuple[Phase, ...]) -> int:
+        """Count the online nodes that may run *service*, and on which nothing that it requires has failed."""
+        required = self._dependencies.prerequisites(members(self._cib, service))
+        failed = {
+            phase.before.host(node) for phase in phases for name, node in phase.failed if base_id(name) in required
         }
-        reported = set()
-        for transition in phase.transitions:
-            for action in transition.actions:
-                instance = (action.resource, action.node)
-                if (
-                    action.kind not in _DISRUPTIVE_ACTIONS
-                    or action.blocked
-                    or instance not in unaffected
-                    or instance in reported
-                ):
-                    continue
-                resource = self._cib.by_id.get(action.resource)
-                if (
-                    resource is None
-                    or resource.is_fence_device
-                    or self._group_member_failed(action.resource, action.node, phase)
-                ):
-                    continue
-                if action.kind in ("move", "migrate") and self._follows_failed_primary(
-                    resource.top_level_id, action.node, phase
-                ):
-                    continue
-                reported.add(instance)
-                yield Violation(
-                    UNDISTURBED, action.resource, action.node, f"healthy instance disrupted: {action}", index
-                )
+        nodes = {node.name for node in phases[-1].final.nodes if node.online and not (node.guest or node.standby)}
+        return sum(all(self._is_allowed(name, node) for name in required) for node in nodes - failed)
+
+    def _is_allowed(self, resource: str, node: str) -> bool:
+        cib = self._baseline_cib
+        scores = [each.score for each in preferences(cib, resource, node, NOW)]
+        if scores:
+            return -INFINITY not in scores and sum(scores) >= 0
+        exclusive = any(location.discovery == "exclusive" for location in locations_of(cib, resource))
+        return not exclusive and boolean(value(cib.properties, "symmetric-cluster")) is not False
+
+    def _check_undisturbed(self, index: int, phase: Phase) -> Iterator[Violation]:
+        for action in Disruptions(self._cib, self._dependencies, phase).needless():
+            subject = configured_id(self._cib, action.resource) or action.resource
+            yield Violation(UNDISTURBED, subject, action.node, f"healthy instance disrupted: {action}", index)
+
+    def _check_ordered(self, index: int, phase: Phase) -> Iterator[Violation]:
+        starts = (start for transition in phase.transitions for start in premature_starts(self._cib, transition))
+        for resource, node, primary in dict.fromkeys(starts):
+            message = f"{resource} can start on {node} before {primary} is promoted there"
+            yield Violation(ORDERED, resource, node, message, index)
 
     def _check_fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[Violation]:
         expected = phase.lost
@@ -222,27 +222,6 @@ class InvariantChecker:
                 node = missing[0] if anonymous_clone and missing else ""
                 message = f"{name} has {counts[name]} active after healing; expected {self.counts[name]}{location}"
                 yield Violation(RECOVERY, name, node, message, index)
-
-    def _is_affected(self, item: ActiveInstance, phase: Phase) -> bool:
-        return item.node in phase.lost or (item.instance, item.node) in phase.failed
-
-    def _group_member_failed(self, resource: str, node: str, phase: Phase) -> bool:
-        group = self._cib.by_id[resource].group
-        return bool(group) and any(
-            location == node and (other := self._cib.by_id.get(base_id(name))) is not None and other.group == group
-            for name, location in phase.failed
-        )
-
-    def _follows_failed_primary(self, service: str, node: str, phase: Phase) -> bool:
-        """Return whether *service* must leave *node* because its colocation primary failed and no longer runs there."""
-        stopped = {
-            self._cib.by_id[base_id(name)].top_level_id
-            for name, location in phase.failed
-            if location == node
-            and base_id(name) in self._cib.by_id
-            and node not in {item.node for item in healthy(phase.final) if item.instance == name}
-        }
-        return any((service, other) in self._followers for other in stopped)
 
     def _is_singleton(self, resource: str) -> bool:
         primitive = self._cib.by_id.get(resource)

@@ -13,18 +13,30 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.prove import cases, symmetry
+from quorate.cib.prove.baseline import coverage_gaps, find_baseline, is_disabled, unmodelled_attributes
 from quorate.cib.prove.cases import Case, Event, NodeLoss
-from quorate.cib.prove.check import InvariantChecker, healthy
+from quorate.cib.prove.check import InvariantChecker
 from quorate.cib.prove.counterexamples import counterexamples
 from quorate.cib.prove.explain import Explainer
+from quorate.cib.prove.instances import healthy
 from quorate.cib.prove.invariants import Invariants
-from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, PhaseSummary, Placement, Proof, Result
-from quorate.cib.prove.simulator import FaultSimulator, Phase, Scheduler, State
+from quorate.cib.prove.proof import (
+    INVALID,
+    NO_QUORUM,
+    UNKNOWN,
+    VALID,
+    Inconclusive,
+    PhaseSummary,
+    Placement,
+    Proof,
+    Result,
+)
+from quorate.cib.prove.simulator import NOW, FaultSimulator, Phase, Scheduler, State
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
-from quorate.cib.query.rules import parse_time
-from quorate.cib.scheduler.result import ActiveInstance, PlannedAction, Simulation
-from quorate.cib.scheduler.runner import DEFAULT_TIME, MAX_TRANSITIONS, steady_state
+from quorate.cib.scheduler.agent_attributes import agent_attributes
+from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
+from quorate.cib.scheduler.runner import MAX_TRANSITIONS
 from quorate.cib.secret import Redactor
 from quorate.lib.errors import Failed, Problem
 
@@ -72,13 +84,14 @@ def prove(
     name: str = "the CIB",
     progress: Progress = lambda finished, total: None,
 ) -> Proof:
-    """Check the configuration of the ``<cib>`` *root* against *invariants*. Its status section is ignored.
+    """Check the ``<cib>`` *root* against *invariants*, starting from :func:`.baseline.find_baseline`.
 
     *progress* is called with (finished, total) after each case. Secrets in the result are redacted.
 
     Raises:
-        Problem: The CIB has no nodes, lacks a resource named in *invariants*, is rejected by the scheduler, or does not
-            settle.
+        Problem: The CIB has no nodes, lacks a resource named in *invariants*, or is rejected by the scheduler; or
+            ``options.only`` matches no case.
+        Inconclusive: The cluster does not settle even without faults.
         Unavailable: crm_simulate is not installed.
     """
     return Redactor([root]).redact(_Prover(root, invariants, options, name, progress).prove())
@@ -94,7 +107,7 @@ class _Prover:
     def __init__(
         self, root: etree._Element, invariants: Invariants, options: Options, name: str, progress: Progress
     ) -> None:
-        self._cib = read_cib(root, parse_time(DEFAULT_TIME))
+        self._cib = read_cib(root, NOW)
         if not self._cib.members:
             raise Problem(f"{name}: the CIB has no cluster nodes; add them to its nodes section")
         for service in invariants.services:
@@ -106,9 +119,11 @@ class _Prover:
         self._progress = progress
         self._started_at = time.monotonic()
         try:
-            self._baseline: Simulation = steady_state(root, timeout=options.timeout)
+            baseline = find_baseline(self._cib, options.timeout)
         except Failed as failure:
             raise Problem(f"{name}: {failure}") from None
+        self._baseline, self._recorded = baseline.state, baseline.recorded
+        self._gaps = tuple(coverage_gaps(self._cib, invariants, self._baseline))
         self._scheduler = Scheduler(options.limit, options.timeout)
         self._simulator = FaultSimulator(self._cib, invariants, self._scheduler)
         self._checker = InvariantChecker(self._cib, invariants, self._baseline)
@@ -117,15 +132,15 @@ class _Prover:
     def prove(self) -> Proof:
         if not self._baseline.settled:
             actions = "; ".join(str(action) for action in self._baseline.actions[:3])
-            raise Problem(
+            raise Inconclusive(
                 f"{self._name}: cannot be checked: the cluster does not settle even without faults: {actions}"
             )
-        classes = (
-            symmetry.classes(self._cib, self._baseline) if self._options.symmetry else symmetry.no_classes(self._cib)
-        )
+        classes = symmetry.no_classes(self._cib)
+        if self._options.symmetry and not self._selects_nodes():
+            classes = symmetry.classes(self._cib, self._baseline)
         selected, skipped = self._cases(classes)
         results = self._run_all(selected)
-        unknown = [f"{result.case}: not checked, because {result.reason}" for result in results if result.reason]
+        unknown = [f"{result.case}: {result.reason}" for result in results if not result.phases]
         return Proof(
             name=self._name,
             invariants=self._invariants,
@@ -141,19 +156,22 @@ class _Prover:
                 Explainer(self._cib, self._invariants, self._start, self._options.timeout),
             ),
             assumptions=self._assumptions(),
-            not_checked=(*skipped, *unknown),
+            not_checked=tuple(skipped),
+            unknown=(*self._gaps, *unknown),
+            disabled=tuple(each.id for each in self._cib.services if is_disabled(self._cib, each.id)),
             simulations=self._scheduler.simulations,
         )
 
     def _cases(self, classes: symmetry.Classes) -> tuple[list[tuple[Case, int]], list[str]]:
         """Return the single-event cases with their weights, and messages about the faults that are skipped."""
         skipped = list(cases.skipped_faults(self._cib, self._baseline))
-        representatives = {node: members for members in classes for node in members[:1]}
+        weights = {node: 0 if node != members[0] else len(members) for members in classes for node in members}
         events: list[tuple[Event, int]] = [*symmetry.losses(classes, 1)]
+        events += [(event, 1) for event in cases.remote_losses(self._cib, self._baseline)]
         events += [
-            (event, len(representatives[event.node]))
+            (event, weights.get(event.node, 1))
             for event in cases.failures(self._cib, self._baseline)
-            if event.node in representatives
+            if weights.get(event.node, 1)
         ]
         split, total_splits = symmetry.splits(classes, self._cib.members, self._invariants, self._options.seed)
         events += split
@@ -163,7 +181,22 @@ class _Prover:
         if self._options.depth > 1:
             events += symmetry.losses(classes, 2)
         weighted = [(Case((event,)), weight) for event, weight in events]
-        return [(case, weight) for case, weight in weighted if self._is_selected(case)], skipped
+        selected = [(case, weight) for case, weight in weighted if self._is_selected(case)]
+        if not selected and self._options.only != "*":
+            examples = {case.kind: f"'{case}'" for case, _ in reversed(weighted)}
+            raise Problem(
+                f"{self._name}: --only '{self._options.only}' matches no case; "
+                f"cases have names such as {', '.join(reversed(examples.values())) or 'loss of NODE'}"
+            )
+        return selected, skipped
+
+    def _selects_nodes(self) -> bool:
+        """Return whether ``only`` distinguishes between nodes, so that one node cannot stand for another."""
+        only = self._options.only
+        if not only.endswith("*"):
+            return True
+        patterns = [word for word in only.split() if word != "*"]
+        return any(0 < len(fnmatch.filter(self._cib.members, word)) < len(self._cib.members) for word in patterns)
 
     def _is_selected(self, case: Case) -> bool:
         return fnmatch.fnmatchcase(str(case), self._options.only)
@@ -242,10 +275,12 @@ class _Prover:
         remaining = frozenset().union(
             *(healthy(phase.final, phase.partition - fenced if phase.partition else None) for phase in last)
         )
+        verdict = VALID if any(phase.quorate for phase in last) else NO_QUORUM
         return Result(
             case=case,
             weight=weight,
-            verdict=INVALID if violations else VALID if any(phase.quorate for phase in last) else NO_QUORUM,
+            verdict=INVALID if violations else UNKNOWN if self._gaps else verdict,
+            reason="" if violations else "; ".join(self._gaps),
             violations=violations,
             phases=tuple(
                 PhaseSummary(phase.label, phase.quorate, _actions(phase), tuple(sorted(phase.fenced)))
@@ -260,10 +295,19 @@ class _Prover:
 
     def _assumptions(self) -> tuple[str, ...]:
         assumptions = ["all actions and fencing succeed unless a failure is injected; durations are not modelled"]
-        promotable = [name for name, service in self._cib.top_level.items() if service.kind == "promotable"]
+        assumptions.append(
+            "faults occur in the state that the status section records"
+            if self._recorded
+            else "faults occur after all nodes have started together"
+        )
+        assumptions += [
+            f"{each.name} is {each.active} where {each.resource} runs" for each in agent_attributes(self._cib)
+        ]
+        assumptions += [f"the node attribute {name} is never set" for name in sorted(unmodelled_attributes(self._cib))]
+        promotable = [each.id for each in self._cib.containers if each.promotable and each.parent is None]
         if promotable:
             named = ", ".join(promotable)
-            assumptions.append(f"every running instance of {named} is eligible for promotion")
+            assumptions.append(f"every running instance of {named} has a promotion score")
         nodes = len(self._cib.members)
         if nodes % 2 == 0:
             keeps_quorum = self._invariants.half_keeps_quorum(nodes)
@@ -271,11 +315,6 @@ class _Prover:
                 "in an even split, one half keeps quorum (even_split: one)"
                 if keeps_quorum
                 else "in an even split, neither half has quorum (even_split: stop)"
-            )
-        stopped = [name for name, count in self._checker.counts.items() if count == 0]
-        if stopped:
-            assumptions.append(
-                f"these services are stopped even without faults and are not checked: {', '.join(stopped)}"
             )
         return tuple(assumptions)
 

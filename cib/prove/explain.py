@@ -7,14 +7,16 @@ from dataclasses import replace
 
 from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, NodeLoss, Split
 from quorate.cib.prove.check import Violation, fencing_problem
-from quorate.cib.prove.invariants import ACTIVE, FENCING, RECOVERY, UNDISTURBED, UNIQUE, Invariants
+from quorate.cib.prove.dependencies import members
+from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, RECOVERY, UNDISTURBED, UNIQUE, Invariants
 from quorate.cib.prove.links import describe_locations, links, shortest_path
+from quorate.cib.prove.ordering import promoted_colocations
 from quorate.cib.prove.proof import Counterexample
 from quorate.cib.prove.simulator import FaultSimulator, Phase, Scheduler, State
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
-from quorate.cib.query.values import INFINITY, boolean, format_score
+from quorate.cib.query.values import INFINITY, as_score, boolean, format_score
 from quorate.cib.scheduler.runner import simulate
 from quorate.lib.errors import Failed
 
@@ -47,6 +49,9 @@ class Explainer:
         if violation.invariant == FENCING:
             yield from self._fencing_causes(violation, case, example)
             return
+        if violation.invariant == ORDERED:
+            yield from self._ordering_causes(violation)
+            return
         owner = self.owner(violation.subject)
         if violation.invariant == UNIQUE:
             if problem := fencing_problem(self._cib):
@@ -57,7 +62,7 @@ class Explainer:
             yield link.message
         if violation.invariant in (ACTIVE, RECOVERY):
             yield from describe_locations(self._cib, owner)
-            yield from self._limits(owner)
+            yield from self._limits(owner, case)
         if violation.invariant == UNDISTURBED:
             yield from self._disruption_causes(violation, owner, example)
 
@@ -81,18 +86,33 @@ class Explainer:
                 if not any(operation.on_fail for operation in primitive.operations):
                     yield "a failed stop leads to fencing unless on-fail overrides it"
 
-    def _limits(self, owner: str) -> Iterator[str]:
+    def _ordering_causes(self, violation: Violation) -> Iterator[str]:
+        for edge in promoted_colocations(self._cib):
+            if violation.subject in members(self._cib, edge.first):
+                yield (
+                    f"colocation {edge.element.get('id')} only chooses the node; "
+                    f"it needs an order from {edge.then}:promote to {edge.first}:start"
+                )
+
+    def _limits(self, owner: str, case: Case) -> Iterator[str]:
         for name in ("clone-max", "promoted-max", "master-max", "target-role", "is-managed"):
             if setting := self._cib.meta(owner, name):
                 yield f"{owner} has {name}={setting.value}"
+        if not any(isinstance(event, FailedStart) for event in case.events):
+            return
         if boolean(value(self._cib.properties, "start-failure-is-fatal")) is not False:
             yield "start-failure-is-fatal is true: one failed start bans an instance from its node"
+        else:
+            yield "start-failure-is-fatal is false: a start is retried on the same node until migration-threshold"
 
     def _disruption_causes(self, violation: Violation, owner: str, example: Counterexample) -> Iterator[str]:
         for action in example.actions:
             if action.resource == violation.subject and action.node == violation.node and action.reason:
                 yield f"the scheduler reports: {action.reason}"
             if action.resource == violation.subject and action.kind in ("move", "migrate"):
+                stickiness = self._cib.meta(violation.subject, "resource-stickiness")
+                if not (as_score(stickiness.value) if stickiness else self._cib.clone_of(owner)):
+                    yield f"{owner} has no resource-stickiness, so Pacemaker moves it to balance the nodes"
                 yield from describe_locations(self._cib, owner)
 
     def _affected_services(self, case: Case, owner: str) -> frozenset[str]:
@@ -117,7 +137,7 @@ class Explainer:
         return self._cib.top_level_id(name)
 
     def _scores(self, violation: Violation, case: Case) -> Iterator[str]:
-        if violation.invariant == FENCING:
+        if violation.invariant in (FENCING, ORDERED):
             return
         state = self._start
         phases: list[Phase] = []

@@ -12,14 +12,16 @@ UNDISTURBED = "undisturbed"
 FENCING = "fencing"
 UNIQUE = "unique"
 RECOVERY = "recovery"
-NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY)
+ORDERED = "ordered"
+NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY, ORDERED)
 
 DESCRIPTIONS: Mapping[str, str] = {
     ACTIVE: "at least k instances of each service stay active",
-    UNDISTURBED: "no healthy instance is restarted, stopped or moved",
+    UNDISTURBED: "no healthy instance is restarted, stopped or moved, except for a dependency or intended failback",
     FENCING: "every lost node is fenced, and no other node is",
     UNIQUE: "no resource has more active or promoted instances than allowed",
     RECOVERY: "all instances return after the fault is healed",
+    ORDERED: "a resource that must run with a promoted instance starts after the promotion",
 }
 
 
@@ -40,6 +42,7 @@ class Invariants:
     fencing: bool = True
     unique: bool = True
     recovery: bool = True
+    ordered: bool = True
     even_split: str | None = None
 
     def min_active(self, service: str, resources: tuple[str, ...] = ()) -> int:
@@ -65,5 +68,6 @@ def from_topology(declared: model.Invariants) -> Invariants:
         fencing=declared.fencing,
         unique=declared.unique,
         recovery=declared.recovery,
+        ordered=declared.ordered,
         even_split="one" if declared.even_split else None,
     )

@@ -45,16 +45,6 @@ def shortest_path(graph: tuple[Link, ...], causes: frozenset[str], effect: str) 
     return ()
 
 
-def followers(cib: CibView) -> frozenset[tuple[str, str]]:
-    """Return (dependent, primary) for each mandatory colocation of a single-instance service, such as a VIP."""
-    pairs = set()
-    for edge in direct_edges(cib.colocations):
-        dependent = cib.top_level.get(cib.top_level_id(edge.first))
-        if edge.score >= INFINITY and dependent and dependent.is_singleton:
-            pairs.add((dependent.id, cib.top_level_id(edge.then)))
-    return frozenset(pairs)
-
-
 def describe_locations(cib: CibView, service: str) -> Iterator[str]:
     """Describe each location constraint that applies to *service* or a resource in it."""
     members = (service, *cib.primitive_ids(service))

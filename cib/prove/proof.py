@@ -9,11 +9,19 @@ from quorate.cib.prove.cases import Case
 from quorate.cib.prove.check import Violation
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.scheduler.result import PlannedAction
+from quorate.lib.errors import Problem
 
 VALID = "valid"
 INVALID = "invalid"
 NO_QUORUM = "no quorum"
 UNKNOWN = "unknown"
+
+
+class Inconclusive(Problem):
+    """The input is valid, but no verdict can be reached. Exit code 4."""
+
+    exit_code = 4
+
 
 Placement = Mapping[str, tuple[str, ...]]
 """Maps a primitive's id to the sorted nodes on which it is active."""
@@ -96,7 +104,9 @@ class Proof:
     Attributes:
         classes: The nodes, grouped into classes of interchangeable ones.
         services: The number of instances per service in *baseline*, the placement without faults.
-        not_checked: A message for each fault that was skipped or has an unknown verdict.
+        not_checked: A message for each fault that cannot be simulated.
+        unknown: The reasons for unknown verdicts.
+        disabled: The primitives that are not checked because of ``target-role=Stopped``.
     """
 
     name: str
@@ -109,6 +119,8 @@ class Proof:
     counterexamples: tuple[Counterexample, ...]
     assumptions: tuple[str, ...]
     not_checked: tuple[str, ...]
+    unknown: tuple[str, ...]
+    disabled: tuple[str, ...]
     simulations: int
 
     @property
@@ -130,6 +142,11 @@ class Proof:
     def proven(self) -> bool:
         """Whether at least one case was selected, all were checked, and no invariant is violated."""
         return not self.counterexamples and self.checked == self.selected > 0
+
+    @property
+    def verdict(self) -> str:
+        """VALID, INVALID or UNKNOWN. A violation takes precedence over unknown cases."""
+        return INVALID if self.counterexamples else VALID if self.proven else UNKNOWN
 
     def tally(self, verdict: str) -> int:
         """Count the cases with *verdict*."""

@@ -12,6 +12,7 @@ def document(proof: Proof) -> dict[str, object]:
     """Return the JSON report. Placements are keyed by primitive id, instance counts by top-level resource id."""
     return {
         "file": proof.name,
+        "verdict": proof.verdict,
         "proven": proof.proven,
         "complete": proof.checked == proof.selected > 0,
         "invariants": {
@@ -32,6 +33,8 @@ def document(proof: Proof) -> dict[str, object]:
         "cases": [_case(result) for result in proof.results],
         "counterexamples": [_counterexample(example) for example in proof.counterexamples],
         "not_checked": list(proof.not_checked),
+        "unknown": list(proof.unknown),
+        "disabled": list(proof.disabled),
     }
 
 
@@ -55,18 +58,23 @@ def _case(result: Result) -> dict[str, object]:
 
 def summary(proof: Proof) -> str:
     """Return a one-line verdict. It reports success only if every selected case was checked."""
-    scope = f"{proof.selected} cases (covering {proof.covered} by symmetry; {proof.simulations} simulations)"
+    simulations = _counted(proof.simulations, "simulation")
+    scope = f"{_counted(proof.selected, 'case')} (covering {proof.covered} by symmetry; {simulations})"
     unknown = proof.tally(UNKNOWN)
     notes = "; some faults were not checked" if proof.not_checked else ""
+    if proof.disabled:
+        notes += f"; not checked because of target-role=Stopped: {', '.join(proof.disabled)}"
     if proof.counterexamples:
-        unchecked = f", {unknown} not checked" if unknown else ""
+        unchecked = f", {unknown} unknown" if unknown else ""
         count = len(proof.counterexamples)
         return f"invariant violations: {count}, in {proof.tally(INVALID)} of {scope}{unchecked}{notes}"
-    if not proof.checked:
-        return f"nothing is proven: checked none of {scope}{notes}"
-    if unknown:
-        return f"not proven: no violation found, but could not check {unknown} of {scope}{notes}"
+    if not proof.proven:
+        return f"not proven: no violation found, but the verdict is unknown in {unknown} of {scope}{notes}"
     return f"all invariants hold in {scope}{notes}"
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def _event(event: Event) -> dict[str, object]:

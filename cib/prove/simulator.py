@@ -5,16 +5,19 @@ from __future__ import annotations
 import hashlib
 import threading
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime
 
 from lxml import etree
 
-from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.cases import ERROR, Event, FailedStart, Failure, NodeLoss, Split
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import base_id
-from quorate.cib.scheduler.result import Simulation
+from quorate.cib.scheduler.agent_attributes import promotion_attribute
+from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import (
+    DEFAULT_TIME,
     MAX_TRANSITIONS,
     Injection,
     node_fail,
@@ -25,14 +28,22 @@ from quorate.cib.scheduler.runner import (
     quorum,
     settle,
 )
-from quorate.cib.scheduler.synthetic_status import remove_element
+from quorate.cib.scheduler.synthetic_status import (
+    erase_node_history,
+    node_states,
+    remove_element,
+    set_transient_attribute,
+)
 from quorate.lib.errors import Failed
+
+NOW = datetime.fromisoformat(DEFAULT_TIME)
+"""The time at which a proof evaluates rules."""
 
 _CACHE_SIZE = 64
 """The number of cached results. It is small because each contains complete CIBs."""
 
-_FINAL_START_ATTEMPTS = 4
-"""How many transitions of a repeatedly failing start are simulated once migration-threshold is almost reached."""
+_UNREACHABLE = "quorate-prove-unreachable"
+"""The id of the constraint that keeps the connection to a lost remote node stopped."""
 
 
 class SimulationLimitReached(Failed):
@@ -49,7 +60,7 @@ class Phase:
         quorate: The partition has quorum after the event.
         healing: This is the final phase, in which all faults are healed.
         partition: The nodes on this side of a network partition; empty for other events.
-        may_retry_forever: The failure is persistent, so the cluster is not required to settle.
+        may_retry_forever: The start keeps failing on the same node, so the cluster is not required to settle.
     """
 
     label: str
@@ -76,6 +87,12 @@ class Phase:
     def fenced(self) -> frozenset[str]:
         """The nodes fenced during the phase."""
         return frozenset().union(*(transition.fenced for transition in self.transitions))
+
+    def affects(self, item: ActiveInstance) -> bool:
+        """Return whether the event itself hit *item*, an instance of the state before it."""
+        if (item.instance, item.node) in self.failed:
+            return True
+        return not self.lost.isdisjoint((item.node, self.before.host(item.node)))
 
 
 @dataclass(frozen=True)
@@ -143,6 +160,8 @@ class FaultSimulator:
     def inject(self, state: State, event: Event) -> tuple[tuple[Phase, ...], State]:
         """Return the phases of *event* and the resulting state. A split has two phases, that of ``side`` first."""
         match event:
+            case NodeLoss((node,)) if node in self._cib.remotes:
+                return self._lose_remote(state, node, str(event))
             case NodeLoss(nodes):
                 return self._lose_nodes(state, frozenset(nodes), str(event))
             case Split():
@@ -153,11 +172,14 @@ class FaultSimulator:
     def heal(self, state: State) -> tuple[Phase, State]:
         """Heal all faults: lost nodes reboot and rejoin, and failures are cleaned up."""
         root = parse(state.after)
-        for node in state.lost:
-            _reboot(root, node)
+        for node in _with_guests(state.last, state.lost):
+            erase_node_history(root, node)
+        for ban in root.findall(f"configuration/constraints/rsc_location[@id='{_UNREACHABLE}']"):
+            remove_element(ban)
         for instance, node in state.failed:
             _cleanup(root, instance, node, state.last)
-        events = [*(node_up(node) for node in sorted(state.lost | state.partitioned)), quorum(True)]
+        returning = (state.lost | state.partitioned).intersection(self._cib.members)
+        events = [*(node_up(node) for node in sorted(returning)), quorum(True)]
         transitions = self._scheduler.settle(_text(root), events)
         phase = Phase("recovery", state.last, transitions, healing=True)
         return phase, State(phase.final, phase.final.after)
@@ -173,9 +195,39 @@ class FaultSimulator:
         phase = Phase(label, state.last, transitions, lost=nodes, quorate=quorate)
         return (phase,), State(phase.final, phase.final.after, lost, state.failed)
 
+    def _lose_remote(self, state: State, node: str, label: str) -> tuple[tuple[Phase, ...], State]:
+        """Fail the connection to the remote *node*, and ban it everywhere because no attempt to reconnect succeeds."""
+        root = parse(state.after)
+        for constraints in root.iterfind("configuration/constraints"):
+            ban = etree.SubElement(constraints, "rsc_location", id=_UNREACHABLE, rsc=node)
+            rule = etree.SubElement(ban, "rule", id=f"{_UNREACHABLE}-rule", score="-INFINITY")
+            etree.SubElement(rule, "expression", id=f"{_UNREACHABLE}-all", attribute="#uname", operation="defined")
+        interval = self._cib.remotes[node].monitor_interval("Started") or 0
+        failed = frozenset((node, host) for host in state.last.where(node))
+        events = [op_failed(node, "monitor", host, ERROR, interval=interval) for _, host in failed]
+        transitions = self._scheduler.settle(_text(root), events)
+        phase = Phase(label, state.last, transitions, lost=frozenset({node}), failed=failed)
+        return (phase,), State(phase.final, phase.final.after, state.lost | phase.lost, state.failed | failed)
+
+    def _withdraw_promotion_score(self, state: State, event: Failure | FailedStart) -> State:
+        """Remove the failing instance's promotion score. Raises Failed if the instance is not active.
+
+        An agent removes the score when it stops, at the latest. That aborts the transition, so another instance is
+        promoted. crm_simulate would complete the transition and promote the same instance again.
+        """
+        for item in state.last.active:
+            if (item.instance, item.node) == (event.instance, event.node):
+                monitors = self._cib.by_id[item.resource].operations_named("monitor")
+                if any(op.interval == event.interval and op.on_fail in ("ignore", "block") for op in monitors):
+                    return state
+                root = parse(state.after)
+                set_transient_attribute(root, *promotion_attribute(self._cib, state.last, item), None)
+                return replace(state, after=_text(root))
+        raise Failed(f"{event.instance} is not active on {event.node}")
+
     def _fail(self, state: State, event: Failure | FailedStart) -> tuple[tuple[Phase, ...], State]:
-        may_retry_forever = isinstance(event, FailedStart)
-        if may_retry_forever:
+        state = self._withdraw_promotion_score(state, event)
+        if isinstance(event, FailedStart):
             transitions = self._fail_to_start(state, event)
         else:
             events = [op_failed(event.instance, "monitor", event.node, event.rc, interval=event.interval)]
@@ -187,7 +239,9 @@ class FaultSimulator:
             transitions,
             failed=failed,
             quorate=state.last.quorum,
-            may_retry_forever=may_retry_forever,
+            may_retry_forever=any(
+                item.failed and (item.instance, item.node) in failed for item in transitions[-1].active
+            ),
         )
         # A node that was fenced because of the failure rejoins when the faults are healed.
         return (phase,), State(phase.final, phase.final.after, state.lost | phase.fenced, state.failed | failed)
@@ -205,7 +259,7 @@ class FaultSimulator:
             for pair in _failure_attributes(root, resource, event.instance, event.node):
                 if pair.get("name", "").startswith("fail-count") and pair.get("value", "").isdecimal():
                     pair.set("value", str(max(int(pair.get("value", "0")), int(threshold) - 1)))
-        return (*first, *self._scheduler.settle(_text(root), (), persistent, _FINAL_START_ATTEMPTS))
+        return (*first, *self._scheduler.settle(_text(root), (), persistent))
 
     def _split(self, state: State, event: Split) -> tuple[tuple[Phase, ...], State]:
         side, other = frozenset(event.side), frozenset(event.other)
@@ -213,7 +267,7 @@ class FaultSimulator:
         (other_phase,), other_state = self._simulate_partition(state, side, event, False)
         fenced = side_phase.fenced | other_phase.fenced
         root, other_root = parse(side_state.after), parse(other_state.after)
-        for node in event.other:
+        for node in sorted(_with_guests(state.last, other - side_phase.fenced)):
             _replace_state(root, other_root, node)
         return (side_phase, other_phase), State(
             side_state.last, _text(root), fenced, state.failed, (side | other) - fenced
@@ -234,23 +288,16 @@ def _text(root: etree._Element) -> str:
     return etree.tostring(root, encoding="unicode")
 
 
-def _states(root: etree._Element, node: str) -> list[etree._Element]:
-    return [state for state in root.iterfind("status/node_state") if state.get("uname") == node]
-
-
-def _reboot(root: etree._Element, node: str) -> None:
-    """Clear the history and transient attributes of *node*, as a reboot does."""
-    for state in _states(root, node):
-        for child in list(state):
-            state.remove(child)
+def _with_guests(state: Simulation, nodes: frozenset[str]) -> frozenset[str]:
+    return nodes | {node.name for node in state.nodes if state.host(node.name) in nodes}
 
 
 def _replace_state(root: etree._Element, source: etree._Element, node: str) -> None:
     status = root.find("status")
     assert status is not None, "a simulated CIB has a status"
-    for state in _states(root, node):
+    for state in node_states(root, node):
         status.remove(state)
-    status.extend(_states(source, node))
+    status.extend(node_states(source, node))
 
 
 def _cleanup(root: etree._Element, instance: str, node: str, last: Simulation) -> None:
@@ -259,7 +306,7 @@ def _cleanup(root: etree._Element, instance: str, node: str, last: Simulation) -
     healthy = any(active.resource == resource and active.node == node and not active.failed for active in last.active)
     for pair in _failure_attributes(root, resource, instance, node):
         remove_element(pair)
-    for state in _states(root, node):
+    for state in node_states(root, node):
         for history in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
             if history.get("id") in (resource, instance):
                 if not healthy:
@@ -273,7 +320,7 @@ def _failure_attributes(root: etree._Element, resource: str, instance: str, node
     names = {f"{kind}-{name}" for kind in ("fail-count", "last-failure") for name in (resource, instance)}
     return [
         pair
-        for state in _states(root, node)
+        for state in node_states(root, node)
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
         if pair.get("name", "").partition("#")[0] in names
     ]

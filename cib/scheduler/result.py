@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from lxml import etree
 
@@ -94,7 +95,7 @@ class ActiveInstance:
 
 @dataclass(frozen=True)
 class NodeState:
-    """The state of a node. *kind* is member, remote or ping; *guest* is true for guest and bundle nodes."""
+    """The state of a node. *kind* is member, remote or ping; *container* is the resource that runs a guest node."""
 
     name: str
     online: bool
@@ -102,7 +103,12 @@ class NodeState:
     standby: bool = False
     maintenance: bool = False
     kind: str = "member"
-    guest: bool = False
+    container: str = ""
+
+    @property
+    def guest(self) -> bool:
+        """Whether this is a guest or bundle node."""
+        return bool(self.container)
 
 
 @dataclass(frozen=True)
@@ -124,6 +130,7 @@ class Simulation:
         fenced: The nodes that the transition reboots or powers off.
         after: The resulting CIB as XML, usable as input for the next run.
         errors: Error output of crm_simulate, normally empty.
+        graph: The transition graph as XML; see :mod:`.graph`.
     """
 
     actions: tuple[PlannedAction, ...]
@@ -135,6 +142,7 @@ class Simulation:
     quorum: bool
     after: str = field(repr=False)
     errors: str = ""
+    graph: str = field(default="", repr=False, compare=False)
 
     @property
     def settled(self) -> bool:
@@ -153,6 +161,21 @@ class Simulation:
     def offline(self) -> frozenset[str]:
         """The nodes that are not online, including unclean ones."""
         return frozenset(node.name for node in self.nodes if not node.online)
+
+    @property
+    def fenced_guests(self) -> frozenset[str]:
+        """The guest nodes that the transition fences by stopping their container or fencing its host."""
+        return frozenset(
+            step.node for step in self.steps if step.kind == "pseudo" and step.task.startswith(f"stonith-{step.node}-")
+        )
+
+    def host(self, node: str) -> str:
+        """Return the node on which the guest or bundle *node* runs. Any other node is its own host."""
+        return self._hosts.get(node, node)
+
+    @cached_property
+    def _hosts(self) -> dict[str, str]:
+        return {node.name: host for node in self.nodes if node.guest for host in self.where(node.container)}
 
     def where(self, resource: str) -> tuple[str, ...]:
         """Return the sorted nodes on which the primitive *resource* is active."""
@@ -259,7 +282,7 @@ def _nodes(state: etree._Element) -> Iterator[NodeState]:
             standby="true" in (element.get("standby"), element.get("standby_onfail")),
             maintenance=element.get("maintenance") == "true",
             kind=element.get("type", ""),
-            guest=element.get("id_as_resource") is not None,
+            container=element.get("id_as_resource", ""),
         )
 
 

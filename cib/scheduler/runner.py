@@ -18,13 +18,15 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
+from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.result import Simulation, parse_simulation
 from quorate.cib.scheduler.synthetic_status import (
     FEATURE_SET,
     add_failure_digests,
-    add_promotion_scores,
     clear_failures,
     drop_cancelled,
+    erase_node_history,
+    make_start_failures_fatal,
     prune_history,
     set_running_status,
 )
@@ -46,6 +48,7 @@ _FEATURE_SET_ATTRIBUTE = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_featur
 _LEGACY_MEMBERSHIP = {"in_ccm": "true", "crmd": "online"}
 _NODE_OPTIONS = {"--node-up": "online", "--node-down": "offline", "--node-fail": "failing"}
 _FAILURE = "--op-inject"
+_GRAPH_FILE = "graph.xml"
 
 
 class SimulationTimeout(Failed):
@@ -148,32 +151,36 @@ def simulate(
         add_failure_digests(root)
         text = etree.tostring(root, encoding="unicode")
     others = [injection for injection in events if injection.option != _FAILURE]
-    flags = ["--simulate" if run else "--run", *(["--show-scores"] if scores else [])]
+    flags = ["--simulate" if run else "--run", f"--save-graph={_GRAPH_FILE}", *(["--show-scores"] if scores else [])]
     output, after = tool.run(text, others, "--save-output", *flags)
     result = parse_simulation(output.out, after, output.err)
     errors.append(result.errors)
     if run:
-        result = _prune_status(tool, result)
-    return replace(result, errors="\n".join(filter(None, errors)))
+        result = _correct_status(tool, result)
+    return replace(result, errors="\n".join(filter(None, errors)), graph=output.graph)
 
 
-def _prune_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
-    """Remove the status entries that a real cluster deletes during a transition but crm_simulate keeps."""
+def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
+    """Make the status changes that the controller makes during a transition but crm_simulate omits."""
     done = {
         task: {(step.resource, step.node) for step in run.steps if step.kind == "resource" and step.task == task}
         for task in ("delete", "start")
     }
     cleared = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
     cancelled = 'operation="cancel"' in run.after
-    if not (cancelled or cleared or any(done.values())):
+    if not (cancelled or cleared or run.fenced_guests or any(done.values())):
         return run
     root = parse(run.after)
     prune_history(root, done["delete"], done["start"])
     clear_failures(root, cleared)
+    if failed := done["start"] & {(item.resource, item.node) for item in run.active if item.failed}:
+        make_start_failures_fatal(root, failed)
+    for guest in run.fenced_guests:
+        erase_node_history(root, guest, keep={resource for resource, node in done["start"] if node == guest})
     if cancelled:
         drop_cancelled(root)
     after = etree.tostring(root, encoding="unicode")
-    if not cancelled:
+    if not (cancelled or run.fenced_guests):
         return replace(run, after=after)
     output, _ = tool.run(after, (), "--save-input")
     state = parse_simulation(output.out, after)
@@ -184,6 +191,7 @@ def _prune_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
 class _Output:
     out: str
     err: str
+    graph: str
 
 
 @dataclass(frozen=True)
@@ -223,7 +231,9 @@ class _CrmSimulate:
             if done.returncode != 0:
                 raise Failed(f"crm_simulate failed: {_failure_message(done, directory)}")
             saved = after.read_text(encoding="utf-8") if after.exists() else cib
-            return _Output(done.stdout, _clean_stderr(done.stderr, directory)), saved
+            graph_file = Path(directory, _GRAPH_FILE)
+            graph = graph_file.read_text(encoding="utf-8") if graph_file.exists() else ""
+            return _Output(done.stdout, _clean_stderr(done.stderr, directory), graph), saved
 
 
 def settle(
@@ -237,19 +247,18 @@ def settle(
 ) -> tuple[Simulation, ...]:
     """Simulate transitions until the cluster settles, and return them in order.
 
-    *injections* apply to the first transition, *persistent* ones to all. No agent runs, so every active instance of a
-    promotable clone is assumed to be eligible for promotion. The simulation ends after *limit* transitions; check
-    ``settled`` on the last one.
+    *injections* apply to the first transition, *persistent* ones to all. Between transitions, :mod:`.agent_attributes`
+    stands in for the agents. The simulation ends after *limit* transitions; check ``settled`` on the last one.
     """
     always = tuple(persistent)
     done = [simulate(cib, (*injections, *always), scores=scores, timeout=timeout)]
     while len(done) < limit:
         last = done[-1]
         root = parse(last.after)
-        scores_changed = add_promotion_scores(root, ((active.resource, active.node) for active in last.active))
-        if last.settled and not scores_changed:
+        changed = set_promotion_scores(root, last) | set_agent_attributes(root, last)
+        if last.settled and not changed:
             break
-        done.append(simulate(root if scores_changed else last.after, always, scores=scores, timeout=timeout))
+        done.append(simulate(root if changed else last.after, always, scores=scores, timeout=timeout))
     return tuple(done)
 
 

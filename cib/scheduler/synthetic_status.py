@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from lxml import etree
 
 from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE
-
-PROMOTION_SCORE = "100"
-"""The promotion score that an agent is assumed to set for a running instance."""
+from quorate.cib.query.values import boolean
 
 FEATURE_SET = "3.16.1"
 """The CRM feature set of Pacemaker 2.1.5, whose status format this module writes."""
@@ -61,41 +60,51 @@ def set_running_status(root: etree._Element) -> None:
             )
 
 
-def add_promotion_scores(root: etree._Element, active: Iterable[tuple[str, str]]) -> bool:
-    """Give each active instance of a promotable clone a promotion score, and return whether *root* changed.
+def node_states(root: etree._Element, node: str) -> list[etree._Element]:
+    """Return the ``node_state`` elements of *node*: one, or none if it has no status yet."""
+    return [state for state in root.iterfind("status/node_state") if state.get("uname") == node]
 
-    *active* contains (primitive id, node name). Existing scores of active instances are kept; those of inactive
-    instances are removed. Bundles are skipped, because their scores belong to bundle nodes.
+
+def set_transient_attribute(root: etree._Element, node: str, name: str, text: str | None) -> bool:
+    """Set the attribute *name* of *node*, or delete it if *text* is None. Return whether *root* changed."""
+    for state in node_states(root, node):
+        pairs = state.xpath("transient_attributes/instance_attributes/nvpair[@name=$name]", name=name)
+        if (pairs[0].get("value") if pairs else None) == text:
+            return False
+        for pair in pairs:
+            remove_element(pair)
+        if text is not None:
+            identifier = state.get("id", "")
+            transient = _ensure_child(state, "transient_attributes", identifier)
+            holder = _ensure_child(transient, "instance_attributes", f"status-{identifier}")
+            etree.SubElement(holder, "nvpair", {"id": f"status-{identifier}-{name}", "name": name, "value": text})
+        return True
+    return False
+
+
+def erase_node_history(root: etree._Element, node: str, keep: Collection[str] = ()) -> None:
+    """Remove the operation history and transient attributes of *node*, as the controller does after fencing.
+
+    *keep* names the primitives that have been started on the node since.
     """
-    instances = set(active)
-    clones = [each for each in read_cib(root).top_level.values() if each.kind == "promotable"]
-    names = [
-        name for clone in clones for name in clone.primitives if any(resource == name for resource, _ in instances)
-    ]
-    changed = False
-    for state in root.iterfind("status/node_state"):
-        for name in names:
-            attribute = f"master-{name}"
-            existing = [
-                pair
-                for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-                if pair.get("name") == attribute
-            ]
-            if (name, state.get("uname", "")) not in instances:
-                for pair in existing:
-                    remove_element(pair)
-                    changed = True
-            elif not existing:
-                identifier = state.get("id", "")
-                transient = _ensure_child(state, "transient_attributes", identifier)
-                holder = _ensure_child(transient, "instance_attributes", f"status-{identifier}")
-                etree.SubElement(
-                    holder,
-                    "nvpair",
-                    {"id": f"status-{identifier}-{attribute}", "name": attribute, "value": PROMOTION_SCORE},
-                )
-                changed = True
-    return changed
+    for state in node_states(root, node):
+        for element in state.xpath("transient_attributes | lrm/lrm_resources/lrm_resource"):
+            if element.tag != "lrm_resource" or base_id(element.get("id", "")) not in keep:
+                remove_element(element)
+
+
+def make_start_failures_fatal(root: etree._Element, instances: Instances) -> None:
+    """Raise the start fail counts of *instances* to INFINITY, unless ``start-failure-is-fatal`` is false.
+
+    The controller does this (``update_failcount()`` in controld_te_events.c), but crm_simulate only adds one.
+    """
+    cib = read_cib(root)
+    if boolean(value(cib.properties, "start-failure-is-fatal")) is False:
+        return
+    for resource, node in instances:
+        for name, pair in cib.transient_attributes(node).items():
+            if base_id(name.removesuffix("#start_0")) == f"fail-count-{resource}":
+                pair.element.set("value", "INFINITY")
 
 
 def add_failure_digests(root: etree._Element) -> None:
@@ -184,8 +193,8 @@ def _reset_history(resource: etree._Element, primitive: etree._Element | None) -
             resource.remove(operation)
     for name in ("class", "provider", "type"):
         resource.attrib.pop(name, None)
-        if primitive is not None and (value := primitive.get(name)) is not None:
-            resource.set(name, value)
+        if primitive is not None and (text := primitive.get(name)) is not None:
+            resource.set(name, text)
 
 
 def _call_id(operation: etree._Element) -> int:

@@ -242,6 +242,7 @@ INVARIANTS = Record(
         "fencing": Key(_FLAG, "No more nodes are fenced than have failed."),
         "unique": Key(_FLAG, "A single-instance resource is never active on two nodes."),
         "recovery": Key(_FLAG, "All instances run again after the fault ends."),
+        "ordered": Key(_FLAG, "A resource that runs with a promoted instance starts after the promotion."),
         "even_split": Key(_FLAG, "Also require `active` after a partition into equal halves. Default: false."),
     }
 )

@@ -150,6 +150,7 @@ class Invariants:
     fencing: bool = True
     unique: bool = True
     recovery: bool = True
+    ordered: bool = True
     even_split: bool = False
 
 

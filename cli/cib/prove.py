@@ -17,12 +17,13 @@ from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
-from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
+from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Inconclusive, Proof, Result
 from quorate.cib.topology.reader import read_topology
 from quorate.cib.yaml_source import read_text
 from quorate.lib.errors import Problem
 
 _STYLE = {VALID: "green", INVALID: "bold red", NO_QUORUM: "yellow", UNKNOWN: "dim"}
+_EXIT_CODES = {VALID: 0, INVALID: 1, UNKNOWN: Inconclusive.exit_code}
 _MAX_ACTIONS_SHOWN = 12
 
 
@@ -57,12 +58,12 @@ _MAX_ACTIONS_SHOWN = 12
 @click.option(
     "--limit",
     type=click.IntRange(1),
-    help="Stop after this many simulations. Remaining cases are reported as not checked.",
+    help="Stop after this many simulations. Remaining cases have an unknown verdict.",
 )
 @click.option("--time-limit", type=click.FloatRange(1), metavar="SECONDS", help="Start no new case after SECONDS.")
 @click.option("--json", "as_json", is_flag=True, help="Print the full result as JSON.")
 @click.option("--html", metavar="FILE", help="Also write a self-contained HTML report to FILE.")
-@click.option("-q", "--quiet", is_flag=True, help="Print only the counterexamples and the summary.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only violations, unknown verdicts and the summary.")
 def prove_command(
     file: str,
     active: int | None,
@@ -94,7 +95,7 @@ def prove_command(
       quorate cib prove live --depth 1 --json > proof.json
 
     \b
-    Exit codes: 0 all invariants hold; 1 violation or unknown verdict; 2 invalid input; 3 crm_simulate missing.
+    Exit codes: 0 all invariants hold; 1 violation; 2 invalid input; 3 crm_simulate missing; 4 unknown verdict.
     """
     refuse_overwriting(html, file)
     document = document_of(file)
@@ -123,7 +124,7 @@ def prove_command(
         click.echo(json.dumps(report.document(proof), indent=2))
     else:
         _print(proof, quiet)
-    return 0 if proof.proven else 1
+    return _EXIT_CODES[proof.verdict]
 
 
 def _declared_invariants(file: str, document: Document) -> Invariants:
@@ -164,6 +165,8 @@ def _print(proof: Proof, quiet: bool) -> None:
             console.print(f"assumed: {line}", style="dim", markup=False)
         for line in proof.not_checked:
             console.print(line, style="dim", markup=False)
+    for line in proof.unknown:
+        console.print(f"unknown: {line}", style="yellow", markup=False)
     for example in proof.counterexamples:
         _print_example(console, example)
     console.print(

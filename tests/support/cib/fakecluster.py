@@ -12,8 +12,8 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cib.plan.cluster import CommandResult
+from quorate.cib.scheduler.agent_attributes import set_promotion_scores
 from quorate.cib.scheduler.runner import Injection, parse, simulate, steady_state
-from quorate.cib.scheduler.synthetic_status import add_promotion_scores
 
 SMALL = """\
 <cib crm_feature_set="3.16.1" validate-with="pacemaker-3.7" admin_epoch="0" epoch="7" num_updates="3" have-quorum="1">
@@ -160,7 +160,7 @@ class FakeCluster:
         for _ in range(3):
             run = simulate(self.file.read_text(), failing)
             root = parse(run.after)
-            add_promotion_scores(root, {(each.resource, each.node) for each in run.active})
+            set_promotion_scores(root, run)
             self.file.write_text(etree.tostring(root, encoding="unicode"))
             if not run.steps:
                 break

@@ -20,7 +20,7 @@ LIMIT = 6
 
 @pytest.mark.slow
 @pytest.mark.parametrize("portion", PORTIONS)
-def test_most_corpus_cibs_get_a_verdict(portion: int) -> None:
+def test_most_corpus_cibs_can_be_simulated(portion: int) -> None:
     outcomes = [summarize(path) for path in sample(SAMPLE, portion)]
     # Some CIBs cannot be checked: they have no nodes, never settle, or contain nothing that can fail.
     assert sum(checked for checked, _ in outcomes) > 0.7 * len(outcomes), outcomes
@@ -28,7 +28,7 @@ def test_most_corpus_cibs_get_a_verdict(portion: int) -> None:
 
 
 def summarize(path: Path) -> tuple[bool, str]:
-    """Return whether any case of the CIB in *path* was checked, and the summary or error message."""
+    """Return whether any case of the CIB in *path* was simulated, and the summary or error message."""
     try:
         options = Options(depth=1, samples=1, limit=LIMIT, jobs=1)
         proof = prove(load_document(str(path)).root, Invariants(), options, name=path.name)
@@ -39,4 +39,4 @@ def summarize(path: Path) -> tuple[bool, str]:
     assert all(result.reason for result in proof.results if result.verdict == "unknown")
     assert report.document(proof)["file"] == path.name
     assert html.render_html(proof).endswith("</html>\n")
-    return proof.checked > 0, f"{path.name}: {report.summary(proof)}"
+    return any(result.phases for result in proof.results), f"{path.name}: {report.summary(proof)}"

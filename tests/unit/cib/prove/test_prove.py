@@ -124,16 +124,22 @@ def with_constraint(xml: str, constraint: str) -> str:
     )
 
 
+def not_interleaved(xml: str) -> str:
+    return mandatory(xml).replace('name="interleave" value="true"', 'name="interleave" value="false"')
+
+
 def test_without_interleave_a_failure_restarts_the_others(small: str) -> None:
-    faulty = mandatory(small).replace('name="interleave" value="true"', 'name="interleave" value="false"')
+    faulty = not_interleaved(small)
     found = violations(faulty, "failure of galera on n1")
     assert "restart keystone" in found["undisturbed"]
     assert "order galera-then-keystone is mandatory" in found["undisturbed"]
     assert "keystone-clone is not interleaved" in found["undisturbed"]
 
 
-def test_mandatory_order_restarts_healthy_dependents(small: str) -> None:
-    assert "required galera" in violations(mandatory(small), "failure of galera on n1")["undisturbed"]
+def test_mandatory_order_may_restart_dependents_on_the_same_node(small: str) -> None:
+    result = predict_event(parse(mandatory(small)), [GALERA_FAILS])
+    assert ("restart", "keystone", "n1") in {(each.kind, each.resource, each.node) for each in result.phases[0].actions}
+    assert result.verdict == "valid"
 
 
 def test_disabled_fencing_is_reported_on_node_loss(small: str) -> None:
@@ -182,18 +188,17 @@ def test_on_fail_fence_is_reported(small: str) -> None:
     assert "operation keystone-monitor-10s has on-fail=fence" in found["fencing"]
 
 
-def test_colocation_chain_moves_healthy_resources(small: str) -> None:
+def test_colocation_chain_may_follow_its_failed_primary(small: str) -> None:
     # The VIP is colocated with the worker and the worker with Galera, so banning Galera from a node moves both.
     worker = '<primitive id="worker" class="ocf" provider="heartbeat" type="Dummy"/></resources>'
     chain = (
         '<rsc_colocation id="worker-with-galera" score="INFINITY" rsc="worker" with-rsc="galera-clone"/>'
         '<rsc_colocation id="vip-with-worker" score="INFINITY" rsc="vip" with-rsc="worker"/>'
     )
-    faulty = with_constraint(small.replace("</resources>", worker), chain)
-    found = violations(faulty, "failed start of galera on n1")
-    assert "move vip from n1" in found["undisturbed"]
-    assert "colocation vip-with-worker: vip must run with worker (INFINITY)" in found["undisturbed"]
-    assert "colocation worker-with-galera" in found["undisturbed"]
+    root = parse(with_constraint(small.replace("</resources>", worker), chain))
+    result = predict_event(root, [FailedStart("galera", "n1", 10000)])
+    assert result.active["vip"] == result.active["worker"] != ("n1",)
+    assert result.verdict == "valid"
 
 
 def test_vip_may_follow_its_failed_primary(small: str) -> None:
@@ -202,21 +207,21 @@ def test_vip_may_follow_its_failed_primary(small: str) -> None:
     assert result.violations == ()
 
 
-def test_preference_above_stickiness_causes_failback(small: str) -> None:
-    faulty = small.replace('node="n1" score="10"', 'node="n1" score="1000"')
+def test_leftover_move_causes_failback(small: str) -> None:
+    faulty = small.replace('node="n1" score="10"', 'node="n1" score="1000"').replace("vip-prefers-n1", "cli-prefer-vip")
     found = prove(parse(faulty), Invariants(), Options(samples=0, only="loss of n1", depth=1))
     (example,) = found.counterexamples
     assert example.healing
     assert re.search("move vip from n[23] to n1", example.violation.message)
-    assert "location vip-prefers-n1 prefers n1 for vip (1000)" in example.causes
+    assert "location cli-prefer-vip prefers n1 for vip (1000), created by a ban or move command" in example.causes
 
 
 def test_disabled_invariant_is_not_checked(small: str) -> None:
-    assert violations(mandatory(small), "failure of galera on n1", Invariants(undisturbed=False)) == {}
+    assert violations(not_interleaved(small), "failure of galera on n1", Invariants(undisturbed=False)) == {}
 
 
 def test_baseline_violation_has_no_case(small: str) -> None:
-    found = prove(parse(small), Invariants(active=2), Options(samples=0, only="nothing"))
+    found = prove(parse(small), Invariants(active=2), Options(samples=0, only="loss of n2"))
     assert [(example.violation.subject, example.case) for example in found.counterexamples] == [("vip", None)]
 
 
@@ -225,16 +230,14 @@ def test_counterexample_is_minimized(small: str, monkeypatch: pytest.MonkeyPatch
     events = (Failure("keystone", "n2", 10000), GALERA_FAILS, Failure("keystone", "n3", 10000))
     monkeypatch.setattr(engine._Prover, "_sample", lambda self, number: engine._Prover.run(self, Case(events), 1))
     monkeypatch.setattr(engine._Prover, "_cases", lambda self, found: ([], []))
-    found = prove(parse(mandatory(small)), Invariants(), Options(samples=1))
+    found = prove(parse(not_interleaved(small)), Invariants(), Options(samples=1))
     assert [example.case for example in found.counterexamples] == [Case((GALERA_FAILS,))]
 
 
 # -- symmetry --
 
 
-NOT_INTERLEAVED = mandatory(cib_of(LAB, "galera", "keystone")).replace(
-    'name="interleave" value="true"', 'name="interleave" value="false"'
-)
+NOT_INTERLEAVED = not_interleaved(cib_of(LAB, "galera", "keystone"))
 
 
 @pytest.mark.parametrize(("xml", "only"), [(cib_of(LAB, "galera"), "[ls]*"), (NOT_INTERLEAVED, "failure of [gk]*")])
@@ -324,18 +327,16 @@ def test_even_split_setting_decides_quorum() -> None:
 def test_limits_give_unknown_verdicts(small: str) -> None:
     found = prove(parse(small), Invariants(), Options(samples=0, depth=1, limit=4, jobs=1))
     assert found.tally("unknown") > 0
-    assert any("the limit of 4 simulations is reached" in line for line in found.not_checked)
+    assert any("the limit of 4 simulations is reached" in line for line in found.unknown)
     assert found.simulations <= 8
     # Unchecked cases prevent a proof, even if no violation was found.
     assert (found.counterexamples, found.proven) == ((), False)
-    assert report.summary(found).startswith(("not proven", "nothing is proven"))
+    assert report.summary(found).startswith("not proven")
     assert report.document(found)["proven"] is False
     assert ": not proven</h1>" in render_html(found)
     timed_out = prove(parse(small), Invariants(), Options(samples=1, depth=1, time_limit=0.0))
     assert timed_out.tally("unknown") == len(timed_out.results)
-    assert report.summary(timed_out).startswith("nothing is proven")
-    none = prove(parse(small), Invariants(), Options(samples=0, only="nothing"))
-    assert (none.selected, none.proven) == (0, False)
+    assert timed_out.verdict == "unknown"
 
 
 def test_unusable_cib_is_rejected(small: str) -> None:
@@ -354,7 +355,7 @@ def test_topology_declares_invariants(tmp_path: Path) -> None:
         invariants.min_active("galera-clone", ("galera",)),
         invariants.min_active("keystone-clone", ("keystone",)),
     ) == (3, 2)
-    assert [name for name in NAMES if invariants.is_enabled(name)] == ["active", "fencing", "unique", "recovery"]
+    assert [name for name in NAMES if not invariants.is_enabled(name)] == ["undisturbed"]
     assert invariants.half_keeps_quorum(4)
     # The command uses the file's invariants: three Galera instances cannot survive the loss of a node.
     file = tmp_path / "topology.yaml"
@@ -381,7 +382,9 @@ def test_html_report_is_self_contained_and_escaped(proof: Proof, small: str) -> 
     text = render_html(proof)
     assert not re.search(r"(src|href)=", text)
     assert text.count("<tr>") == proof.selected + 1
-    found = prove(parse(mandatory(small)), Invariants(), Options(samples=0, only="failure of galera on n1"), name="<x>")
+    found = prove(
+        parse(not_interleaved(small)), Invariants(), Options(samples=0, only="failure of galera on n1"), name="<x>"
+    )
     faulty = render_html(found)
     assert "&lt;x&gt;: invariants violated" in faulty
     assert "order galera-then-keystone is mandatory" in faulty
@@ -390,7 +393,7 @@ def test_html_report_is_self_contained_and_escaped(proof: Proof, small: str) -> 
 def test_command_output_and_exit_codes(small: str, tmp_path: Path) -> None:
     good, bad = tmp_path / "good.xml", tmp_path / "bad.xml"
     good.write_text(small)
-    bad.write_text(mandatory(small))
+    bad.write_text(not_interleaved(small))
     html = tmp_path / "proof.html"
     run = CliRunner().invoke
 
@@ -407,7 +410,7 @@ def test_command_output_and_exit_codes(small: str, tmp_path: Path) -> None:
         quorate_command, ["cib", "prove", str(bad), "-q", "--only", "failure of galera on n1"], standalone_mode=False
     )
     assert result.return_value == 1
-    assert "violated: undisturbed: healthy instance disrupted: restart keystone:0 on n1" in result.stdout
+    assert "violated: undisturbed: healthy instance disrupted: restart keystone:1 on n2" in result.stdout
     assert "after failure of galera on n1" in result.stdout
 
     arguments = ["cib", "prove", str(bad), "--json", "--only", "failure of galera on n1", "--without", "undisturbed"]
@@ -415,7 +418,7 @@ def test_command_output_and_exit_codes(small: str, tmp_path: Path) -> None:
     assert json.loads(result.stdout)["proven"] is True
 
     result = run(quorate_command, ["cib", "prove", str(good), "-q", "--limit", "1", "-j", "1"], standalone_mode=False)
-    assert result.return_value == 1
+    assert result.return_value == 4
     assert "all invariants hold" not in result.stdout
 
     result = run(quorate_command, ["cib", "prove", str(good), "--service", "galera"], standalone_mode=False)

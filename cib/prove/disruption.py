@@ -1,0 +1,130 @@
+"""Separate needless disruptions of healthy instances from those that the configuration asks for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+
+from quorate.cib.prove.dependencies import Dependencies
+from quorate.cib.prove.instances import configured_id, healthy
+from quorate.cib.prove.simulator import NOW, Phase
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.placement import preferences
+from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
+from quorate.cib.scheduler.runner import parse
+
+_DISRUPTIVE_ACTIONS = ("stop", "restart", "recover", "move", "migrate", "demote", "re-promote")
+
+
+class Disruptions:
+    """The instances that one phase stops, restarts, moves or demotes.
+
+    A disruption is expected if the fault hit the instance itself, if it is an intended failback, or if a dependency
+    ties the instance to another one whose disruption is expected.
+    """
+
+    def __init__(self, cib: CibView, dependencies: Dependencies, phase: Phase) -> None:
+        self._cib = cib
+        self._dependencies = dependencies
+        self._phase = phase
+        self._before = {item: name for item in healthy(phase.before) if (name := configured_id(cib, item.resource))}
+        self._after = {item: name for item in healthy(phase.final) if (name := configured_id(cib, item.resource))}
+
+    def needless(self) -> list[PlannedAction]:
+        """Return the first action on each instance whose disruption is not expected, in the scheduler's order."""
+        actions: dict[ActiveInstance, PlannedAction] = {}
+        for item, action in self._actions():
+            actions.setdefault(item, action)
+        expected = {item for item in self._before if self._phase.affects(item)}
+        expected |= {item for item in actions.keys() - expected if self._fails_back(item) or self._gives_way(item)}
+        while new := {item for item in actions.keys() - expected if self._follows(item, expected)}:
+            expected |= new
+        return [action for item, action in actions.items() if item not in expected and self._serves_clients(item)]
+
+    def _actions(self) -> Iterator[tuple[ActiveInstance, PlannedAction]]:
+        # Actions number the instances of anonymous clones too, but the status does not.
+        by_name = {(item.instance, item.node): item for item in self._before}
+        for transition in self._phase.transitions:
+            for action in transition.actions:
+                item = by_name.get((action.instance, action.node)) or by_name.get((action.resource, action.node))
+                if item and action.kind in _DISRUPTIVE_ACTIONS and not action.blocked:
+                    yield item, action
+
+    def _serves_clients(self, item: ActiveInstance) -> bool:
+        primitive = self._cib.by_id.get(item.resource)
+        return primitive is None or not (primitive.is_fence_device or primitive.agent == "ocf:pacemaker:remote")
+
+    def _follows(self, item: ActiveInstance, expected: set[ActiveInstance]) -> bool:
+        """Return whether the disruption of *item* follows from one of the *expected* ones."""
+        dependencies, name = self._dependencies, self._before[item]
+        guest = self._cib.remotes.get(item.node)
+        for other in expected:
+            pair = name, self._before[other]
+            if guest is not None and guest.id == other.resource:
+                return True
+            if self._host(other) == self._host(item):
+                if pair in dependencies.colocated or pair in dependencies.ordered:
+                    return True
+                # A primary moves so that its dependent can run (Pacemaker Explained, "Colocation Influence").
+                if pair[::-1] in dependencies.colocated and self._destinations(item) & self._final_hosts(other):
+                    return True
+            elif pair in dependencies.ordered and self._is_singleton(name) and self._primary_is_down(pair, expected):
+                return True
+        return False
+
+    def _primary_is_down(self, pair: tuple[str, str], disrupted: set[ActiveInstance]) -> bool:
+        promoted = pair in self._dependencies.after_promotion
+        return all(
+            item in disrupted
+            for item, name in self._before.items()
+            if name == pair[1] and (item.role in PROMOTED_ROLES or not promoted)
+        )
+
+    def _fails_back(self, item: ActiveInstance) -> bool:
+        """Return whether healing moves *item* to a node that its constraints prefer."""
+        if not self._phase.healing:
+            return False
+        name, destinations = self._before[item], self._destinations(item)
+        primaries = {
+            self._phase.final.host(other.node)
+            for other, primary in self._after.items()
+            if (name, primary) in self._dependencies.colocated and (name, primary) not in self._dependencies.required
+        }
+        if destinations & primaries and self._host(item) not in primaries:
+            return True
+        return any(self._preference(name, node) > self._preference(name, self._host(item)) for node in destinations)
+
+    def _gives_way(self, item: ActiveInstance) -> bool:
+        """Return whether *item* moves away from a resource with which it has a negative colocation."""
+        return bool(self._destinations(item)) and any(
+            (self._before[item], name) in self._dependencies.apart
+            and self._phase.final.host(other.node) == self._host(item)
+            for other, name in self._after.items()
+        )
+
+    def _preference(self, name: str, node: str) -> int:
+        # A constraint that `crm resource move` left behind does not show that failback is intended.
+        found = preferences(self._final_cib, name, node, NOW)
+        return sum(each.score for each in found if not each.id.startswith("cli-prefer-"))
+
+    @cached_property
+    def _final_cib(self) -> CibView:
+        return read_cib(parse(self._phase.final.after), NOW)
+
+    def _destinations(self, item: ActiveInstance) -> set[str]:
+        """Return the hosts that gained an instance like *item*."""
+        kind = item.instance, item.role
+        return self._final_hosts(item) - {
+            self._host(each) for each in self._before if (each.instance, each.role) == kind
+        }
+
+    def _final_hosts(self, item: ActiveInstance) -> set[str]:
+        kind = item.instance, item.role
+        return {self._phase.final.host(each.node) for each in self._after if (each.instance, each.role) == kind}
+
+    def _host(self, item: ActiveInstance) -> str:
+        return self._phase.before.host(item.node)
+
+    def _is_singleton(self, name: str) -> bool:
+        return self._cib.clone_of(name) is None

@@ -1,0 +1,106 @@
+"""Set the transient node attributes that resource agents would set, because ``crm_simulate`` runs no agent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from lxml import etree
+
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.nvpairs import value
+from quorate.cib.query.resources import PROMOTED_ROLES, Primitive, base_id
+from quorate.cib.query.values import as_score, number
+from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.synthetic_status import Instances, set_transient_attribute
+
+PROMOTION_PREFIX = "master-"
+_DEFAULT_PROMOTION_SCORE = 100
+_PING_AGENTS = ("ocf:pacemaker:ping", "ocf:pacemaker:pingd", "ocf:heartbeat:pingd")
+
+
+@dataclass(frozen=True)
+class AgentAttribute:
+    """The attribute *name*, which is *active* where the primitive *resource* runs and *stopped* after it stops."""
+
+    resource: str
+    name: str
+    active: str
+    stopped: str | None = None
+
+
+def agent_attributes(cib: CibView) -> Iterator[AgentAttribute]:
+    """Yield the attributes of the known agents, with their values on a healthy network. Excludes promotion scores."""
+    for primitive in cib.primitives:
+        parameters = primitive.parameters
+        name, multiplier = value(parameters, "name"), number(value(parameters, "multiplier")) or 1
+        if primitive.agent in _PING_AGENTS:
+            if hosts := (value(parameters, "host_list") or "").split():
+                yield AgentAttribute(primitive.id, name or "pingd", str(len(hosts) * multiplier))
+        elif primitive.agent == "ocf:heartbeat:ethmonitor":
+            yield AgentAttribute(primitive.id, name or f"ethmonitor-{value(parameters, 'interface')}", str(multiplier))
+        elif primitive.agent == "ocf:pacemaker:attribute":
+            active, stopped = value(parameters, "active_value") or "1", value(parameters, "inactive_value") or "0"
+            yield AgentAttribute(primitive.id, name or f"opa-{primitive.id}", active, stopped)
+
+
+def set_agent_attributes(root: etree._Element, state: Simulation) -> bool:
+    """Make the :func:`agent_attributes` in *root* match the instances in *state*. Return whether *root* changed."""
+    cib = read_cib(root)
+    running = {(item.resource, item.node) for item in state.active if not item.failed}
+    wanted: dict[tuple[str, str], str | None] = {}
+    for attribute in agent_attributes(cib):
+        for node in state.online:
+            if (attribute.resource, node) in running:
+                wanted[node, attribute.name] = attribute.active
+            elif attribute.name in cib.transient_attributes(node):
+                wanted.setdefault((node, attribute.name), attribute.stopped)
+    return _update(cib, wanted)
+
+
+def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Instances = ()) -> bool:
+    """Give each promotable instance in *state* a promotion score, and remove the scores of stopped instances.
+
+    Failed instances and those in *unscored* are left as they are. Returns whether *root* changed.
+    """
+    cib = read_cib(root)
+    promotable = {name for clone in cib.containers if clone.promotable for name in cib.primitive_ids(clone.id)}
+    if not promotable:
+        return False
+    current = {
+        (node, name): pair.value
+        for node in cib.node_states
+        for name, pair in cib.transient_attributes(node).items()
+        if name.startswith(PROMOTION_PREFIX) and base_id(name.removeprefix(PROMOTION_PREFIX)) in promotable
+    }
+    wanted: dict[tuple[str, str], str | None] = dict.fromkeys(current)
+    for item in state.active:
+        if item.resource in promotable:
+            key = promotion_attribute(cib, state, item)
+            if item.failed or (item.resource, item.node) in unscored:
+                wanted.pop(key, None)
+            else:
+                peers = [as_score(score) for (_, name), score in current.items() if name == key[1]]
+                wanted[key] = _promotion_score(cib.by_id[item.resource], item.role, current.get(key), peers)
+    return _update(cib, wanted)
+
+
+def promotion_attribute(cib: CibView, state: Simulation, item: ActiveInstance) -> tuple[str, str]:
+    """Return the (node, name) of the attribute that holds the promotion score of *item*.
+
+    See Pacemaker Explained, "Bundle Node Attributes", for ``container-attribute-target``.
+    """
+    on_host = value(cib.by_id[item.resource].meta, "container-attribute-target") == "host"
+    return state.host(item.node) if on_host else item.node, PROMOTION_PREFIX + item.instance
+
+
+def _promotion_score(primitive: Primitive, role: str, current: str | None, peers: list[int]) -> str:
+    if primitive.agent == "ocf:pacemaker:Stateful" and current in (None, "5", "10"):
+        return "10" if role in PROMOTED_ROLES else "5"
+    # A new instance must not outrank those whose scores come from a real cluster.
+    return current or str(min((score for score in peers if score > 0), default=_DEFAULT_PROMOTION_SCORE))
+
+
+def _update(cib: CibView, wanted: dict[tuple[str, str], str | None]) -> bool:
+    changes = [set_transient_attribute(cib.root, node, name, wanted[node, name]) for node, name in sorted(wanted)]
+    return any(changes)

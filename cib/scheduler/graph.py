@@ -1,0 +1,35 @@
+"""Read a transition graph, as written by ``crm_simulate --save-graph``."""
+
+from __future__ import annotations
+
+from quorate.cib.query.resources import base_id
+from quorate.cib.safe_xml import parse_xml
+
+
+class TransitionGraph:
+    """The actions of a transition and the order between them. Actions without an order run concurrently."""
+
+    def __init__(self, xml: str) -> None:
+        self._inputs: dict[str, list[str]] = {}
+        self._actions: dict[tuple[str, str], dict[str, str]] = {}
+        for synapse in parse_xml(xml).iterfind("synapse"):
+            for action in synapse.iterfind("action_set/*"):
+                identifier = action.get("id", "")
+                self._inputs[identifier] = [each.get("id", "") for each in synapse.iterfind("inputs/trigger/*")]
+                for primitive in action.iterfind("primitive"):
+                    key = base_id(primitive.get("id", "")), action.get("operation", "")
+                    self._actions.setdefault(key, {})[identifier] = action.get("on_node", "")
+
+    def actions(self, resource: str, operation: str) -> dict[str, str]:
+        """Return {action id: node} for each *operation* of the primitive *resource*."""
+        return self._actions.get((resource, operation), {})
+
+    def predecessors(self, action: str) -> set[str]:
+        """Return the ids of all actions that must complete before *action* begins."""
+        found: set[str] = set()
+        pending = [action]
+        while pending:
+            new = set(self._inputs.get(pending.pop(), ())) - found
+            found |= new
+            pending += new
+        return found

@@ -1,0 +1,142 @@
+"""After a fault, a real cluster places randomly configured resources where ``quorate cib prove`` predicts.
+
+Each test leaves ``before.xml``, ``after.xml``, ``outcome.json`` and the nodes' logs in its temporary directory (see
+pytest's ``--basetemp``). ``quorate cib prove before.xml --json --only CASE`` repeats a prediction without a cluster.
+A case whose verdict is unknown is skipped. QUORATE_FIRST_SEED selects other configurations.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from lxml import etree
+
+from quorate.cib.document import parse_document
+from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
+from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.invariants import Invariants
+from quorate.cib.prove.proof import UNKNOWN
+from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.scheduler.runner import parse
+from quorate.lab import layout
+from quorate.lab.cluster import bringup
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from tests.support.cib import random_clusters
+from tests.support.cib.random_clusters import Instance
+from tests.support.lab.release import RELEASE, TOPOLOGY
+
+NAME = "differential"
+SUBNET = "172.30.83.0/24"
+FIRST_SEED = int(os.environ.get("QUORATE_FIRST_SEED", "0"))
+CASES = 34
+LOG = "/var/log/pacemaker/pacemaker.log"
+
+# A fenced node must stay off until the placement has been read. See lab/topology.yaml for the other two properties.
+CLUSTER = """\
+node 1: n1
+node 2: n2
+node 3: n3
+primitive power stonith:fence_quorate_lab params ip=gateway secret_file=/etc/quorate/fencing.secret
+property stonith-action=off dc-deadtime=2s load-threshold=900%
+"""
+NO_FAILURES = "not(//nvpair[starts-with(@name, 'fail-count-') or starts-with(@name, 'last-failure-')])"
+
+
+@pytest.fixture(scope="module")
+def empty_lab() -> Iterator[Lab]:
+    """A temporary lab of three nodes with an empty CIB."""
+    opened = open_lab(NAME, engine.connect(), TOPOLOGY, SUBNET)
+    try:
+        bringup.up(opened, RELEASE, layout.topology_text(TOPOLOGY, SUBNET), bare=True)
+        yield opened
+    finally:
+        bringup.down(NAME, opened.client)
+
+
+@pytest.fixture
+def lab(empty_lab: Lab, tmp_path: Path) -> Iterator[Lab]:
+    """The lab with every node online. Afterwards, the logs are moved to the test's directory."""
+    for node in empty_lab.nodes:
+        empty_lab.power_on(node)
+    empty_lab.wait_online(120)
+    yield empty_lab
+    for node in empty_lab.running():
+        log = empty_lab.exec(node, ["sh", "-c", f"grep -av info: {LOG}; : >{LOG}"])
+        (tmp_path / f"{node}.log").write_text(log.out)
+
+
+def idle_cib(lab: Lab, condition: str) -> str:
+    """Return the CIB once it satisfies the XPath *condition*, has stopped changing, and the DC is idle."""
+    deadline, previous = time.monotonic() + 60, ""
+    while True:
+        text = lab.cib()
+        root = parse(text)
+        dc = str(root.xpath("string(configuration/nodes/node[@id = /cib/@dc-uuid]/@uname)"))
+        if text == previous and root.xpath(condition) and dc in lab.running():
+            status = lab.exec(dc, ["crmadmin", "--status", dc], check=False)
+            if "S_IDLE" in status.out and lab.cib() == text:
+                return text
+        assert time.monotonic() < deadline, f"the cluster did not become idle with {condition}:\n{text}"
+        previous = text
+        time.sleep(0.5)
+
+
+def load(lab: Lab, text: str) -> str:
+    """Replace the configuration and return the settled CIB. Pacemaker clears the failures of removed resources."""
+    (configuration,) = parse_document(text, "generated.crm").root.iterfind("configuration")
+    argv = ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"]
+    lab.exec("n1", argv, stdin=etree.tostring(configuration))
+    cib = idle_cib(lab, "count(//node_state[@join = 'member']) = 3")
+    if parse(cib).xpath(NO_FAILURES):
+        return cib
+    lab.exec("n1", ["crm_resource", "--refresh"])
+    return idle_cib(lab, NO_FAILURES)
+
+
+def inject(lab: Lab, event: NodeLoss | Failure | FailedStart) -> str:
+    """Cause *event* and return the CIB after the cluster has handled it."""
+    if isinstance(event, NodeLoss):
+        (node,) = event.nodes
+        lab.power_off(node)
+        return idle_cib(lab, f"//node_state[@uname = '{node}' and @expected = 'down']")
+    # The agent can neither find nor create its state file behind a dangling link.
+    command = ["ln", "-sf", "/nonexistent/state"] if isinstance(event, FailedStart) else ["rm"]
+    lab.exec(event.node, [*command, f"{random_clusters.STATE_DIRECTORY}/{event.instance}"])
+    return idle_cib(lab, f"//nvpair[starts-with(@name, 'fail-count-{event.instance}#')]")
+
+
+def placement(lab: Lab) -> list[Instance]:
+    """Return the healthy instances that crm_mon shows, except the fencing device."""
+    return sorted(
+        (each.resource, each.node, each.role in PROMOTED_ROLES)
+        for each in lab.health().instances
+        if each.healthy and each.node and each.resource != "power"
+    )
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CASES))
+def test_placement(lab: Lab, seed: int, tmp_path: Path) -> None:
+    before = load(lab, CLUSTER + random_clusters.configuration(seed, lab.nodes))
+    (tmp_path / "before.xml").write_text(before)
+    event = random_clusters.fault(seed, placement(lab))
+    (tmp_path / "after.xml").write_text(inject(lab, event))
+    actual = placement(lab)
+    (tmp_path / "outcome.json").write_text(json.dumps({"case": str(event), "placement": actual}))
+
+    (result,) = prove(parse(before), Invariants(), Options(only=str(event))).results
+    if result.verdict == UNKNOWN:
+        pytest.skip(f"unknown: {result.reason}")
+    predicted = sorted(
+        (name, node, node in result.promoted.get(name, ()))
+        for name, nodes in result.active.items()
+        for node in nodes
+        if name != "power"
+    )
+    assert predicted == actual, f"{event}; see {tmp_path}"
