@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
+from itertools import takewhile
 
 from lxml import etree
 
@@ -264,12 +265,13 @@ class _Prover:
         return limit is not None and time.monotonic() - self._started_at > limit
 
     def _result(self, case: Case, weight: int, phases: tuple[Phase, ...]) -> Result:
-        for phase in phases:
-            if not phase.settled and not phase.may_retry_forever:
-                actions = "; ".join(str(action) for action in phase.final.actions[:3])
-                reason = f"{phase.label}: the cluster does not settle in {MAX_TRANSITIONS} transitions: {actions}"
-                return Result(case, weight, UNKNOWN, reason)
-        violations = tuple(self._checker.check(phases))
+        judged = tuple(takewhile(lambda phase: phase.settled or phase.may_retry_forever, phases))
+        violations = tuple(self._checker.check(judged))
+        if len(judged) < len(phases) and not violations:
+            unsettled = phases[len(judged)]
+            actions = "; ".join(str(action) for action in unsettled.final.actions[:3])
+            reason = f"{unsettled.label}: the cluster does not settle in {MAX_TRANSITIONS} transitions: {actions}"
+            return Result(case, weight, UNKNOWN, reason)
         last = [phase for phase in phases[:-1] if phase.partition] or [phases[-2]]
         fenced = frozenset().union(*(phase.fenced for phase in phases[:-1]))
         remaining = frozenset().union(

@@ -12,16 +12,18 @@ _RUNNING_ROLES = ("Started", "Promoted", "Unpromoted", "Master", "Slave")
 _BUNDLE_CONTAINER = re.compile(r"(?P<bundle>.+)-(?:docker|podman|rkt)-\d+")
 
 
+def with_remote_nodes(state: Simulation, nodes: frozenset[str]) -> frozenset[str]:
+    """Return *nodes*, and the remote and guest nodes whose connection or container runs on one of them."""
+    remotes = [node.name for node in state.nodes if node.kind == "remote"]
+    return nodes | {name for name in remotes if nodes & {state.host(name), *state.where(name)}}
+
+
 def healthy(state: Simulation, nodes: Iterable[str] | None = None) -> frozenset[ActiveInstance]:
     """Return the instances that run without failure on online nodes.
 
     *nodes* restricts the result to these cluster nodes and the remote and guest nodes that they are connected to.
     """
-    online = state.online
-    if nodes is not None:
-        chosen = frozenset(nodes)
-        remotes = {node.name for node in state.nodes if node.kind == "remote"}
-        online &= chosen | {name for name in remotes if chosen & {state.host(name), *state.where(name)}}
+    online = state.online if nodes is None else state.online & with_remote_nodes(state, frozenset(nodes))
     return frozenset(
         active
         for active in state.active

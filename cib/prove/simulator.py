@@ -11,6 +11,7 @@ from datetime import datetime
 from lxml import etree
 
 from quorate.cib.prove.cases import ERROR, Event, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.instances import with_remote_nodes
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import base_id
@@ -172,7 +173,7 @@ class FaultSimulator:
     def heal(self, state: State) -> tuple[Phase, State]:
         """Heal all faults: lost nodes reboot and rejoin, and failures are cleaned up."""
         root = parse(state.after)
-        for node in _with_guests(state.last, state.lost):
+        for node in with_remote_nodes(state.last, state.lost):
             erase_node_history(root, node)
         for ban in root.findall(f"configuration/constraints/rsc_location[@id='{_UNREACHABLE}']"):
             remove_element(ban)
@@ -267,7 +268,7 @@ class FaultSimulator:
         (other_phase,), other_state = self._simulate_partition(state, side, event, False)
         fenced = side_phase.fenced | other_phase.fenced
         root, other_root = parse(side_state.after), parse(other_state.after)
-        for node in sorted(_with_guests(state.last, other - side_phase.fenced)):
+        for node in sorted(with_remote_nodes(state.last, other - side_phase.fenced)):
             _replace_state(root, other_root, node)
         return (side_phase, other_phase), State(
             side_state.last, _text(root), fenced, state.failed, (side | other) - fenced
@@ -286,10 +287,6 @@ class FaultSimulator:
 
 def _text(root: etree._Element) -> str:
     return etree.tostring(root, encoding="unicode")
-
-
-def _with_guests(state: Simulation, nodes: frozenset[str]) -> frozenset[str]:
-    return nodes | {node.name for node in state.nodes if state.host(node.name) in nodes}
 
 
 def _replace_state(root: etree._Element, source: etree._Element, node: str) -> None:

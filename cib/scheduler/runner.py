@@ -17,6 +17,7 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.query.cluster import read_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.result import Simulation, parse_simulation
@@ -25,9 +26,11 @@ from quorate.cib.scheduler.synthetic_status import (
     add_failure_digests,
     clear_failures,
     drop_cancelled,
+    drop_guest_connections,
     erase_node_history,
     make_start_failures_fatal,
     prune_history,
+    record_unfencing,
     set_running_status,
 )
 from quorate.lib.errors import Failed, Problem, Unavailable
@@ -142,22 +145,32 @@ def simulate(
     text = _downgrade(cib if isinstance(cib, str) else etree.tostring(cib, encoding="unicode"))
     tool = _CrmSimulate(program, now, timeout)
     errors: list[str] = []
-    failures = [injection for injection in events if injection.option == _FAILURE]
-    if failures:
-        # Inject failures in a separate run, so that their history entries can be completed before scheduling.
-        output, text = tool.run(text, failures, "--save-input")
-        errors.append(parse_simulation(output.out, text, output.err).errors)
-        root = parse(text)
+    # Failures are injected in a separate run, so that their history entries can be completed before scheduling.
+    separate = {_FAILURE}
+    if any(injection.option == "--node-up" for injection in events) and _has_remote_nodes(text):
+        # With this option, crm_simulate adds every node that runs an action to the CIB as a full cluster node.
+        # It ignores --quorum unless another event is injected in the same run.
+        separate |= {"--node-up", "--quorum"}
+    if early := [injection for injection in events if injection.option in separate]:
+        output, saved = tool.run(text, early, "--save-input")
+        errors.append(parse_simulation(output.out, saved, output.err).errors)
+        root = parse(saved)
+        drop_guest_connections(root)
         add_failure_digests(root)
         text = etree.tostring(root, encoding="unicode")
-    others = [injection for injection in events if injection.option != _FAILURE]
+    others = [injection for injection in events if injection.option not in separate]
     flags = ["--simulate" if run else "--run", f"--save-graph={_GRAPH_FILE}", *(["--show-scores"] if scores else [])]
     output, after = tool.run(text, others, "--save-output", *flags)
-    result = parse_simulation(output.out, after, output.err)
+    result = replace(parse_simulation(output.out, after, output.err), graph=output.graph)
     errors.append(result.errors)
     if run:
         result = _correct_status(tool, result)
-    return replace(result, errors="\n".join(filter(None, errors)), graph=output.graph)
+    return replace(result, errors="\n".join(filter(None, errors)))
+
+
+def _has_remote_nodes(cib: str) -> bool:
+    view = read_cib(parse(cib))
+    return not view.node_names.issubset(view.members)
 
 
 def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
@@ -168,13 +181,16 @@ def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
     }
     cleared = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
     cancelled = 'operation="cancel"' in run.after
-    if not (cancelled or cleared or run.fenced_guests or any(done.values())):
+    unfenced = {step.node for step in run.steps if (step.kind, step.task) == ("fence", "on")}
+    if not (cancelled or cleared or unfenced or run.fenced_guests or any(done.values())):
         return run
     root = parse(run.after)
     prune_history(root, done["delete"], done["start"])
     clear_failures(root, cleared)
     if failed := done["start"] & {(item.resource, item.node) for item in run.active if item.failed}:
         make_start_failures_fatal(root, failed)
+    if unfenced:
+        record_unfencing(root, unfenced, parse_xml(run.graph))
     for guest in run.fenced_guests:
         erase_node_history(root, guest, keep={resource for resource, node in done["start"] if node == guest})
     if cancelled:

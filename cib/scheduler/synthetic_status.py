@@ -77,7 +77,8 @@ def set_transient_attribute(root: etree._Element, node: str, name: str, text: st
             identifier = state.get("id", "")
             transient = _ensure_child(state, "transient_attributes", identifier)
             holder = _ensure_child(transient, "instance_attributes", f"status-{identifier}")
-            etree.SubElement(holder, "nvpair", {"id": f"status-{identifier}-{name}", "name": name, "value": text})
+            pair_id = f"status-{identifier}-{name}".replace("#", ".").replace(":", ".")
+            etree.SubElement(holder, "nvpair", {"id": pair_id, "name": name, "value": text})
         return True
     return False
 
@@ -105,6 +106,21 @@ def make_start_failures_fatal(root: etree._Element, instances: Instances) -> Non
         for name, pair in cib.transient_attributes(node).items():
             if base_id(name.removesuffix("#start_0")) == f"fail-count-{resource}":
                 pair.element.set("value", "INFINITY")
+
+
+def record_unfencing(root: etree._Element, nodes: Collection[str], graph: etree._Element) -> None:
+    """Record that the transition *graph* has unfenced *nodes*. Otherwise every transition would unfence them again."""
+    for action in graph.iterfind("synapse/action_set/crm_event/attributes[@CRM_meta_stonith_action='on']"):
+        if (node := action.get("CRM_meta_on_node", "")) in nodes:
+            set_transient_attribute(root, node, "#node-unfenced", "1")
+            for kind in ("all", "secure"):
+                set_transient_attribute(root, node, f"#digests-{kind}", action.get(f"CRM_meta_digests_{kind}"))
+
+
+def drop_guest_connections(root: etree._Element) -> None:
+    """Remove the implicit guest node connections that ``--save-input`` writes. The next run would have two of each."""
+    for primitive in root.xpath("configuration/resources/primitive[meta_attributes/nvpair/@name='internal_rsc']"):
+        remove_element(primitive)
 
 
 def add_failure_digests(root: etree._Element) -> None:

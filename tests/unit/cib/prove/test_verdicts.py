@@ -96,9 +96,10 @@ CORRECT = {
     ),
     "ethmonitor": (needs("ocf:heartbeat:ethmonitor params interface=eth0", "ethmonitor-eth0 ne 1"), "loss of ?"),
     "attribute": (needs("ocf:pacemaker:attribute", "opa-net ne 1"), "failed start of net*"),
+    "unfencing": (VIP.replace("op monitor interval=60s", "meta provides=unfencing"), "loss of b"),
     "bundle": (BUNDLE, "*"),
-    "moving-bundle": (BUNDLE.replace("replicas=3", "replicas=1"), "*"),
-    "promotable-bundle": (PROMOTABLE_BUNDLE + PROMOTE_ORDER, "*"),
+    "moving-bundle": (BUNDLE.replace("replicas=3", "replicas=1"), "loss of ?"),
+    "promotable-bundle": (PROMOTABLE_BUNDLE + PROMOTE_ORDER, "*[se] of *"),
     "multi-primary-bundle": (
         PROMOTABLE_BUNDLE.replace("max=1", "max=3").replace("meta container-attribute-target=host", "") + PROMOTE_ORDER,
         "loss of ?",
@@ -118,7 +119,7 @@ def test_correct_configuration(name: str) -> None:
 
 FAULTY = {
     "endless-retries": (VIP + "property start-failure-is-fatal=false\n", "failed start of vip*", "active"),
-    "no-stickiness": (VIP.replace("stickiness=100", "stickiness=0"), "loss of b", "undisturbed"),
+    "no-stickiness": (VIP.replace("stickiness=100", "stickiness=0") + WEB, "loss of ?", "undisturbed"),
     "leftover-move": (VIP + "location cli-prefer-vip vip inf: b\n", "loss of b", "undisturbed"),
     "clone-after-vip": (VIP + WEB + "clone c web\norder o Mandatory: vip c\n", "failure of vip*", "undisturbed"),
     "start-order": (UNORDERED + "order o Mandatory: db-clone vip\n", "loss of ?", "ordered"),
@@ -176,7 +177,7 @@ def test_attribute_of_an_unknown_agent_is_unknown() -> None:
 
 
 def test_only_must_match_a_case() -> None:
-    with pytest.raises(Problem, match="'zz' matches no case.*'loss of a'") as raised:
+    with pytest.raises(Problem, match=r"'zz' matches no case.*'loss of a'") as raised:
         proof_of(VIP, "zz")
     assert raised.value.exit_code == 2
 
