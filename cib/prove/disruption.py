@@ -87,7 +87,7 @@ class Disruptions:
             return False
         name, destinations = self._before[item], self._destinations(item)
         primaries = {
-            self._phase.final.host(other.node)
+            self._host(other, final=True)
             for other, primary in self._after.items()
             if (name, primary) in self._dependencies.colocated and (name, primary) not in self._dependencies.required
         }
@@ -98,8 +98,7 @@ class Disruptions:
     def _gives_way(self, item: ActiveInstance) -> bool:
         """Return whether *item* moves away from a resource with which it has a negative colocation."""
         return bool(self._destinations(item)) and any(
-            (self._before[item], name) in self._dependencies.apart
-            and self._phase.final.host(other.node) == self._host(item)
+            (self._before[item], name) in self._dependencies.apart and self._host(other, final=True) == self._host(item)
             for other, name in self._after.items()
         )
 
@@ -121,10 +120,12 @@ class Disruptions:
 
     def _final_hosts(self, item: ActiveInstance) -> set[str]:
         kind = item.instance, item.role
-        return {self._phase.final.host(each.node) for each in self._after if (each.instance, each.role) == kind}
+        return {self._host(each, final=True) for each in self._after if (each.instance, each.role) == kind}
 
-    def _host(self, item: ActiveInstance) -> str:
-        return self._phase.before.host(item.node)
+    def _host(self, item: ActiveInstance, *, final: bool = False) -> str:
+        """Return the node to which constraints on *item* refer. For a bundle, that is the container's host."""
+        state = self._phase.final if final else self._phase.before
+        return item.node if item.node in self._cib.remotes else state.host(item.node)
 
     def _is_singleton(self, name: str) -> bool:
         return self._cib.clone_of(name) is None

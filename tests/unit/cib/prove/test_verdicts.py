@@ -101,12 +101,14 @@ CORRECT = {
     "moving-bundle": (BUNDLE.replace("replicas=3", "replicas=1"), "loss of ?"),
     "promotable-bundle": (PROMOTABLE_BUNDLE + PROMOTE_ORDER, "*[se] of *"),
     "multi-primary-bundle": (
-        PROMOTABLE_BUNDLE.replace("max=1", "max=3").replace("meta container-attribute-target=host", "") + PROMOTE_ORDER,
+        PROMOTABLE_BUNDLE.replace("max=1", "max=3")
+        .replace("meta container-attribute-target=host", "")
+        .partition("colocation")[0],
         "loss of ?",
     ),
     "container-bundle": (HAPROXY_BUNDLE, "loss*"),
     "remote": (VIP + REMOTE + "location l vip 50: r1\n", "*"),
-    "guest": (VIP + WEB.replace(" op", " meta remote-node=g1 op") + "location l vip 500: g1\n", "*"),
+    "guest": (VIP + WEB.replace(" op", " meta remote-node=g1 op") + "location l vip 500: g1\n", "fail* of [vw]*"),
 }
 
 
