@@ -50,6 +50,7 @@ nav:
       - results/ndb.md
       - results/overhead.md
       - results/scale.md
+      - results/prove.md
   - Project:
       - architecture.md
       - SECURITY.md
