@@ -27,22 +27,24 @@ _SETTING_ABOUT_SECRET = re.compile(
 _PLACEHOLDERS = frozenset(("", "on", "off", "yes", "no", "true", "false", "none", "lrm://", "..."))
 _LONGEST_HARMLESS_VALUE = 100
 
-_QUOTED = r"""(?:'(?:\\.|[^'])*+(?:'|$)|"(?:\\.|[^"])*+(?:"|$))"""
-_WORD = rf"(?:[bu]?{_QUOTED}(?=[,;)\]}}>]|/>)|(?:[bu]?{_QUOTED})++\S*|(?::{_QUOTED}|\\.|\S)+)"
+# The alternatives must not overlap, or backtracking takes exponential time. Python 3.9 has no possessive quantifiers.
+_QUOTED = r"""(?:'(?:\\.|\\$|[^'\\])*(?:'|$)|"(?:\\.|\\$|[^"\\])*(?:"|$))"""
+_WORD = rf"(?:[bu]?{_QUOTED}(?=[,;)\]}}>]|/>)|(?:[bu]?{_QUOTED})+\S*|(?::{_QUOTED}|\\.|\S)+)"
 _VALUE = re.compile(_WORD)
 _CLOSING_PUNCTUATION = re.compile(r"""(?<=.)(?:["']/?>|["'][,)\]}]{0,4}|[;,])$""")
-_NAME = r"(?P<name>[A-Za-z_][\w.-]*+)"
+_NAME = r"(?P<name>[A-Za-z_][\w.-]*)"
 # Each pattern ends where the value begins.
 _ASSIGNMENTS = tuple(
     re.compile(pattern)
     for pattern in (
         rf"(?<![\w.-])-*{_NAME}(?:=|(?P<rest_of_line>\s+=\s*))",  # --name=value, name = value
-        rf"(?<![\w.-]){_NAME}=[ \t]++(?!-|[\w.-]+=[^=\s])",  # name= value, unless the next setting follows
+        rf"(?<![\w.-]){_NAME}=[ \t]+(?![- \t]|[\w.-]+=[^=\s])",  # name= value, unless the next setting follows
         r"(?<![\w./:@-])(?<!using )(?P<name>(?i:[\w-]{0,64}pass(?:word|wd|phrase))):(?![\s:])",  # password:value
-        r"(?<![\w./-])(?P<name>auth_pass|requirepass|masterauth)\s++(?!=|(?:is|to|must|in|for) )",  # keepalived, Redis
+        # keepalived, Redis
+        r"(?<![\w./-])(?P<name>auth_pass|requirepass|masterauth)\s+(?!\s|=|(?:is|to|must|in|for) )",
         rf"""(?<![\w.-])--?{_NAME}(?:\s+|["'],\s*)(?!["']?--|\s)""",  # --name value, also in a list
         rf"""["']{_NAME}["']\s*(?::|=>)\s*""",  # JSON, Python
-        r"(?<![\w./:-])(?<!using )(?P<name>[A-Za-z][\w-]*+): +(?:(?:Basic|Bearer) )?",  # HTTP header, YAML
+        r"(?<![\w./:-])(?<!using )(?P<name>[A-Za-z][\w-]*): +(?:(?:Basic|Bearer) )?",  # HTTP header, YAML
         rf"\{{{_NAME},\s*(?:<<)?",  # Erlang
         rf'name="{_NAME}"(?: id="[^"]*")? value=',  # CIB
     )
@@ -52,7 +54,7 @@ _SYNTAXES = tuple(
     (label, re.compile(pattern))
     for label, pattern in (
         # A URL's password may contain anything, so it extends to the last '@'. After host:port, a blank ends the URL.
-        ("user:password@", r"""://(?!\[)[^/\s:]*+:((?!\d+[/\s,;:?'")]).{1,1024}|\S{1,1024})@"""),
+        ("user:password@", r"""://(?!\[)[^/\s:]*:((?!\d+[/\s,;:?'")]).{1,1024}|\S{1,1024})@"""),
         ("user:password@", r"(?<=\w):(\S{1,256})@(?:tcp[46]?|unix)\("),  # Go's MySQL driver
         ("IDENTIFIED BY", rf"(?i:IDENTIFIED (?:(?:WITH|VIA) \S+ )?(?:BY|AS|USING) (?:PASSWORD )?)({_QUOTED}+)"),
         ("PASSWORD()", rf"(?i:PASSWORD ?\(|SET PASSWORD FOR \S+ ?= ?)({_QUOTED}+)"),

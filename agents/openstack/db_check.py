@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import sys
-
 from quorate.agents.openstack import oslo_config
 from quorate.lib.rc import OcfError
+from quorate.lib.system import site_packages
 from quorate.lib.system.addresses import numeric, split_port, with_port
 from quorate.lib.system.secret_file import require_private
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
-
-# Agents run with python3 -S, so deep checks add Debian's package directory to the path themselves.
-DIST_PACKAGES = "/usr/lib/python3/dist-packages"
 
 
 class AmbiguousUrlError(ValueError):
@@ -134,8 +130,7 @@ def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> 
 
 
 def _query_problem(connection: Connection, address: str, timeout: float) -> str:
-    if DIST_PACKAGES not in sys.path:
-        sys.path.append(DIST_PACKAGES)
+    site_packages.enable()
     try:
         import pymysql
     except ImportError:

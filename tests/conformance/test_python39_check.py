@@ -12,6 +12,7 @@ from tests.support.python39 import problems
     [
         ("isinstance(x, list | exp.Column)", 1),
         ("Alias = dict[str, int | None]", 1),
+        ("PATTERN = rf'{NAME}[a-z]*+'", 1),
         ("int.from_bytes(x, signed=True)", 1),
         ("def f(x: int | None) -> str | None: return os.O_RDONLY | os.O_PATH | set(x)", 0),
         ("if TYPE_CHECKING: Alias = int | None", 0),

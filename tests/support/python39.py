@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 _TYPE = re.compile(r"None|(\w+\.)*(_?[A-Z]+[a-z]\w*|bool|bytes|dict|float|frozenset|int|list|set|str|tuple)(\[.*\])?")
+_NEW_REGEX_SYNTAX = re.compile(r"(?:[\]).]|\\[A-Za-z])(?:[*+?]|\{[\d,]+\})\+|\(\?>")
 
 
 def problems(node: ast.AST) -> Iterator[tuple[int, str]]:
@@ -23,6 +24,8 @@ def problems(node: ast.AST) -> Iterator[tuple[int, str]]:
         return
     if isinstance(node, ast.Call) and _lacks_byte_order(node):
         yield node.lineno, "the default byte order needs Python 3.11"
+    if isinstance(node, ast.Constant) and _NEW_REGEX_SYNTAX.search(str(node.value)):
+        yield node.lineno, "possessive quantifiers and atomic groups need Python 3.11"
     annotations = (getattr(node, "annotation", None), getattr(node, "returns", None))
     for child in ast.iter_child_nodes(node):
         if child not in annotations:
