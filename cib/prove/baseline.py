@@ -11,7 +11,7 @@ from quorate.cib.query.cluster import CibView
 from quorate.cib.query.constraints import Location
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of
-from quorate.cib.query.resources import PROMOTED_ROLES, TopLevelResource
+from quorate.cib.query.resources import PROMOTED_ROLES, TopLevelResource, base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE, recorded_resources
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
 from quorate.cib.scheduler.result import Simulation
@@ -37,7 +37,9 @@ def find_baseline(cib: CibView, timeout: float) -> Baseline:
     if (
         any(recorded_resources(cib))
         and cib.root.get("crm_feature_set")  # Without it, the scheduler ignores the fail counts that are injected.
-        and not any(FAILURE_ATTRIBUTE.fullmatch(name) for name in transient)
+        and not any(
+            match and base_id(match["resource"]) in cib.by_id for match in map(FAILURE_ATTRIBUTE.fullmatch, transient)
+        )
         and not transient & unmodelled_attributes(cib)
     ):
         with suppress(Failed):

@@ -45,7 +45,7 @@ node 3: n3
 primitive power stonith:fence_quorate_lab params ip=gateway secret_file=/etc/quorate/fencing.secret
 property stonith-action=off dc-deadtime=2s load-threshold=900%
 """
-NO_FAILURES = "not(//nvpair[starts-with(@name, 'fail-count-') or starts-with(@name, 'last-failure-')])"
+ALL_JOINED = "count(//node_state[@join = 'member']) = 3"
 
 
 @pytest.fixture(scope="module")
@@ -61,14 +61,17 @@ def empty_lab() -> Iterator[Lab]:
 
 @pytest.fixture
 def lab(empty_lab: Lab, tmp_path: Path) -> Iterator[Lab]:
-    """The lab with every node online. Afterwards, the logs are moved to the test's directory."""
+    """The lab with every node online. Afterwards, resources stop and the logs are moved to the test's directory."""
     for node in empty_lab.nodes:
         empty_lab.power_on(node)
     empty_lab.wait_online(120)
+    idle_cib(empty_lab, ALL_JOINED)
     yield empty_lab
     for node in empty_lab.running():
         log = empty_lab.exec(node, ["sh", "-c", f"grep -av info: {LOG}; : >{LOG}"])
         (tmp_path / f"{node}.log").write_text(log.out)
+    # A promoted instance that is removed while it runs would be demoted without its parameters, and fail to stop.
+    empty_lab.exec(empty_lab.running()[0], ["crm_attribute", "--name", "stop-all-resources", "--update", "true"])
 
 
 def idle_cib(lab: Lab, condition: str) -> str:
@@ -84,19 +87,15 @@ def idle_cib(lab: Lab, condition: str) -> str:
                 return text
         assert time.monotonic() < deadline, f"the cluster did not become idle with {condition}:\n{text}"
         previous = text
-        time.sleep(0.5)
+        time.sleep(0.3)
 
 
 def load(lab: Lab, text: str) -> str:
-    """Replace the configuration and return the settled CIB. Pacemaker clears the failures of removed resources."""
+    """Replace the configuration and return the settled CIB."""
     (configuration,) = parse_document(text, "generated.crm").root.iterfind("configuration")
     argv = ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"]
     lab.exec("n1", argv, stdin=etree.tostring(configuration))
-    cib = idle_cib(lab, "count(//node_state[@join = 'member']) = 3")
-    if parse(cib).xpath(NO_FAILURES):
-        return cib
-    lab.exec("n1", ["crm_resource", "--refresh"])
-    return idle_cib(lab, NO_FAILURES)
+    return idle_cib(lab, ALL_JOINED)
 
 
 def inject(lab: Lab, event: NodeLoss | Failure | FailedStart) -> str:

@@ -116,7 +116,7 @@ def test_all_output_sections_are_parsed() -> None:
     assert parsed.nodes == (
         NodeState("n1", True, standby=True),
         NodeState("n2", False, unclean=True, maintenance=True),
-        NodeState("db-bundle-0", True, kind="remote", guest=True),
+        NodeState("db-bundle-0", True, kind="remote", container="db-docker-0"),
     )
     assert parsed.online == {"n1", "db-bundle-0"}
     assert parsed.offline == {"n2"}
