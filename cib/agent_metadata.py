@@ -21,6 +21,7 @@ from quorate.cib.query.values import boolean
 from quorate.lib.ocf.metadata import render
 
 OCF_ROOT = Path("/usr/lib/ocf")
+FENCE_AGENTS = Path("/usr/sbin")
 QUORATE_PROVIDER = "quorate"
 META_DATA_TIMEOUT = 10
 """Seconds allowed for an agent's ``meta-data`` action."""
@@ -101,6 +102,9 @@ class Catalogue(Protocol):
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
         """Return the agent's metadata, or None if it is not available."""
 
+    def find_fence_agent(self, type: str) -> Metadata | None:
+        """Return the metadata of a fence agent such as ``fence_ipmilan``, or None if it is not available."""
+
 
 class BuiltinCatalogue:
     """Metadata of the ``ocf:quorate`` agents, taken from their declarations without running them."""
@@ -119,6 +123,9 @@ class BuiltinCatalogue:
             self._builtin[type] = parse_metadata(etree.fromstring(document.encode()))
         return self._builtin[type]
 
+    def find_fence_agent(self, type: str) -> Metadata | None:
+        return None
+
 
 class InstalledCatalogue(BuiltinCatalogue):
     """Metadata of Quorate's agents and of the OCF agents under *root*, whose ``meta-data`` action is run once."""
@@ -127,6 +134,7 @@ class InstalledCatalogue(BuiltinCatalogue):
         super().__init__()
         self._root = root
         self._installed: dict[tuple[str, str], Metadata | None] = {}
+        self._fence_agents: dict[str, Metadata | None] = {}
 
     def provides(self, provider: str) -> bool:
         if provider == QUORATE_PROVIDER:
@@ -140,6 +148,11 @@ class InstalledCatalogue(BuiltinCatalogue):
         if key not in self._installed:
             self._installed[key] = self._run_meta_data(provider, type)
         return self._installed[key]
+
+    def find_fence_agent(self, type: str) -> Metadata | None:
+        if type not in self._fence_agents:
+            self._fence_agents[type] = _run_fence_metadata(type)
+        return self._fence_agents[type]
 
     def _run_meta_data(self, provider: str, type: str) -> Metadata | None:
         program = self._root / "resource.d" / provider / type
@@ -169,6 +182,23 @@ class InstalledCatalogue(BuiltinCatalogue):
         except (OSError, subprocess.TimeoutExpired):
             return None
         return parse_metadata_output(result.stdout)
+
+
+def _run_fence_metadata(type: str) -> Metadata | None:
+    # The name comes from an untrusted CIB, and must not select any other program.
+    if not type.startswith("fence_") or not valid_agent_name(type):
+        return None
+    try:
+        result = subprocess.run(
+            [FENCE_AGENTS / type],
+            input=b"action=metadata\n",
+            capture_output=True,
+            timeout=META_DATA_TIMEOUT,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    return parse_metadata_output(result.stdout)
 
 
 def valid_agent_name(text: str) -> bool:

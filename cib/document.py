@@ -13,7 +13,9 @@ from lxml import etree
 from quorate.cib.crmsh.commands import READERS
 from quorate.cib.crmsh.parser import read_crm
 from quorate.cib.generate.xml import new_cib, render_cib
+from quorate.cib.input_formats import decode, reject_tool_output
 from quorate.cib.safe_xml import parse_xml
+from quorate.cib.schemas import matching_schema
 from quorate.cib.source_line import set_source_line
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
@@ -65,6 +67,8 @@ def parse_document(text: str, name: str) -> Document:
         root, form = read_crm(text, name), "crm"
         if not any(len(section) for section in root[0]):
             raise Problem(f"{name}: contains no configuration")
+        # crmsh text does not name its schema, and may come from a cluster of any age.
+        root.set("validate-with", matching_schema(root))
     return Document(name, root, form, _lines_by_id(root))
 
 
@@ -107,15 +111,16 @@ def is_topology(text: str) -> bool:
 
 
 def read_source(source: str) -> str:
-    """Read a file, standard input (``-``) or the CIB of the running cluster (``live``)."""
+    """Read a file, standard input (``-``) or the CIB of the running cluster (``live``).
+
+    Compressed input is decompressed. Raises :class:`Problem` for unreadable input and for pcs reports and scripts.
+    """
     if source == LIVE:
         return _query_live_cib()
-    if source != "-":
-        return read_text(source)
-    try:
-        return sys.stdin.buffer.read().decode("utf-8-sig")
-    except UnicodeDecodeError:
-        raise Problem("standard input: is not UTF-8 text") from None
+    text = decode(sys.stdin.buffer.read(), source_name(source)) if source == "-" else read_text(source)
+    if is_topology(text):
+        reject_tool_output(text, source_name(source))
+    return text
 
 
 def source_name(source: str) -> str:

@@ -12,9 +12,9 @@ from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.synthetic_status import set_running_status
+from quorate.cib.schemas import SCHEMAS
 from quorate.lib.errors import Failed, Unavailable
 
-SCHEMAS = Path("/usr/share/pacemaker")
 PACKAGE = "pacemaker-cli-utils"
 TIMEOUT = 120
 """Seconds allowed for crm_verify. It takes a second for 100 nodes, and minutes only beyond 1000."""

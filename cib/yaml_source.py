@@ -5,6 +5,7 @@ Scalars keep their original text: ``05672`` stays ``05672``, and ``1:30`` is not
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import yaml
 
+from quorate.cib.input_formats import decode, read_bytes
 from quorate.lib.errors import Problem
 
 # Guards against alias expansion ("billion laughs"). A real topology has a few hundred entries.
@@ -132,16 +134,8 @@ def load(path: str | Path) -> Entry:
 
 
 def read_text(path: str | Path) -> str:
-    """Read a UTF-8 file. Raises :class:`Problem` if it is missing, unreadable or not UTF-8."""
-    try:
-        data = Path(path).read_bytes()
-    except OSError as error:
-        raise Problem(f"{path}: cannot be read: {error.strerror or error}") from None
-    try:
-        return data.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        raise Problem(f"{path}:{line}: is not UTF-8 text (byte 0x{data[error.start]:02x})") from None
+    """Read a UTF-8 file, which may be compressed. Raises :class:`Problem` if it is unreadable or not UTF-8."""
+    return decode(read_bytes(path), str(path))
 
 
 def parse(text: str, file: str) -> Entry:
@@ -150,7 +144,7 @@ def parse(text: str, file: str) -> Entry:
     Raises :class:`Problem` for invalid or empty input, multiple documents and duplicate keys.
     """
     try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
+        node = _compose(text)
         if node is None:
             raise Problem(f"{file}: is empty")
         return _Converter(file).entry(node, Place(file, node.start_mark.line + 1))
@@ -163,6 +157,24 @@ def parse(text: str, file: str) -> Entry:
         raise Problem(f"{where}: invalid YAML: {error.problem or error.context}") from None
     except RecursionError:
         raise Problem(f"{file}: is nested too deeply") from None
+
+
+def _compose(text: str) -> yaml.Node | None:
+    # libyaml parses several times faster, but PyYAML's own parser gives the better error messages.
+    if yaml.__with_libyaml__:
+        with contextlib.suppress(yaml.YAMLError, UnicodeError):
+            return _LibyamlComposer(text).get_single_node()
+    return yaml.SafeLoader(text).get_single_node()
+
+
+class _LibyamlComposer(yaml.composer.Composer, yaml.resolver.Resolver):
+    """Builds nodes in Python from libyaml's events. The composer written in C crashes on deeply nested input."""
+
+    def __init__(self, text: str) -> None:
+        yaml.composer.Composer.__init__(self)
+        yaml.resolver.Resolver.__init__(self)
+        parser = yaml.CSafeLoader(text)
+        self.check_event, self.peek_event, self.get_event = parser.check_event, parser.peek_event, parser.get_event
 
 
 class _Converter:

@@ -22,6 +22,7 @@ _FLAGS = {name for name, kind in _ALL.items() if kind is options.FLAG} | {
     "require-all",
     "sequential",
     "stonith-enabled",
+    "fencing-enabled",
     "symmetrical",
 }
 _TIMES = {name for name, kind in _ALL.items() if kind is options.TIME} | {"interval", "interval-origin"}

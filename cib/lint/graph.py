@@ -55,6 +55,16 @@ def cycles(edges: Mapping[T, Iterable[T]]) -> list[list[T]]:
     return components
 
 
+def reachable(edges: Mapping[T, Iterable[T]], start: T) -> set[T]:
+    """Return *start* and every node to which a path leads from it."""
+    found, work = {start}, [start]
+    while work:
+        new = set(edges.get(work.pop(), ())) - found
+        found |= new
+        work.extend(new)
+    return found
+
+
 def longest_chain(edges: Mapping[T, Iterable[T]], start: T, cache: dict[T, list[T]]) -> list[T]:
     """Return the longest path from *start*, truncated to MAX_CHAIN_LINKS edges. Edges that close a cycle are ignored.
 

@@ -12,6 +12,7 @@ from quorate.cib.document import Document
 from quorate.cib.lint.rule import Rule, Severity
 from quorate.cib.lint.run import Finding
 
+_GROUP_SIZE = 5
 _SARIF = "https://json.schemastore.org/sarif-2.1.0.json"
 
 
@@ -22,6 +23,20 @@ def as_text(document: Document, findings: Iterable[Finding]) -> list[str]:
         f"{finding.rule.fix}"
         for finding in findings
     ]
+
+
+def as_grouped_text(document: Document, findings: Iterable[Finding]) -> list[str]:
+    """Like :func:`as_text`, but indent further findings of a rule below its first, and list at most _GROUP_SIZE."""
+    groups: dict[str, list[Finding]] = {}
+    for finding in findings:
+        groups.setdefault(finding.rule.id, []).append(finding)
+    lines = []
+    for group in groups.values():
+        lines += as_text(document, group[:1])
+        lines += [f"  {_position(document, finding)}: {finding.message}" for finding in group[1:_GROUP_SIZE]]
+        if len(group) > _GROUP_SIZE:
+            lines.append(f"  and {len(group) - _GROUP_SIZE} more; --no-group lists them all")
+    return lines
 
 
 def _position(document: Document, finding: Finding) -> str:

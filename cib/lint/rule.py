@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import Enum
+from functools import cached_property
 
 from lxml import etree
 
 from quorate.cib.agent_metadata import Catalogue
+from quorate.cib.lint.relations import Relations
 from quorate.cib.lint.repair import Repair
 from quorate.cib.query.cluster import CibView
 
@@ -32,6 +34,11 @@ class Context:
 
     cib: CibView
     agents: Catalogue
+
+    @cached_property
+    def relations(self) -> Relations:
+        """The orders and colocations between top-level resources."""
+        return Relations(self.cib)
 
 
 @dataclass(frozen=True)

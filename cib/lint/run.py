@@ -12,6 +12,7 @@ from quorate.cib.document import Document
 from quorate.cib.lint.repair import Repair
 from quorate.cib.lint.rule import Context, Rule, Severity
 from quorate.cib.lint.rules import BY_ID, RULES
+from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown, unchecked_parameters
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.secret import Redactor
 from quorate.cib.yaml_source import suggest
@@ -61,6 +62,13 @@ def lint(document: Document, rules: Iterable[Rule] = RULES, agents: Catalogue | 
                 )
             )
     return sorted(findings, key=lambda finding: finding.line or 0)
+
+
+def skipped_checks(document: Document, rules: Collection[Rule], agents: Catalogue) -> list[str]:
+    """Return a message for each part of *document* that *rules* cannot check with the metadata in *agents*."""
+    if fencing_parameter_unknown not in rules:
+        return []
+    return unchecked_parameters(Context(read_cib(document.root), agents))
 
 
 def _nearest_id(element: etree._Element) -> str:

@@ -11,7 +11,7 @@ from lxml import etree
 from quorate.cib.plan.history_workarounds import clear_stale_history
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
-from quorate.cib.scheduler.result import PlannedAction, Simulation
+from quorate.cib.scheduler.result import PlannedAction, Simulation, Step
 from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
 from quorate.lib.errors import Failed
 
@@ -99,7 +99,13 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
     initial = read_state(current, when)
     unscored = {(each.resource, each.node) for each in initial.active} - _with_promotion_score(current)
     runs = _settle(new, unscored, when)
-    pending = {_key(each) for run in _settle(current, unscored, when) for each in run.actions}
+    baseline = _settle(current, unscored, when)
+    # crm_simulate repeats the actions whose effect it does not model. Only a loop that the change adds is an error.
+    if _remaining_steps(runs[-1]) - _remaining_steps(baseline[-1]):
+        raise Failed(
+            f"the simulated cluster does not settle within {MAX_TRANSITIONS} transitions with this configuration"
+        )
+    pending = {_key(each) for run in baseline for each in run.actions}
     effects = tuple(
         _effect(action, number, _key(action) in pending)
         for number, run in enumerate(runs, start=1)
@@ -135,7 +141,7 @@ def current_time() -> str:
 
 
 def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> tuple[Simulation, ...]:
-    """Simulate transitions until no actions remain.
+    """Simulate transitions until no actions remain, or MAX_TRANSITIONS is reached.
 
     Newly started instances are given a promotion score. The (resource, node) pairs in *unscored* are not, because they
     already run in the real cluster and their agents have set none.
@@ -145,10 +151,15 @@ def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> 
         last = runs[-1]
         root = clear_stale_history(parse(last.after))
         scores_added = set_promotion_scores(root, last, unscored)
-        if not (scores_added or last.steps):
-            return tuple(runs)
+        if not (scores_added or _remaining_steps(last)):
+            break
         runs.append(simulate(root, now=now))
-    raise Failed(f"the simulated cluster does not settle within {MAX_TRANSITIONS} transitions with this configuration")
+    return tuple(runs)
+
+
+def _remaining_steps(run: Simulation) -> set[Step]:
+    # A simulated node never leaves, so its shutdown is requested in every transition.
+    return {step for step in run.steps if step.task != "do_shutdown"}
 
 
 def _with_promotion_score(cib: etree._Element) -> set[tuple[str, str]]:

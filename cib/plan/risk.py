@@ -139,7 +139,7 @@ def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator
         before, after = old.settings.get(("property", name)), new.settings.get(("property", name))
         return after in values and before != after
 
-    if changes_to("stonith-enabled", "false"):
+    if changes_to("stonith-enabled", "false") or changes_to("fencing-enabled", "false"):
         yield Risk("stonith-off", "fencing is disabled: a lost node may keep running resources, risking split brain")
     if changes_to("no-quorum-policy", "ignore"):
         yield Risk("quorum-off", "quorum is ignored: both sides of a network partition will run resources")

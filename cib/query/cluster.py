@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
@@ -15,6 +15,7 @@ from quorate.cib.query import constraints, fencing
 from quorate.cib.query.constraints import Edge, Location
 from quorate.cib.query.fencing import Device, Level
 from quorate.cib.query.nvpairs import Pair, Pairs, Resolver, value
+from quorate.cib.query.properties import with_common_names
 from quorate.cib.query.resources import Container, Primitive, ResourceReader, TopLevelResource, container_option
 from quorate.cib.query.values import boolean, number
 
@@ -149,6 +150,23 @@ class CibView:
         }
 
     @cached_property
+    def _collections(self) -> Mapping[str, Sequence[str]]:
+        templates: dict[str, list[str]] = {}
+        for primitive in self.primitives:
+            if primitive.template:
+                templates.setdefault(primitive.template, []).append(primitive.id)
+        return {**templates, **self.tags}
+
+    def expand(self, name: str) -> Sequence[str]:
+        """Return the resources that *name* stands for in a constraint: those of a tag or template, or else itself."""
+        return self._collections.get(name, (name,))
+
+    def is_promotable(self, resource: str) -> bool:
+        """Return whether *resource* is, or is part of, a promotable clone or bundle."""
+        clone = self.clone_of(resource)
+        return clone is not None and clone.promotable
+
+    @cached_property
     def resource_ids(self) -> frozenset[str]:
         """Every id that a constraint may name: resources, templates, tags."""
         others = self.configuration.xpath("resources/template/@id | tags/tag/@id")
@@ -202,9 +220,9 @@ class CibView:
         return self.lineage(resource)[-1]
 
     def constraint_names(self, resource: str) -> set[str]:
-        """Return the ids through which a constraint can apply to *resource*: its own, its parents' and their tags."""
+        """Return the ids through which a constraint can apply to *resource*: itself, its parents, tags and template."""
         names = set(self.lineage(resource))
-        return names | {tag for tag, members in self.tags.items() if names.intersection(members)}
+        return names | {tag for tag, members in self._collections.items() if names.intersection(members)}
 
     def clone_of(self, resource: str) -> Container | None:
         """Return the clone or bundle that is or contains *resource*."""
@@ -213,7 +231,7 @@ class CibView:
 
     def primitive_ids(self, name: str) -> tuple[str, ...]:
         """Return the ids of the primitives in the resource or tag *name*."""
-        return tuple(each.id for resource in self.tags.get(name, (name,)) for each in self.primitives_of(resource))
+        return tuple(each.id for resource in self.expand(name) for each in self.primitives_of(resource))
 
     def primitives_of(self, resource: str) -> Iterator[Primitive]:
         """Yield the primitives in *resource*, or *resource* itself if it is a primitive."""
@@ -249,7 +267,7 @@ def read_cib(root: etree._Element, now: datetime | None = None) -> CibView:
         root=root,
         configuration=configuration,
         resolver=resolver,
-        properties=sets("crm_config/cluster_property_set"),
+        properties=with_common_names(sets("crm_config/cluster_property_set")),
         rsc_defaults=rsc_defaults,
         op_defaults=op_defaults,
         nodes=tuple(_nodes(configuration, resolver)),

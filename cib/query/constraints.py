@@ -11,6 +11,11 @@ from lxml import etree
 
 from quorate.cib.query.values import INFINITY, as_score, boolean, score
 
+CLI_PREFIXES = ("cli-ban-", "cli-prefer-", "cli-standby-")
+"""Id prefixes of the location constraints that move and ban commands create."""
+DRBD_FENCE_PREFIX = "drbd-fence-by-"
+"""Id prefix of the location constraints with which DRBD's crm-fence-peer.sh prevents the promotion of outdated data."""
+
 JUNCTION = "\0"
 """Name prefix of a virtual vertex between two unordered resource sets. It reduces n * m edges to n + m."""
 
@@ -29,6 +34,11 @@ class Edge:
     score: int
     first_detail: str = ""
     then_detail: str = ""
+
+    @property
+    def id(self) -> str:
+        """The id of the constraint."""
+        return self.element.get("id", "")
 
 
 @dataclass(frozen=True)

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
 from datetime import datetime
-from itertools import pairwise
+from itertools import pairwise, product
 
 from quorate.cib.query.cluster import CibView
-from quorate.cib.query.constraints import Location, direct_edges, referenced_resources
+from quorate.cib.query.constraints import Edge, Location, direct_edges, kind_of, referenced_resources
+from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.query.rules import has_date_expression, rule_applies
-from quorate.cib.query.values import INFINITY, as_score
+from quorate.cib.query.values import INFINITY, as_score, boolean
 
 
 @dataclass(frozen=True)
@@ -33,6 +34,9 @@ class Colocation:
     primary: str
     score: int
     group: bool = False
+    dependent_role: str = ""
+    primary_role: str = ""
+    attribute: str = "#uname"
 
 
 def locations_of(cib: CibView, resource: str) -> Iterator[Location]:
@@ -43,14 +47,19 @@ def locations_of(cib: CibView, resource: str) -> Iterator[Location]:
             yield location
 
 
-def preferences(cib: CibView, resource: str, node: str, now: datetime) -> Iterator[Preference]:
-    """Yield the scores that location constraints give *resource* on *node* at the time *now*."""
+def preferences(
+    cib: CibView, resource: str, node: str, now: datetime, *, promoted: bool = False
+) -> Iterator[Preference]:
+    """Yield the scores that location constraints give *resource* on *node* at the time *now*.
+
+    With *promoted*, yield the scores for its promotion instead of those for running there.
+    """
     attributes = _rule_attributes(cib, node)
     for location in locations_of(cib, resource):
-        if (location.node or "").lower() == node.lower():
+        if (location.node or "").lower() == node.lower() and (location.role in PROMOTED_ROLES) == promoted:
             yield Preference(location.id, location.score or 0, location.discovery)
         for rule in map(cib.resolver.follow, location.rules):
-            if rule_applies(rule, attributes, now):
+            if (rule.get("role", location.role) in PROMOTED_ROLES) == promoted and rule_applies(rule, attributes, now):
                 attribute = rule.get("score-attribute")
                 score = as_score(rule.get("score") if attribute is None else attributes.get(attribute))
                 yield Preference(location.id, score, location.discovery, rule.get("id", ""))
@@ -71,31 +80,43 @@ def all_colocations(cib: CibView) -> Iterator[Colocation]:
         if container.kind == "group":
             for primary, dependent in pairwise(container.members):
                 yield Colocation(container.id, dependent, primary, INFINITY, group=True)
-    for edge in direct_edges(cib.colocations):
-        yield Colocation(edge.element.get("id", ""), edge.first, edge.then, edge.score)
+    for edge in resource_edges(cib, cib.colocations):
+        attribute = edge.element.get("node-attribute", "#uname")
+        yield Colocation(
+            edge.id, edge.first, edge.then, edge.score, False, edge.first_detail, edge.then_detail, attribute
+        )
 
 
-def start_prerequisites(cib: CibView, primitive: str) -> dict[str, str]:
-    """Return {primitive id: order constraint id} for what must be started or promoted directly before *primitive*.
+def resource_edges(cib: CibView, edges: Iterable[Edge]) -> Iterator[Edge]:
+    """Yield *edges* with sets, tags and templates expanded. Like Pacemaker, skip those with an unknown resource."""
+    for edge in direct_edges(edges):
+        for first, then in product(cib.expand(edge.first), cib.expand(edge.then)):
+            if first in cib.resources and then in cib.resources:
+                yield replace(edge, first=first, then=then)
 
-    An order between groups links the last member of one to the first member of the other. The implicit order
-    within a group is not included.
+
+def start_orders(cib: CibView) -> Iterator[Edge]:
+    """Yield the orders that wait for a start or promotion.
+
+    A symmetrical order of stops is given as its inverse, with the score 0: it delays the start but cannot prevent it.
     """
-    prerequisites: dict[str, str] = {}
-    for edge in direct_edges(cib.orders):
-        if edge.score and {edge.first_detail, edge.then_detail} <= {"start", "promote"}:
-            first, then = cib.primitive_ids(edge.first), cib.primitive_ids(edge.then)
-            if first and first[-1] != primitive and then[:1] == (primitive,):
-                prerequisites.setdefault(first[-1], edge.element.get("id", ""))
-    return prerequisites
+    inverse = {"stop": "start", "demote": "promote"}
+    for edge in resource_edges(cib, (each for each in cib.orders if kind_of(each.element) != "Serialize")):
+        if edge.first_detail not in inverse:
+            yield edge
+        elif edge.then_detail in inverse and boolean(edge.element.get("symmetrical")) is not False:
+            yield Edge(edge.then, edge.first, edge.element, 0, inverse[edge.then_detail], inverse[edge.first_detail])
 
 
-def required_tickets(cib: CibView, resource: str) -> Iterator[tuple[str, str]]:
-    """Yield (constraint id, ticket) for each ticket that *resource* depends on."""
+def required_tickets(cib: CibView, resource: str, *, promoted: bool = False) -> Iterator[tuple[str, str]]:
+    """Yield (constraint id, ticket) for each ticket that *resource* needs in order to run, or to be *promoted*."""
     names = cib.constraint_names(resource)
     for constraint in cib.configuration.iterfind("constraints/rsc_ticket"):
-        if any(name in names for name, _ in referenced_resources(constraint)):
-            yield constraint.get("id", ""), constraint.get("ticket", "")
+        for name, element in referenced_resources(constraint):
+            role = element.xpath("string(@rsc-role | ../@role)")
+            # Only loss-policy=demote leaves the unpromoted instances running.
+            if name in names and (promoted or role not in PROMOTED_ROLES or constraint.get("loss-policy") != "demote"):
+                yield constraint.get("id", ""), constraint.get("ticket", "")
 
 
 def _rule_attributes(cib: CibView, node: str) -> dict[str, str]:

@@ -17,6 +17,7 @@ DEFAULT_TIMEOUT = 20_000
 
 CONTAINERS = ("group", "clone", "master", "bundle")
 PROMOTED_ROLES = ("Promoted", "Master")
+UNPROMOTED_ROLES = ("Unpromoted", "Slave")
 
 _INSTANCE_NUMBER = re.compile(r":\d+$")
 
@@ -88,6 +89,14 @@ class Container:
         if self.kind == "bundle":
             return bool(number(container_option(self.element, "promoted-max", "masters")))
         return boolean(value(self.meta, "promotable")) is True
+
+    @property
+    def promoted_max(self) -> int:
+        """The maximum number of promoted instances; 0 unless promotable."""
+        if self.kind == "bundle":
+            return number(container_option(self.element, "promoted-max", "masters")) or 0
+        configured = number(value(self.meta, "promoted-max", "master-max"))
+        return 0 if not self.promotable else 1 if configured is None else configured
 
     @property
     def unique(self) -> bool:
@@ -191,8 +200,7 @@ class TopLevelResource:
             return cls(resource.id, "primitive", ids, has_device)
         kind, promoted_max = resource.kind, 0
         if kind == "clone" and resource.promotable:
-            configured = number(value(resource.meta, "promoted-max", "master-max"))
-            kind, promoted_max = "promotable", 1 if configured is None else configured
+            kind, promoted_max = "promotable", resource.promoted_max
         per_node = resource.per_node if resource.unique else 1
         return cls(resource.id, kind, ids, has_device, resource.unique, per_node, promoted_max)
 

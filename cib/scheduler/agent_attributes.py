@@ -44,13 +44,18 @@ def agent_attributes(cib: CibView) -> Iterator[AgentAttribute]:
             yield AgentAttribute(primitive.id, name or f"opa-{primitive.id}", active, stopped)
 
 
-def set_agent_attributes(root: etree._Element, state: Simulation) -> bool:
-    """Make the :func:`agent_attributes` in *root* match the instances in *state*. Return whether *root* changed."""
+def set_agent_attributes(root: etree._Element, state: Simulation, keep: Instances = ()) -> bool:
+    """Make the :func:`agent_attributes` in *root* match the instances in *state*. Return whether *root* changed.
+
+    The attributes of the instances in *keep* are left as they are.
+    """
     cib = read_cib(root)
     running = {(item.resource, item.node) for item in state.active if not item.failed}
     wanted: dict[tuple[str, str], str | None] = {}
     for attribute in agent_attributes(cib):
         for node in state.online:
+            if (attribute.resource, node) in keep:
+                continue
             if (attribute.resource, node) in running:
                 wanted[node, attribute.name] = attribute.active
             elif attribute.name in cib.transient_attributes(node):

@@ -20,6 +20,7 @@ from lxml import etree
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
+from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
 from quorate.cib.scheduler.result import Simulation, parse_simulation
 from quorate.cib.scheduler.synthetic_status import (
     FEATURE_SET,
@@ -33,6 +34,7 @@ from quorate.cib.scheduler.synthetic_status import (
     record_unfencing,
     set_running_status,
 )
+from quorate.cib.schemas import schema_error
 from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.version import version_tuple
 
@@ -245,7 +247,7 @@ class _CrmSimulate:
             except subprocess.TimeoutExpired:
                 raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
             if done.returncode != 0:
-                raise Failed(f"crm_simulate failed: {_failure_message(done, directory)}")
+                raise Failed(f"crm_simulate failed: {_schema_message(cib) or _failure_message(done, directory)}")
             saved = after.read_text(encoding="utf-8") if after.exists() else cib
             graph_file = Path(directory, _GRAPH_FILE)
             graph = graph_file.read_text(encoding="utf-8") if graph_file.exists() else ""
@@ -302,6 +304,7 @@ def _downgrade(cib: str) -> str:
     Since 2.1.7, ``in_ccm`` and ``crmd`` are timestamps, which older versions read as "offline". crm_simulate also
     refuses to modify a CIB whose feature set is newer than its own.
     """
+    cib = translate_newer_syntax(cib)
     cib = _MEMBERSHIP_TIMESTAMP.sub(lambda found: f'{found[1]}="{_LEGACY_MEMBERSHIP[found[1]]}"', cib)
     written = _FEATURE_SET_ATTRIBUTE.match(cib)
     if written is None or version_tuple(written[2]) <= version_tuple(FEATURE_SET):
@@ -335,6 +338,18 @@ def _check_nodes(cib: str | etree._Element, injections: tuple[Injection, ...]) -
     for name in sorted(named):
         if name not in known:
             raise Problem(f"the CIB has no node {name!r}")
+
+
+def _schema_message(cib: str) -> str:
+    """Name the element that violates the schema, if any. crm_simulate's line numbers refer to a temporary file."""
+    try:
+        error = schema_error(parse(cib))
+    except Problem:
+        return ""
+    if error is None:
+        return ""
+    element, message = error
+    return f"{element.get('id', element.tag)!s} does not conform to the CIB schema: {message}"
 
 
 def _failure_message(done: subprocess.CompletedProcess[str], directory: str) -> str:

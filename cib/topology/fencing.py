@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from quorate.cib import duration, options
 from quorate.cib.generate.model import Operation, Pairs
@@ -67,7 +67,9 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
         for device in _read_devices(element, items, node_order, template):
             if device.name in devices:
                 raise items["name"].place.problem(f"duplicate fencing device {device.name!r}")
-            devices[device.name] = device
+            # The monitor must test access from a node that would use the device, if there is such a node.
+            avoids_target = len(device.nodes) == 1 and device.nodes != members
+            devices[device.name] = replace(device, avoids=device.nodes[0]) if avoids_target else device
     covered = {name for device in devices.values() for name in device.nodes} | set(members if watchdog else ())
     for node in nodes:
         if node not in covered:
@@ -141,7 +143,6 @@ def _read_devices(
                 parameters=options.merge(dict(preset.parameters), (*given, (preset.bmc_parameter, host))),
                 meta=meta,
                 operations=operations,
-                avoids=node,
             )
             for node, host in hosts.items()
         ]
@@ -150,7 +151,8 @@ def _read_devices(
         given = (*given, ("pcmk_host_map", ";".join(f"{node}:{host}" for node, host in hosts.items())))
     else:
         nodes = _read_targets(items["nodes"], node_order) if "nodes" in items else tuple(node_order)
-    return [FencingDevice(name, agent, nodes, options.merge(dict(preset.parameters), given), meta, operations)]
+    parameters = options.merge(dict(preset.parameters), given)
+    return [FencingDevice(name, agent, nodes, parameters, meta, operations)]
 
 
 def _check_device_id(entry: Entry, name: str) -> str:

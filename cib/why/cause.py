@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
 from lxml import etree
@@ -16,7 +16,8 @@ Edit = Callable[[etree._Element], None]
 class Change:
     """A change to the cluster, with a description and the equivalent crmsh and pcs commands.
 
-    To simulate it, call *edit* on a copy of the ``<cib>`` and pass *injections* to the scheduler.
+    To simulate it, call *edit* on a copy of the ``<cib>`` and pass *injections* to the scheduler. *forced* marks a
+    move or ban, which overrides the scheduler instead of removing a cause.
     """
 
     text: str
@@ -24,6 +25,16 @@ class Change:
     pcs: str
     edit: Edit = field(repr=False, compare=False)
     injections: tuple[Injection, ...] = ()
+    forced: bool = False
+
+
+@dataclass(frozen=True)
+class Dependency:
+    """A primitive that needs to be running, or *promoted*, on *node* or, if that is empty, anywhere."""
+
+    resource: str
+    node: str = ""
+    promoted: bool = False
 
 
 @dataclass(frozen=True)
@@ -36,7 +47,8 @@ class Cause:
         node: The node concerned; empty if the cause applies to all nodes.
         changes: Alternative ways to remove the cause.
         underlying: The causes of this cause.
-        dependency: The id of a stopped resource whose causes the registry adds as *underlying*.
+        dependency: The unmet dependency whose causes :mod:`.trace` adds as *underlying*.
+        is_root: The trace ends here: no other cause explains this one.
     """
 
     kind: str
@@ -45,8 +57,12 @@ class Cause:
     node: str = ""
     changes: tuple[Change, ...] = ()
     underlying: tuple[Cause, ...] = ()
-    dependency: str = ""
+    dependency: Dependency | None = None
+    is_root: bool = False
 
-    def all_changes(self) -> tuple[Change, ...]:
-        """Return this cause's changes, followed by those of its underlying causes."""
-        return (*self.changes, *(change for cause in self.underlying for change in cause.all_changes()))
+
+def flatten(causes: Iterable[Cause]) -> Iterator[Cause]:
+    """Yield each of *causes*, followed by its underlying causes."""
+    for cause in causes:
+        yield cause
+        yield from flatten(cause.underlying)

@@ -7,6 +7,8 @@ from shlex import quote
 
 from lxml import etree
 
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.constraints import CLI_PREFIXES
 from quorate.cib.query.nvpairs import Pair
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE
@@ -76,23 +78,20 @@ def set_property(name: str, value: str, text: str) -> Change:
     )
 
 
-def delete_constraint(id: str) -> Change:
-    """Delete a constraint."""
-    return Change(
-        f"delete the constraint {id}",
-        f"crm configure delete {quote(id)}",
-        f"pcs constraint delete {quote(id)}",
-        lambda root: _remove(root, (id,)),
-    )
+def without_constraint(id: str) -> Change:
+    """Delete a constraint, only to test its effect in a simulation. It has no commands, as it is never proposed."""
+    return Change(id, "", "", lambda root: _remove(root, (id,)))
 
 
-def clear(id: str, resource: str, node: str) -> Change:
-    """Remove the constraint *id* that a ban or move command created."""
-    return Change(
-        f"clear {id}, which was created by a ban or move command",
-        f"crm resource clear {quote(resource)} {node and quote(node)}".rstrip(),
-        f"pcs resource clear {quote(resource)} {node and quote(node)}".rstrip(),
-        lambda root: _remove(root, (id,)),
+def clear(cib: CibView, id: str) -> tuple[Change, ...]:
+    """Remove the location constraint *id* if a ban or move command created it. Any other one is meant to stay."""
+    location = next(each for each in cib.locations if each.id == id)
+    if not id.startswith(CLI_PREFIXES) or not location.resources:
+        return ()
+    arguments = " ".join(map(quote, filter(None, (location.resources[0], location.node))))
+    crm, pcs = f"crm resource clear {arguments}", f"pcs resource clear {arguments}"
+    return (
+        Change(f"clear {id}, which was created by a ban or move command", crm, pcs, lambda root: _remove(root, (id,))),
     )
 
 
@@ -143,7 +142,7 @@ def _location(text: str, id: str, resource: str, node: str, score: str, crm: str
         attributes = {"id": id, "rsc": resource, "node": node, "score": score}
         etree.SubElement(section, "rsc_location", attributes)
 
-    return Change(text, crm, pcs, edit)
+    return Change(text, crm, pcs, edit, forced=id.startswith(CLI_PREFIXES))
 
 
 def delete_attribute(node: str, attribute: Pair, text: str, crm: str = "", pcs: str = "") -> Change:
@@ -174,13 +173,13 @@ def cleanup(resource: str, node: str = "", text: str = "") -> Change:
     )
 
 
-def join(node: str, restores_quorum: bool) -> Change:
-    """Start the cluster on *node*."""
-    injections = (node_up(node), quorum(True)) if restores_quorum else (node_up(node),)
+def join(*nodes: str, restores_quorum: bool = False) -> Change:
+    """Start the cluster on *nodes*."""
+    injections = (*map(node_up, nodes), *([quorum(True)] if restores_quorum else []))
     return Change(
-        f"start the cluster on {node}",
-        f"crm cluster start {quote(node)}",
-        f"pcs cluster start {quote(node)}",
+        f"start the cluster on {', '.join(nodes)}, or repair the network if it is already running there",
+        f"crm cluster start {' '.join(map(quote, nodes))}",
+        f"pcs cluster start {' '.join(map(quote, nodes))}",
         lambda root: None,
         injections,
     )
@@ -200,7 +199,13 @@ def confirm(node: str) -> Change:
 def grant(ticket: str) -> Change:
     """Grant *ticket* to this site."""
     command = f"crm_ticket --ticket {quote(ticket)} --grant"
-    return Change(f"grant the ticket {ticket}", command, command, lambda root: None, (ticket_grant(ticket),))
+    return Change(
+        f"verify that no other site holds the ticket {ticket}, then grant it",
+        command,
+        command,
+        lambda root: None,
+        (ticket_grant(ticket),),
+    )
 
 
 def activate(ticket: str) -> Change:

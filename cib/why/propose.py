@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import copy
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
+from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.result import Simulation
-from quorate.cib.scheduler.runner import parse, simulate
+from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
+from quorate.cib.why.bundles import on_hosts
 from quorate.cib.why.cause import Change
-from quorate.cib.why.situation import Situation
+from quorate.cib.why.situation import Situation, available_instances, reachable_nodes
 from quorate.lib.errors import Failed
 
-MAX_TRANSITIONS = 3
-"""The number of transitions within which a change must take effect."""
 MAX_CANDIDATES = 6
-"""The maximum number of candidate changes that are simulated."""
+"""The maximum number of candidate changes that are simulated on their own."""
 
 Goal = Callable[[Simulation], bool]
 
@@ -33,11 +35,15 @@ def proposals(
 ) -> tuple[Proposal, ...]:
     """Return up to *limit* single *candidates* that reach *goal*, or else one minimal combination of them.
 
-    *last_resort* (a forced move) is added to the combination only if the candidates are not sufficient.
+    *last_resort* (a forced move) is added to the combination only if the candidates are not sufficient. Changes that
+    reach the goal at the expense of another resource are left out.
     """
-    distinct = tuple({change.crm: change for change in candidates}.values())[:MAX_CANDIDATES]
+    by_text: dict[str, Change] = {}
+    for change in candidates:
+        by_text.setdefault(change.text, change)
+    distinct = tuple(by_text.values())
     found: list[Proposal] = []
-    for change in distinct:
+    for change in distinct[:MAX_CANDIDATES]:
         verified = _simulate_changes(situation, (change,), goal)
         if verified:
             found.append(verified)
@@ -48,7 +54,7 @@ def proposals(
     extra = (
         (last_resort,) if last_resort is not None and last_resort.crm not in {change.crm for change in distinct} else ()
     )
-    for combination in (distinct, (*distinct, *extra)):
+    for combination in dict.fromkeys((distinct, (*distinct, *extra))):
         if len(combination) > len(found) and (verified := _simulate_changes(situation, combination, goal)):
             return (_minimize(situation, verified, goal),)
     return ()
@@ -72,16 +78,37 @@ def _simulate_changes(situation: Situation, changes: Sequence[Change], goal: Goa
     injections = [each for change in changes for each in change.injections]
     actions: list[str] = []
     baseline = {str(action) for action in situation.current.actions}
+    # Only new instances are assumed to be healthy. The agents of running ones have already set their attributes.
+    running = {
+        (each.resource, node)
+        for each in situation.current.active
+        for node in (each.node, *situation.guests_on(each.node))
+    }
     try:
         for _ in range(MAX_TRANSITIONS):
             result = simulate(root, injections, now=situation.timestamp)
             actions += [str(action) for action in result.actions if str(action) not in baseline]
-            if goal(result):
+            state = on_hosts(situation.cib, result)
+            if goal(state) and not _is_harmful(situation.planned, state, changes):
                 return Proposal(tuple(changes), tuple(dict.fromkeys(actions)))
-            if not result.steps:
-                return None
             root, injections = parse(result.after), []
+            changed = set_promotion_scores(root, result, running) | set_agent_attributes(root, result, running)
+            if result.settled and not changed:
+                return None
     except Failed:
         # crm_simulate rejected the changed CIB.
         return None
     return None
+
+
+def _is_harmful(before: Simulation, after: Simulation, changes: Sequence[Change]) -> bool:
+    """Return whether *changes* fence another node, lose an instance, or force a change of the promoted instances."""
+    instances = available_instances(before), available_instances(after)
+    old, new = (Counter(each.resource for each in state if not each.orphaned) for state in instances)
+    was_promoted, is_promoted = (
+        {(each.resource, each.node) for each in state if each.role in PROMOTED_ROLES} for state in instances
+    )
+    # The INFINITY score of a move also counts towards promotion, and can override the agent's choice.
+    if any(change.forced for change in changes) and was_promoted != is_promoted:
+        return True
+    return bool(old - new or after.fenced & reachable_nodes(before)) or len(is_promoted) < len(was_promoted)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from quorate.cli.lazy import LazyGroup
-from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.errors import Failed, Problem, Unavailable
 
 if TYPE_CHECKING:
     from quorate.cib.generate.model import Cib
@@ -94,6 +94,7 @@ def generate_command(
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
     from quorate.cib.files import refuse_overwriting, write_atomically
+    from quorate.cib.query.fence_targets import shared_targets
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
@@ -103,7 +104,8 @@ def generate_command(
     if scope is not None and output_format not in (None, "xml"):
         raise click.UsageError("--scope requires --format xml")
     parsed = read_topology(topology, overlays)
-    _warn(parsed.warnings)
+    devices = ((each.name, each.agent, dict(each.parameters), each.nodes) for each in parsed.fencing)
+    _warn((*parsed.warnings, *(message for _, message in shared_targets(devices))))
     if services is not None:
         parsed = parsed.only(name.strip() for name in services.split(","))
     text = _render(build(parsed), output_format, scope) if against is None else _render_update(parsed, against)
@@ -165,7 +167,8 @@ def schema_command() -> None:
 def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
     """Validate a topology or CIB with Pacemaker's schema and crm_verify.
 
-    A CIB may be XML or crmsh text. Warnings from crm_verify count as errors.
+    A CIB may be XML or crmsh text. Warnings from crm_verify count as errors. The parameters of fencing devices are
+    checked too.
 
     \b
     Examples:
@@ -173,18 +176,17 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
       cibadmin --query > now.xml && quorate cib verify now.xml --json
 
     \b
-    Exit codes: 0 valid; 1 rejected by the schema or crm_verify; 2 bad input; 3 crm_verify is not installed.
+    Exit codes: 0 valid; 1 invalid; 2 bad input; 3 crm_verify is not installed.
     """
-    from quorate.cib.document import is_topology, parse_document
+    from quorate.cib.document import is_topology, parse_document, read_source
     from quorate.cib.generate.xml import render_cib
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
     from quorate.cib.verify import verify
-    from quorate.cib.yaml_source import read_text
 
     warnings: tuple[str, ...] = ()
     try:
-        text = read_text(file)
+        text = read_source(file)
         if overlays or is_topology(text):
             topology = read_topology(file, overlays)
             warnings = topology.warnings
@@ -192,15 +194,32 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
         elif not text.lstrip().startswith("<"):
             text = parse_document(text, file).xml()
         verify(text, file)
+        errors, skipped = _check_fence_parameters(text, file)
+        warnings += skipped
+        if errors:
+            raise Failed(f"{file}: {'; '.join(errors)}")
     except Problem as problem:
         if as_json:
             _print_verdict(file, problem, warnings)
+        else:
+            _warn(warnings)
         raise
     if as_json:
         _print_verdict(file, None, warnings)
     else:
         _warn(warnings)
         click.echo(f"{file}: valid")
+
+
+def _check_fence_parameters(xml: str, name: str) -> tuple[list[str], tuple[str, ...]]:
+    """Return the mistakes in the parameters of fencing devices, and the checks that had to be skipped."""
+    from quorate.cib.agent_metadata import InstalledCatalogue
+    from quorate.cib.document import parse_document
+    from quorate.cib.lint.rules.fence_parameters import RULES
+    from quorate.cib.lint.run import lint, skipped_checks
+
+    document, agents = parse_document(xml, name), InstalledCatalogue()
+    return [each.message for each in lint(document, RULES, agents)], tuple(skipped_checks(document, RULES, agents))
 
 
 def _warn(warnings: tuple[str, ...]) -> None:

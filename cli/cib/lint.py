@@ -7,11 +7,12 @@ import click
 from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue, InstalledCatalogue
 from quorate.cib.document import LIVE, Document, document_of_text, is_topology, read_source, source_name
 from quorate.cib.files import write_atomically
+from quorate.cib.input_formats import is_compressed, read_bytes
 from quorate.cib.lint import report
 from quorate.cib.lint.autofix import apply_repairs
 from quorate.cib.lint.rule import Rule, Severity
 from quorate.cib.lint.rules import RULES
-from quorate.cib.lint.run import lint, select_rules
+from quorate.cib.lint.run import lint, select_rules, skipped_checks
 from quorate.lib.errors import Problem
 
 _SEVERITIES = [severity.value for severity in Severity]
@@ -39,8 +40,9 @@ _SEVERITIES = [severity.value for severity in Severity]
 @click.option(
     "--agents/--no-agents",
     default=True,
-    help="Check against the metadata of locally installed OCF agents (default), which runs them.",
+    help="Check against the metadata of locally installed OCF and fence agents (default), which runs them.",
 )
+@click.option("--group/--no-group", default=True, help="Group repeated findings of a rule in text output (default).")
 @click.option("--fix", is_flag=True, help="Apply safe fixes, in place unless -o is given.")
 @click.option("-o", "--output", metavar="FILE", help="With --fix, write the result to FILE ('-' for standard output).")
 @click.option("--rules", "list_rules", is_flag=True, help="List all rules and exit.")
@@ -53,6 +55,7 @@ def lint_command(
     ignore: str | None,
     severity: str,
     agents: bool,
+    group: bool,
     fix: bool,
     output: str | None,
     list_rules: bool,
@@ -66,7 +69,7 @@ def lint_command(
       quorate cib lint live --format sarif > lint.sarif
       quorate cib lint cib.xml --fix -o fixed.xml
 
-    Prints one line per finding: file, line, severity, rule, message and fix. The lint reference in the documentation
+    A finding gives the file, line, severity, rule, message and fix. The lint reference in the documentation
     explains each rule.
 
     \b
@@ -88,16 +91,18 @@ def lint_command(
     else:
         document = document_of_text(read_source(source), source_name(source))
     findings = lint(document, rules, catalogue)
+    for message in skipped_checks(document, rules, catalogue) if agents else ():
+        click.echo(f"{document.name}: {message}", err=True)
+    as_text = report.as_grouped_text if group else report.as_text
     if fix and output == "-":
         # The fixed CIB went to standard output, so report on standard error.
-        for line in report.as_text(document, findings):
-            click.echo(line, err=True)
+        click.echo("\n".join(as_text(document, findings)), nl=bool(findings), err=True)
     elif output_format == "json":
         click.echo(report.as_json(document, findings))
     elif output_format == "sarif":
         click.echo(report.as_sarif(document, findings, rules))
     else:
-        for line in report.as_text(document, findings):
+        for line in as_text(document, findings):
             click.echo(line)
         click.echo(f"{document.name}: {report.summary(findings)}", err=True)
     context.exit(1 if any(finding.rule.severity is not Severity.NOTE for finding in findings) else 0)
@@ -105,7 +110,7 @@ def lint_command(
 
 def _fix(source: str, output: str | None, rules: list[Rule], catalogue: Catalogue) -> Document:
     """Repair *source*, write the result to *output* or in place, and return the repaired document."""
-    if source in (LIVE, "-") and output is None:
+    if output is None and (source in (LIVE, "-") or is_compressed(read_bytes(source))):
         raise Problem(f"{source_name(source)}: cannot be fixed in place; specify an output file with -o")
     text = read_source(source)
     document = document_of_text(text, source_name(source))

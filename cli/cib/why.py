@@ -73,6 +73,9 @@ def _answer_lines(answer: Answer) -> Iterator[str]:
         yield from _cause_lines(cause, 1)
     if not answer.causes:
         yield "  No cause found in the constraints, node states or failure history."
+    # Repeat the root causes only where they are hard to spot.
+    if any(each.underlying for cause in answer.causes for each in cause.underlying):
+        yield from (f"  root cause: {cause.message}" for cause in answer.root_causes)
     if answer.scores:
         scores = ", ".join(f"{node} {format_score(score)}" for node, score in sorted(answer.scores.items()))
         yield f"  scores: {scores}"
@@ -100,6 +103,7 @@ def _answer_json(answer: Answer) -> dict[str, Any]:
         "question": answer.question,
         "state": answer.state,
         "causes": [_cause_json(cause) for cause in answer.causes],
+        "root_causes": [_cause_json(cause) for cause in answer.root_causes],
         "scores": {node: format_score(score) for node, score in sorted(answer.scores.items())},
         "proposals": [
             {

@@ -16,7 +16,15 @@ from rich.console import Console
 
 from quorate.cli.lab.cluster import NAME
 from quorate.lab import workloads
-from quorate.lab.bench import agent_cpu, detection_time, false_positives, idle_cpu, recorder_overhead, recovery_time
+from quorate.lab.bench import (
+    agent_cpu,
+    cib_scale,
+    detection_time,
+    false_positives,
+    idle_cpu,
+    recorder_overhead,
+    recovery_time,
+)
 from quorate.lab.bench.amqp_scale import run as amqp_run
 from quorate.lab.bench.amqp_scale import settings as amqp_settings
 from quorate.lab.bench.results import Table, as_markdown
@@ -273,6 +281,25 @@ def bench_recovery(
     with session.measuring():
         recoveries = recovery_time.measure(session.lab, target, variants, settings, session.progress)
     return session.report(recoveries, [recovery_time.table(target.name, rounds, recoveries)])
+
+
+@bench.command("cib-scale")
+@click.option(
+    "--nodes", type=click.IntRange(cib_scale.CONTROLLERS + 1, 10_000), default=cib_scale.NODES, help="Number of nodes."
+)
+@click.option("--rounds", type=click.IntRange(1), default=3, help="Runs of each command.")
+@_pass_session
+def bench_cib_scale(session: Session, nodes: int, rounds: int) -> int:
+    """Measure generating and linting the CIB of a large cluster. Needs no lab.
+
+    Exits with 1 if, for 1300 nodes, generating takes 2 s of CPU or linting takes 5 s.
+
+    \b
+    Example:
+      quorate lab bench cib-scale --markdown out/cib-scale.md
+    """
+    timings = cib_scale.measure(nodes, rounds)
+    return session.report(timings, [cib_scale.table(nodes, timings)], cib_scale.problems(timings))
 
 
 _AMQP = amqp_settings.Settings()

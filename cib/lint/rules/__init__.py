@@ -7,6 +7,8 @@ from quorate.cib.lint.rules import (
     clones,
     cluster,
     constraints,
+    dependencies,
+    fence_parameters,
     fencing,
     ids,
     operations,
@@ -17,12 +19,13 @@ from quorate.cib.lint.rules import (
 )
 
 THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
-    ("Fencing", fencing.RULES),
+    ("Fencing", (*fencing.RULES, *fence_parameters.RULES)),
     ("Quorum and cluster-wide settings", cluster.RULES),
     ("Clones, groups and bundles", clones.RULES),
     ("Operations", operations.RULES),
     ("Resources and their parameters", resources.RULES),
     ("Constraints", constraints.RULES),
+    ("Dependencies on clones", dependencies.RULES),
     ("Secrets", secrets.RULES),
     ("Ids and references", ids.RULES),
     ("Names and values", values.RULES),

@@ -12,6 +12,7 @@ from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.constraints import JUNCTION, kind_of
 from quorate.cib.query.nvpairs import value
+from quorate.cib.query.placement import locations_of
 from quorate.cib.query.resources import Container, container_option
 from quorate.cib.query.values import boolean, number
 
@@ -112,6 +113,7 @@ def clone_max_below_nodes(context: Context) -> Iterator[Violation]:
             and clone_max < members
             and not clone.unique
             and not clone.promotable
+            and not any(locations_of(context.cib, clone.id))
         ):
             yield Violation(pair.element, f"{clone.id} has clone-max={clone_max}, but the cluster has {members} nodes")
 

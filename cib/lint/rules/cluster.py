@@ -118,7 +118,7 @@ def probes_off(context: Context) -> Iterator[Violation]:
 def orphans_kept(context: Context) -> Iterator[Violation]:
     pair = context.cib.properties.get("stop-orphan-resources")
     if pair is not None and boolean(pair.value) is False:
-        yield Violation(pair.element, "stop-orphan-resources is off")
+        yield Violation(pair.element, f"{pair.name} is off")
 
 
 @rule(

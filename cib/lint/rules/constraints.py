@@ -11,10 +11,12 @@ from lxml import etree
 from quorate.cib.lint.graph import cycles, longest_chain
 from quorate.cib.lint.repair import Remove
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
+from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.cluster import CibView
-from quorate.cib.query.constraints import JUNCTION, Edge, kind_of, referenced_resources
+from quorate.cib.query.constraints import CLI_PREFIXES, DRBD_FENCE_PREFIX, JUNCTION, Edge, kind_of, referenced_resources
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
+from quorate.cib.query.rules import has_date_expression
 from quorate.cib.query.status import recorded_tickets
 from quorate.cib.query.values import INFINITY, boolean, format_score, score
 from quorate.cib.yaml_source import suggest
@@ -171,7 +173,11 @@ def location_zero(context: Context) -> Iterator[Violation]:
 )
 def location_beats_stickiness(context: Context) -> Iterator[Violation]:
     cib = context.cib
-    for name, scores in _preferences(cib).items():
+    preferences = _preferences(cib)
+    round_robin = _round_robin_addresses(cib, preferences)
+    for name, scores in preferences.items():
+        if name in round_robin:
+            continue
         stickiness = _stickiness(cib, name)
         ordered = sorted((scores.get(host, 0) for host in cib.hosts), reverse=True)
         ordered = [each for each in ordered if each > -INFINITY]
@@ -221,6 +227,18 @@ def _preferences(cib: CibView) -> dict[str, dict[str, int]]:
     }
 
 
+def _round_robin_addresses(cib: CibView, preferences: dict[str, dict[str, int]]) -> set[str]:
+    """Return the addresses that are spread over different home nodes. They must fail back to balance the load."""
+    homes = {
+        name: node
+        for name, scores in preferences.items()
+        if name in cib.by_id and cib.by_id[name].type in ADDRESS_AGENTS and len(scores) == 1
+        for node, preference in scores.items()
+        if preference > 0
+    }
+    return set(homes) if len(set(homes.values())) > 1 else set()
+
+
 def _stickiness(cib: CibView, name: str) -> int | None:
     """Return the stickiness of *name*, summed over group members. None if it is rule-based or *name* is unknown."""
     total = 0
@@ -241,14 +259,18 @@ def _highest_location(cib: CibView, name: str) -> etree._Element:
 @rule(
     "constraint-leftover",
     WARNING,
-    "a constraint is left over from a manual move or ban",
-    why="`crm resource move` and `crm resource ban` create constraints that stay in effect until they are cleared.",
-    fix="run `crm resource clear RESOURCE`",
+    "a constraint is left over from a manual move or ban, or from DRBD fencing",
+    why="`crm resource move`, `crm resource ban` and DRBD's fence-peer handler create constraints that can prevent "
+    "failover until they are removed.",
+    fix="run `crm resource clear RESOURCE` after a move or ban; delete a DRBD constraint only when `drbdadm status` "
+    "shows all peers UpToDate",
 )
 def constraint_leftover(context: Context) -> Iterator[Violation]:
-    for constraint in _constraints(context.cib):
-        if re.match(r"cli-(ban|prefer|standby)-", constraint.get("id", "")) and constraint.find(".//rule") is None:
-            yield Violation(constraint, f"{constraint.get('id')} is left over from a manual move or ban")
+    for location in context.cib.locations:
+        if location.id.startswith(DRBD_FENCE_PREFIX):
+            yield Violation(location.element, f"{location.id} was set by DRBD's fence-peer handler and blocks failover")
+        elif location.id.startswith(CLI_PREFIXES) and not has_date_expression(location.element):
+            yield Violation(location.element, f"{location.id} is left over from a manual move or ban")
 
 
 @rule(

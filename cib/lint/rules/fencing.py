@@ -21,12 +21,12 @@ _TEST_AGENTS = ("ssh", "null", "external/ssh", "external/null", "dummy", "fence_
     "fencing is disabled",
     why="A hung or partitioned node cannot be stopped. Its resources either start a second time elsewhere, risking "
     "split brain, or stay down until an operator intervenes.",
-    fix="configure a fencing device for every node and set stonith-enabled=true",
+    fix="configure a fencing device for every node and set the property to true",
 )
 def fencing_off(context: Context) -> Iterator[Violation]:
     pair = context.cib.properties.get("stonith-enabled")
     if pair is not None and not pair.conditional and boolean(pair.value) is False:
-        yield Violation(pair.element, f"stonith-enabled={pair.value}: no node can be fenced")
+        yield Violation(pair.element, f"{pair.name}={pair.value}: no node can be fenced")
 
 
 @rule(

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Iterator
-from functools import cache
-from pathlib import Path
-
-from lxml import etree
 
 from quorate.cib.canonical.values import LEGACY_META_NAMES
 from quorate.cib.lint.repair import Rename, Repair, SetAttribute, SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.values import score
-from quorate.cib.verify import SCHEMAS
+from quorate.cib.schemas import schema_error
 
 OLD_PROPERTIES = {
     "crmd-finalization-timeout": "join-finalization-timeout",
@@ -91,34 +86,9 @@ def schema_old(context: Context) -> Iterator[Violation]:
 )
 def schema_invalid(context: Context) -> Iterator[Violation]:
     root = context.cib.root
-    grammar = _grammar(root.get("validate-with", ""))
-    if grammar is None or grammar.validate(_with_required_parts(root)):
-        return
-    # An error is repeated for every ancestor element, so report the deepest one.
-    error = max(grammar.error_log, key=lambda entry: (entry.path or "").count("/"))
-    matches = root.getroottree().xpath(error.path) if error.path else []
-    element = matches[0] if isinstance(matches, list) and matches and isinstance(matches[0], etree._Element) else root
-    yield Violation(element, f"invalid for schema {root.get('validate-with')}: {' '.join(error.message.split())}")
-
-
-def _with_required_parts(root: etree._Element) -> etree._Element:
-    """Return *root*, or a copy with the missing epochs and status section that Pacemaker would add on loading."""
-    missing = {name: "0" for name in ("admin_epoch", "epoch", "num_updates") if root.get(name) is None}
-    if not missing and root.find("status") is not None:
-        return root
-    completed = copy.deepcopy(root)
-    completed.attrib.update(missing)
-    if completed.find("status") is None:
-        etree.SubElement(completed, "status")
-    return completed
-
-
-@cache
-def _grammar(name: str) -> etree.RelaxNG | None:
-    path: Path = SCHEMAS / f"{name}.rng"
-    if not name.startswith("pacemaker-") or "/" in name or not path.is_file():
-        return None
-    return etree.RelaxNG(etree.parse(str(path)))
+    if error := schema_error(root):
+        element, message = error
+        yield Violation(element, f"invalid for schema {root.get('validate-with')}: {message}")
 
 
 @rule(

@@ -11,6 +11,7 @@ from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.schema import OLD_PROPERTIES
 from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
 from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, Pair
+from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
 from quorate.cib.query.values import boolean, score
 from quorate.cib.yaml_source import suggest
 
@@ -24,6 +25,7 @@ PROPERTIES: Mapping[str, Kind] = {
     "have-watchdog": FLAG,
     "stonith-action": one_of("reboot", "off", "poweroff"),
     "no-quorum-policy": one_of("stop", "freeze", "ignore", "demote", "suicide", "fence"),
+    "fence-remote-without-quorum": FLAG,
     "node-pending-timeout": TIME,
     "remove-after-stop": FLAG,
     "node-health-base": NUMBER,
@@ -79,7 +81,11 @@ def _is_valid(kind: Kind, text: str) -> bool:
 )
 def property_unknown(context: Context) -> Iterator[Violation]:
     for name, pair in _properties(context):
-        if name not in PROPERTIES and name not in OLD_PROPERTIES:
+        if name in RENAMED_PROPERTIES:
+            if not accepts_new_names(context.cib.properties):
+                text = f"{name} requires Pacemaker 3.0.2, and this cluster reads only {RENAMED_PROPERTIES[name]}"
+                yield Violation(pair.element, text)
+        elif name not in PROPERTIES and name not in OLD_PROPERTIES:
             yield Violation(pair.element, f"unknown cluster property {name}{suggest(name, PROPERTIES)}")
 
 
@@ -92,7 +98,7 @@ def property_unknown(context: Context) -> Iterator[Violation]:
 )
 def property_bad_value(context: Context) -> Iterator[Violation]:
     for name, pair in _properties(context):
-        kind = PROPERTIES.get(name)
+        kind = PROPERTIES.get(RENAMED_PROPERTIES.get(name, name))
         if kind is not None and not _is_valid(kind, pair.value):
             yield Violation(pair.element, f"{name}={pair.value} must be {kind.description}")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.cib.query.cluster import replicas
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.situation import Resource, Situation
@@ -24,14 +25,11 @@ def multiply_active(situation: Situation, resource: Resource, node: str) -> Iter
         )
 
 
-def bundled(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
-    """A bundled primitive runs on bundle nodes, not on their hosts."""
-    bundle = resource.bundle
-    state = situation.node(node)
-    if bundle and state is not None and not state.guest:
-        nodes = ", ".join(situation.where(resource.id)) or "none is running"
-        text = f"{resource.id} runs in the containers of bundle {bundle} ({nodes}), not directly on {node}"
-        yield Cause("bundle", text, (bundle,), node)
+def replica_limit(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """All replicas of the bundle run on other nodes."""
+    bundle, nodes = resource.bundle, situation.available_on(resource.id)
+    if bundle and node not in ("", *nodes) and len(nodes) >= (count := replicas(situation.cib.container_by_id[bundle])):
+        yield Cause("replicas", f"{bundle} has reached replicas={count}, on {', '.join(nodes)}", (bundle,), node)
 
 
 def clone_limit(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
@@ -48,7 +46,9 @@ def clone_limit(situation: Situation, resource: Resource, node: str) -> Iterator
         return
     if clone_max == 0:
         message = f"clone-max=0 on {clone} ({setting.id}) allows no instances"
-    elif len(running) >= clone_max or len(situation.planned.where(resource.id)) >= clone_max:
+    elif (
+        situation.available_on(resource.id) and max(len(running), len(situation.available_on(resource.id))) >= clone_max
+    ):
         nodes = ", ".join(sorted({each.node for each in running}) or situation.planned.where(resource.id))
         message = f"{clone} has reached clone-max={clone_max} ({setting.id}), with instances on {nodes}"
     else:

@@ -16,6 +16,7 @@ _POLICY_EFFECTS = {
     "stop": "stops all resources",
     "freeze": "prevents new starts",
     "demote": "demotes promotable resources and stops all others",
+    "fence": "fences all nodes in the partition",
     "suicide": "fences all nodes in the partition",
 }
 
@@ -34,7 +35,7 @@ def no_quorum(situation: Situation, resource: Resource, node: str) -> Iterator[C
         f"the cluster has no quorum, and no-quorum-policy={policy} {_POLICY_EFFECTS.get(policy, 'prevents starts')}"
         + (f"; offline nodes: {', '.join(offline)}" if offline else ""),
         (setting.id,) if setting else ("have-quorum",),
-        changes=tuple(changes.join(each, restores_quorum=True) for each in offline[:1]),
+        changes=(changes.join(*offline, restores_quorum=True),) if offline else (),
     )
 
 
@@ -69,18 +70,15 @@ def no_fencing_device(situation: Situation, resource: Resource, node: str) -> It
     setting = situation.cib.properties.get("stonith-enabled")
     yield Cause(
         "no fencing device",
-        "stonith-enabled is true but no fencing device is configured, so Pacemaker does not start resources",
+        "fencing is enabled but no fencing device is configured, so Pacemaker does not start resources",
         (setting.id if setting else "stonith-enabled",),
-        changes=(
-            changes.set_property("stonith-enabled", "false", "configure a fencing device, or disable fencing (unsafe)"),
-        ),
     )
 
 
 def fencing_pending(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """The resource may still be active on an unclean node."""
     unclean = {each.name for each in situation.current.nodes if each.unclean}
-    clean_nodes = set(situation.where(resource.id)) - unclean
+    clean_nodes = situation.available_on(resource.id) and set(situation.where(resource.id)) - unclean
     for each in situation.current.nodes:
         if each.unclean and each.name != node and situation.cib.fencing_enabled and not clean_nodes:
             note = "; fencing requires quorum" if not situation.current.quorum else ""
@@ -90,13 +88,15 @@ def fencing_pending(situation: Situation, resource: Resource, node: str) -> Iter
                 f"until it is fenced{note}",
                 (each.name,),
                 each.name,
-                (changes.confirm(each.name),),
+                (changes.confirm(each.name),) if situation.current.quorum else (),
             )
 
 
 def orphan(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """The resource has operation history but no configuration."""
-    if resource.id not in situation.cib.resources:
+    # The containers and connections of bundles are implicit resources, not orphans.
+    implicit = any(resource.id.startswith(f"{each.id}-") for each in situation.cib.containers if each.kind == "bundle")
+    if resource.id not in situation.cib.resources and not implicit:
         nodes = sorted({host for name, host in recorded_resources(situation.cib) if name == resource.id})
         yield Cause(
             "orphan",
@@ -113,7 +113,7 @@ def target_role(situation: Situation, resource: Resource, node: str) -> Iterator
         target = _change_target(situation, resource, setting)
         yield Cause(
             "target-role",
-            f"the resource is disabled: target-role=Stopped on {setting.owner} ({setting.id})",
+            f"{target} is disabled: target-role=Stopped on {setting.owner} ({setting.id})",
             (setting.id,),
             changes=(changes.start(target),),
         )
@@ -145,13 +145,13 @@ def maintenance(situation: Situation, resource: Resource, node: str) -> Iterator
 
 def ticket(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """A required ticket is not granted or is in standby."""
-    for constraint, name in required_tickets(situation.cib, resource.id):
+    for constraint, name in required_tickets(situation.cib, resource.id, promoted=resource.promoting):
         if not ticket_has_flag(situation.cib, name, "granted"):
             yield Cause(
                 "ticket",
                 f"ticket {name}, required by {constraint}, is not granted to this site",
                 (constraint,),
-                changes=(changes.grant(name), changes.delete_constraint(constraint)),
+                changes=(changes.grant(name),),
             )
         elif ticket_has_flag(situation.cib, name, "standby"):
             yield Cause(

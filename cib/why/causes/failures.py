@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from quorate.cib.duration import milliseconds
 from quorate.cib.query.status import FailedOperation, count_failures, failed_operations, last_failure
 from quorate.cib.query.values import INFINITY, as_score
 from quorate.cib.why import changes
+from quorate.cib.why.bundles import replica_ids
 from quorate.cib.why.cause import Cause
 from quorate.cib.why.situation import Resource, Situation
 
@@ -19,13 +21,13 @@ _NOT_INSTALLED, _NOT_CONFIGURED = 5, 6
 def fail_count(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """The fail count on the node has reached migration-threshold and has not expired."""
     count = count_failures(situation.cib, resource.id, node)
-    if count == 0 or resource.primitive is None:
+    if count == 0 or (resource.primitive is None and resource.bundle is None):
         return
-    setting = situation.cib.meta(resource.id, "migration-threshold")
+    setting = situation.cib.meta(resource.lineage[0], "migration-threshold")
     threshold = as_score(setting.value) if setting else INFINITY
     if not 0 < threshold <= count:
         return
-    timeout = situation.cib.meta(resource.id, "failure-timeout")
+    timeout = situation.cib.meta(resource.lineage[0], "failure-timeout")
     timeout_ms = milliseconds(timeout.value) if timeout else None
     last = last_failure(situation.cib, resource.id, node)
     expiry = "no failure-timeout is set, so the fail count does not expire"
@@ -119,18 +121,32 @@ def blocked(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
 
 
 def on_fail(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
-    """An operation with on-fail=stop has failed."""
-    for failure in failed_operations(situation.cib, resource.id, node):
-        op = failure.definition
-        if op is not None and op.on_fail == "stop":
-            yield Cause(
-                "on-fail=stop",
-                f"{failure.operation} of {resource.id} failed on {node}{_exit_reason(failure)}, "
-                f"and {op.id} has on-fail=stop",
-                (op.id, failure.id),
-                node,
-                (changes.cleanup(resource.id, node),),
+    """An operation with on-fail=stop has failed, which keeps an uncloned resource stopped on all nodes."""
+    for host in situation.cib.node_states if not resource.is_cloned else (node,):
+        for failure in failed_operations(situation.cib, resource.id, host):
+            op = failure.definition
+            if op is not None and op.on_fail == "stop":
+                yield Cause(
+                    "on-fail=stop",
+                    f"{failure.operation} of {resource.id} failed on {host}{_exit_reason(failure)}, "
+                    f"and {op.id} has on-fail=stop",
+                    (op.id, failure.id),
+                    host,
+                    (changes.cleanup(resource.id, host),),
+                )
+
+
+def replica_failures(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """A bundle's container has failed on the node, or its primitive has failed in a container there."""
+    if resource.bundle is None:
+        return
+    for container, guest in replica_ids(situation.cib.container_by_id[resource.bundle]):
+        for finder in (fail_count, not_installed, hard_error, on_fail):
+            yield from finder(
+                situation, replace(resource, id=container, primitive=None, lineage=(resource.bundle,)), node
             )
+            if situation.current.host(guest) == node:
+                yield from finder(situation, resource, guest)
 
 
 def _latest_failures(situation: Situation, resource: Resource, node: str) -> Iterator[FailedOperation]:

@@ -4,34 +4,46 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.query.placement import Preference, all_colocations, locations_of
+from quorate.cib.query.constraints import CLI_PREFIXES, DRBD_FENCE_PREFIX
+from quorate.cib.query.placement import Preference, locations_of
 from quorate.cib.query.values import INFINITY, format_score
+from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.why import changes
-from quorate.cib.why.cause import Cause, Change
+from quorate.cib.why.cause import Cause, Dependency
 from quorate.cib.why.situation import Resource, Situation
 
 
 def banned(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """A location constraint gives the node a score of -INFINITY."""
-    for each in situation.preferences(resource.id, node):
+    for each in situation.preferences(resource.id, node, promoted=resource.promoting):
         if each.score > -INFINITY:
             continue
-        from_cli = each.id.startswith("cli-ban-")
-        via = f" through rule {each.rule}" if each.rule else ""
-        kind = "ban" if from_cli else "location rule" if each.rule else "location"
+        tested, attributes = _tested_attributes(situation, each), situation.cib.node_attributes(node)
+        values = [f"{name}={attributes[name].value}" if name in attributes else f"{name} is not set" for name in tested]
+        detail = (f" through rule {each.rule}" if each.rule else "") + (f" ({', '.join(values)})" if values else "")
+        if each.id.startswith(DRBD_FENCE_PREFIX):
+            detail += "; DRBD set it because the data on this node may be outdated"
+        stopped_agents = (
+            Dependency(attribute.resource, node)
+            for attribute in agent_attributes(situation.cib)
+            if attribute.name in tested and node not in situation.available_on(attribute.resource)
+        )
         yield Cause(
-            kind,
-            f"{resource.id} is banned from {node}: {each.id} assigns -INFINITY{via}",
+            "ban" if each.id.startswith(CLI_PREFIXES) else "location rule" if each.rule else "location",
+            f"{resource.subject} is banned from {node}: {each.id} assigns -INFINITY{detail}",
             (each.id, each.rule) if each.rule else (each.id,),
             node,
-            (_remove_preference(each, resource, node),),
+            changes.clear(situation.cib, each.id),
+            dependency=next(stopped_agents, None),
         )
 
 
-def _remove_preference(each: Preference, resource: Resource, node: str) -> Change:
-    if each.id.startswith(("cli-ban-", "cli-prefer-")):
-        return changes.clear(each.id, resource.owner, node)
-    return changes.delete_constraint(each.id)
+def _tested_attributes(situation: Situation, preference: Preference) -> list[str]:
+    """Return the node attributes that the preference's rule tests, except the built-in ones."""
+    if not preference.rule:
+        return []
+    names = situation.cib.configuration.xpath("constraints//rule[@id=$id]//expression/@attribute", id=preference.rule)
+    return sorted({str(name) for name in names} - {"#uname", "#id", "#kind"})
 
 
 def not_opted_in(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
@@ -59,7 +71,6 @@ def exclusive_discovery(situation: Situation, resource: Resource, node: str) -> 
             f"resource-discovery=exclusive ({', '.join(ids)}) restricts {resource.id} to nodes other than {node}",
             tuple(ids),
             node,
-            tuple(changes.delete_constraint(id) for id in ids),
         )
 
 
@@ -67,7 +78,7 @@ def outscored(situation: Situation, resource: Resource, node: str) -> Iterator[C
     """The node is allowed, but the scheduler prefers another one."""
     scores = situation.scores(resource.id)
     nodes = [each for each in situation.planned.where(resource.id) if each != node]
-    if resource.clone is not None or not nodes or node not in scores or scores[node] <= -INFINITY:
+    if resource.is_cloned or not nodes or node not in scores or scores[node] <= -INFINITY:
         return
     best = nodes[0]
     if best not in scores or node in situation.planned.where(resource.id):
@@ -84,14 +95,15 @@ def outscored(situation: Situation, resource: Resource, node: str) -> Iterator[C
         elements.append(stickiness.id)
     yield Cause(
         "lower score",
-        text + (f" ({'; '.join(details)})" if details else ""),
+        f"for {resource.id}, {text}" + (f" ({'; '.join(details)})" if details else ""),
         tuple(dict.fromkeys(elements)) or (resource.id,),
         node,
         (
             *(
-                _remove_preference(each, resource, best)
+                change
                 for each in situation.preferences(resource.id, best)
                 if each.score > 0
+                for change in changes.clear(situation.cib, each.id)
             ),
             changes.move(resource.owner, node),
         ),
@@ -105,7 +117,7 @@ def _score_parts(situation: Situation, resource: Resource, node: str) -> list[st
     if node in situation.where(resource.id) and stickiness and stickiness.value != "0":
         found.append(f"stickiness {stickiness.value} ({stickiness.id})")
     names = situation.cib.constraint_names(resource.id)
-    for each in all_colocations(situation.cib):
+    for each in situation.colocations:
         if each.dependent in names and node in situation.where(each.primary) and each.score and not each.group:
             found.append(f"{each.id} {format_score(each.score)}")
     return found

@@ -9,7 +9,7 @@ from quorate.cib.query.nvpairs import Pairs
 from quorate.cib.query.status import failed_operations, recorded_resources
 from quorate.cib.query.values import INFINITY, as_score, number
 from quorate.cib.why import changes
-from quorate.cib.why.cause import Cause
+from quorate.cib.why.cause import Cause, Dependency
 from quorate.cib.why.situation import Resource, Situation
 
 
@@ -23,17 +23,20 @@ def unclean(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
             f"{node} is unclean: its state is unknown, and {consequence}",
             (node,),
             node,
-            (changes.join(node, restores_quorum=True),),
+            (changes.join(node),),
         )
 
 
 def offline(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """The node is offline or still joining."""
     state = situation.node(node)
-    if state is None or state.online or state.unclean:
+    entry = situation.cib.node_states.get(node)
+    pending = entry is not None and entry.get("in_ccm", "0") not in ("false", "0") and entry.get("join") != "member"
+    # The scheduler may report a joining cluster node as online.
+    if state is None or state.unclean or (state.online and not (pending and state.kind == "member")):
         return
     if state.kind == "remote" or state.guest:
-        connection = node if node in situation.cib.resources else ""
+        connection = situation.cib.remotes[node].id if node in situation.cib.remotes else ""
         yield Cause(
             "remote node offline",
             f"remote node {node} is not connected"
@@ -44,18 +47,23 @@ def offline(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
             ),
             (connection or node,),
             node,
-            dependency=connection,
+            dependency=Dependency(connection) if connection else None,
         )
         return
-    entry = situation.cib.node_states.get(node)
-    pending = entry is not None and entry.get("in_ccm", "0") not in ("false", "0") and entry.get("join") != "member"
     yield Cause(
         "node pending" if pending else "node offline",
         f"{node} is {'pending: it has not finished joining the cluster' if pending else 'offline'}",
         (node,),
         node,
-        (changes.join(node, restores_quorum=False),),
+        (changes.join(node),),
     )
+
+
+def shutting_down(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """Pacemaker is being stopped on the node."""
+    attribute = situation.cib.node_attributes(node).get("shutdown")
+    if attribute and attribute.value != "0" and node in situation.current.online:
+        yield Cause("node shutting down", f"{node} is shutting down ({attribute.id})", (attribute.id,), node)
 
 
 def standby(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:

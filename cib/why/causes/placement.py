@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.query.placement import all_colocations
 from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.causes.clone_limits import clone_node_limit, multiply_active
+from quorate.cib.why.causes.cluster import no_quorum
 from quorate.cib.why.causes.failures import blocked
 from quorate.cib.why.causes.registry import node_causes
 from quorate.cib.why.situation import Resource, Situation
@@ -17,6 +17,7 @@ from quorate.cib.why.situation import Resource, Situation
 def placement_causes(situation: Situation, resource: Resource, node: str) -> tuple[Cause, ...]:
     """Return the causes, at least one, that keep *resource* on *node*."""
     found = [
+        *no_quorum(situation, resource, node),
         *multiply_active(situation, resource, node),
         *blocked(situation, resource, node),
         *_banned_but_active(situation, resource, node),
@@ -33,18 +34,16 @@ def placement_causes(situation: Situation, resource: Resource, node: str) -> tup
 
 def relocation_changes(situation: Situation, resource: Resource, node: str) -> tuple[Change, ...]:
     """Return candidate changes that move *resource* off *node*, least invasive first."""
-    found: list[Change] = []
-    for each in situation.preferences(resource.id, node):
-        if each.score > 0:
-            from_cli = each.id.startswith("cli-prefer-")
-            found.append(changes.clear(each.id, resource.owner, "") if from_cli else changes.delete_constraint(each.id))
-    if resource.clone is None:
-        scores = situation.scores(resource.id)
-        others = sorted(
-            (name for name in situation.current.online if name != node and scores.get(name, -INFINITY) > -INFINITY),
-            key=lambda name: (-scores[name], name),
-        )
-        found += [changes.move(resource.owner, other) for other in others[:1]]
+    if resource.is_cloned:
+        return ()
+    preferences = [each for each in situation.preferences(resource.id, node) if each.score > 0]
+    found = [change for each in preferences for change in changes.clear(situation.cib, each.id)]
+    scores = situation.scores(resource.id)
+    others = sorted(
+        (name for name in situation.current.online if name != node and scores.get(name, -INFINITY) > -INFINITY),
+        key=lambda name: (-scores[name], name),
+    )
+    found += [changes.move(resource.owner, other) for other in others[:1]]
     return (*found, changes.ban(resource.owner, node))
 
 
@@ -59,7 +58,7 @@ def _unmanaged(situation: Situation, resource: Resource, node: str) -> Iterator[
 def _banned_but_active(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """The resource is banned from the node, but the scheduler does not stop it."""
     score = situation.scores(resource.id).get(node, 0)
-    if resource.clone is None and score <= -INFINITY:
+    if not resource.is_cloned and score <= -INFINITY:
         text = f"{resource.id} has a score of -INFINITY on {node}, but the scheduler does not stop it"
         yield Cause(
             "banned but active", text, (resource.id,), node, underlying=tuple(node_causes(situation, resource, node))
@@ -68,12 +67,12 @@ def _banned_but_active(situation: Situation, resource: Resource, node: str) -> I
 
 def _colocated(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     names = situation.cib.constraint_names(resource.id)
-    for each in all_colocations(situation.cib):
+    for each in situation.colocations:
         if (
             each.dependent in names
             and each.primary not in resource.lineage
             and each.score > 0
-            and node in situation.where(each.primary)
+            and node in situation.available_on(each.primary, each.primary_role)
         ):
             if each.group:
                 yield Cause(
@@ -96,7 +95,7 @@ def _preferred(situation: Situation, resource: Resource, node: str) -> Iterator[
 def _only_eligible_node(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     """All other nodes are excluded."""
     others = [each.name for each in situation.current.nodes if each.name != node and each.kind == "member"]
-    if resource.clone is not None or not others:
+    if resource.is_cloned or not others:
         return
     causes = {
         other: [cause for cause in node_causes(situation, resource, other) if cause.kind != "lower score"]
@@ -112,15 +111,15 @@ def _only_eligible_node(situation: Situation, resource: Resource, node: str) -> 
 def _sticky(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
     found = situation.cib.meta(resource.id, "resource-stickiness")
     allowed = situation.scores(resource.id).get(node, 0) > -INFINITY
-    if resource.clone is None and allowed and found and found.value not in ("0", ""):
+    if not resource.is_cloned and allowed and found and found.value not in ("0", ""):
         yield Cause(
             "stickiness", f"resource-stickiness={found.value} ({found.id}) favours the current node", (found.id,), node
         )
 
 
 def _default_placement(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
-    if resource.clone is not None:
-        clone = resource.clone
+    if resource.is_cloned:
+        clone = resource.owner
         yield Cause("clone", f"{clone} runs an instance on every eligible node, including {node}", (clone,), node)
         return
     scores = {

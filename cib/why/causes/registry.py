@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from quorate.cib.why.cause import Cause
-from quorate.cib.why.causes import clone_limits, cluster, failures, location, node_state, relations
+from quorate.cib.why.cause import Cause, Dependency
+from quorate.cib.why.causes import clone_limits, cluster, failures, location, node_state, promotion, relations
 from quorate.cib.why.situation import Resource, Situation
 
 Finder = Callable[[Situation, Resource, str], Iterator[Cause]]
-
-_MAX_DEPENDENCY_DEPTH = 3
 
 RESOURCE_FINDERS: tuple[Finder, ...] = (
     cluster.orphan,
@@ -25,7 +23,7 @@ RESOURCE_FINDERS: tuple[Finder, ...] = (
     cluster.ticket,
     failures.blocked,
     failures.misconfigured,
-    clone_limits.bundled,
+    clone_limits.replica_limit,
     clone_limits.multiply_active,
     clone_limits.clone_limit,
     clone_limits.clone_node_limit,
@@ -37,12 +35,14 @@ RESOURCE_FINDERS: tuple[Finder, ...] = (
 NODE_FINDERS: tuple[Finder, ...] = (
     node_state.unclean,
     node_state.offline,
+    node_state.shutting_down,
     node_state.standby,
     node_state.node_maintenance,
     failures.fail_count,
     failures.not_installed,
     failures.hard_error,
     failures.on_fail,
+    failures.replica_failures,
     location.banned,
     location.not_opted_in,
     location.exclusive_discovery,
@@ -50,57 +50,82 @@ NODE_FINDERS: tuple[Finder, ...] = (
     node_state.utilization,
     relations.colocated_elsewhere,
     relations.anti_colocated,
+    relations.ordered_after_local_instance,
     location.outscored,
 )
 FINDERS: tuple[Finder, ...] = (*RESOURCE_FINDERS, *NODE_FINDERS, cluster.planned)
 """All finders. One finder may yield several kinds of cause, such as ``ban`` and ``location rule``."""
 
+_PROMOTION_FINDERS: tuple[Finder, ...] = (
+    cluster.no_quorum,
+    cluster.maintenance_mode,
+    cluster.unmanaged,
+    cluster.maintenance,
+    cluster.ticket,
+    failures.blocked,
+    promotion.promotion_disabled,
+    relations.colocated_with_stopped,
+    relations.ordered_after_stopped,
+)
+_PROMOTION_NODE_FINDERS: tuple[Finder, ...] = (
+    node_state.node_maintenance,
+    location.banned,
+    relations.colocated_elsewhere,
+    relations.anti_colocated,
+    promotion.no_promotion_score,
+)
+_BAN_FINDERS: tuple[Finder, ...] = (failures.fail_count, failures.not_installed, failures.hard_error, location.banned)
 
-def resource_causes(situation: Situation, resource: Resource, node: str) -> tuple[Cause, ...]:
-    """Return why *resource* is not running on *node*, or anywhere if *node* is empty.
 
-    Without a node, node-specific causes are included only if they exclude every node.
+def resource_causes(situation: Situation, resource: Resource, node: str) -> list[Cause]:
+    """Return the direct causes of *resource* not running on *node*, or anywhere if *node* is empty.
+
+    Without a node, node-specific causes are included only if they exclude every node or nothing else is found.
     """
     found = _find(RESOURCE_FINDERS, situation, resource, node)
     if node:
-        return _deduplicate([*found, *node_causes(situation, resource, node)])
+        return [*found, *node_causes(situation, resource, node)]
+    # Fencing devices and remote connections run only on cluster nodes.
+    primitive = resource.primitive
+    members_only = primitive and (primitive.is_fence_device or primitive.agent == "ocf:pacemaker:remote")
     per_node = [
-        node_causes(situation, resource, each.name)
-        for each in situation.current.nodes
-        if _can_host_resources(situation, each.name)
+        node_causes(situation, resource, each) for each in (situation.cib.members if members_only else situation.hosts)
     ]
-    if per_node and all(per_node):
+    if all(per_node) or not (found or situation.available_on(resource.id)):
         found += [cause for causes in per_node for cause in causes if cause.kind != "lower score"]
-    return _deduplicate(found)
+    return found
 
 
 def node_causes(situation: Situation, resource: Resource, node: str) -> list[Cause]:
-    """Return the causes that exclude *node* specifically."""
-    return _find(NODE_FINDERS, situation, resource, node)
-
-
-def _find(finders: tuple[Finder, ...], situation: Situation, resource: Resource, node: str) -> list[Cause]:
+    """Return the direct causes that exclude *node* specifically."""
+    found = _find(NODE_FINDERS, situation, resource, node)
+    # Scores matter only among the nodes that nothing excludes.
+    found = [cause for cause in found if cause.kind != "lower score"] or found
+    if found or resource.is_cloned or not situation.available_on(resource.id):
+        return found
+    # The scheduler keeps a resource off the nodes to which its dependents cannot follow.
     return [
-        _explain_dependency(situation, resource, cause)
-        for finder in finders
-        for cause in finder(situation, resource, node)
+        replace(cause, message=f"{dependent.id} must run with {resource.id} ({link}), and {cause.message}")
+        for dependent, link in relations.dependents(situation, resource)
+        for cause in _find(_BAN_FINDERS, situation, dependent, node)
     ]
 
 
-def _explain_dependency(situation: Situation, resource: Resource, cause: Cause) -> Cause:
-    """If *cause* names a stopped dependency, attach the causes that keep the dependency stopped."""
-    dependents = (*resource.dependents, resource.id)
-    stopped = [each for each in situation.cib.primitive_ids(cause.dependency) if not situation.where(each)]
-    if not stopped or stopped[0] in dependents or len(dependents) >= _MAX_DEPENDENCY_DEPTH:
-        return cause
-    dependency = Resource.of(situation.cib, cause.dependency, stopped[0], dependents)
-    return replace(cause, underlying=resource_causes(situation, dependency, ""))
+def promotion_causes(situation: Situation, resource: Resource, node: str) -> list[Cause]:
+    """Return the direct causes of the running *resource* not being promoted on *node*, or anywhere if that is empty."""
+    promoting, running = replace(resource, promoting=True), situation.available_on(resource.id)
+    found = _find(_PROMOTION_FINDERS, situation, promoting, node)
+    per_node = [_find(_PROMOTION_NODE_FINDERS, situation, promoting, each) for each in ((node,) if node else running)]
+    if found and not all(per_node):
+        return found
+    found += [cause for causes in per_node for cause in causes]
+    # No running instance is eligible, but a missing one may be: it may have the newest data.
+    for host in () if node else situation.cib.members:
+        if host not in running and not any(location.banned(situation, promoting, host)):
+            text = f"{resource.id} has no instance to promote on {host}"
+            found.append(Cause("no instance", text, (resource.id,), host, dependency=Dependency(resource.id, host)))
+    return found
 
 
-def _can_host_resources(situation: Situation, name: str) -> bool:
-    node = situation.node(name)
-    return node is not None and node.kind in ("member", "remote")
-
-
-def _deduplicate(causes: list[Cause]) -> tuple[Cause, ...]:
-    return tuple({(cause.kind, cause.message): cause for cause in causes}.values())
+def _find(finders: tuple[Finder, ...], situation: Situation, resource: Resource, node: str) -> list[Cause]:
+    return [cause for finder in finders for cause in finder(situation, resource, node)]

@@ -441,3 +441,21 @@ PAIRS: dict[str, tuple[str, str]] = {
         xml(PA.replace("/>", '><operations><op id="o" name="start" interval="0"/></operations></primitive>')),
     ),
 }
+
+_PRIMARY = f"{N3}{PROMOTABLE}{B}clone ac a meta promotable=true\n"
+_WITH_PROMOTED = "colocation k inf: b ac:Promoted\n"
+_AFTER_PROMOTE = "order o ac:promote b:start\n"
+_BMC = "primitive f{0} stonith:fence_ipmilan params pcmk_host_list=n{0} ip=192.0.2.{1}\n"
+_DRBD = "primitive a ocf:linbit:drbd\nclone ac a meta promotable=true"
+PAIRS |= {
+    "promoted-colocation-without-order": (_PRIMARY + _WITH_PROMOTED, _PRIMARY + _WITH_PROMOTED + _AFTER_PROMOTE),
+    "promoted-colocation-missing": (
+        f"{_PRIMARY}{_AFTER_PROMOTE}colocation k inf: b ac",
+        _PRIMARY + _WITH_PROMOTED + _AFTER_PROMOTE,
+    ),
+    "constraint-not-promotable": (f"{_PRIMARY}order o ac:promote b", _PRIMARY + _AFTER_PROMOTE),
+    "colocation-reversed": (f"{CLONES}colocation k inf: ac b", f"{CLONES}colocation k inf: b ac"),
+    "clone-notify-missing": (_DRBD, f"{_DRBD} notify=true"),
+    "fencing-shared-target": (_BMC.format(1, 1) + _BMC.format(2, 1), _BMC.format(1, 1) + _BMC.format(2, 2)),
+    "fencing-parameter-unknown": (FENCE.replace("params", "params sise=1"), FENCE.replace("params", "params size=1")),
+}

@@ -18,7 +18,7 @@ nodes:
   - {name: n3, address: 172.30.77.13}
 fencing:
   - name: power
-    agent: fence_ipmilan
+    agent: fence_virsh
     nodes: [n1, n2, n3]
     parameters: {ip: 10.0.0.1, passwd_script: /etc/quorate/power}
 services:

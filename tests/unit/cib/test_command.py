@@ -39,7 +39,8 @@ def test_init_generate_verify(write: Write, tmp_path: Path) -> None:
     assert (tmp_path / "cib.xml").read_text() == generated.stdout
     for file in (topology, tmp_path / "cib.xml"):
         verified = quorate("verify", file)
-        assert (verified.returncode, verified.stdout, verified.stderr) == (0, f"{file}: valid\n", "")
+        assert (verified.returncode, verified.stdout) == (0, f"{file}: valid\n")
+        assert all("were not checked" in line for line in verified.stderr.splitlines())
 
 
 def test_crm_text_and_services(write: Write) -> None:
@@ -109,7 +110,8 @@ def test_verify_as_json(write: Write, old: str, new: str, code: int, valid: bool
     result = quorate("verify", file, "--json")
     verdict = json.loads(result.stdout)
     assert result.returncode == code
-    assert (verdict["file"], verdict["valid"], verdict["warnings"]) == (str(file), valid, [])
+    assert (verdict["file"], verdict["valid"]) == (str(file), valid)
+    assert all("were not checked" in warning for warning in verdict["warnings"])
     assert expected in (verdict["problem"] or "")
 
 

@@ -144,7 +144,7 @@ def test_text_output_has_file_line_severity_rule_and_fix(write: Write) -> None:
     assert result.exit_code == 1
     assert result.stdout == (
         f"{path}:4: error: fencing-off: stonith-enabled=false: no node can be fenced; "
-        "configure a fencing device for every node and set stonith-enabled=true\n"
+        "configure a fencing device for every node and set the property to true\n"
     )
     assert result.stderr == f"{path}: 1 error, 0 warnings, 0 notes\n"
 

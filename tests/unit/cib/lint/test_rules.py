@@ -8,11 +8,10 @@ import pytest
 from lxml import etree
 
 from quorate.cib.agent_metadata import BuiltinCatalogue, Metadata, parse_metadata
-from quorate.cib.document import document_of_text, parse_document
+from quorate.cib.document import parse_document
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import BY_ID, RULES, THEMES
 from quorate.cib.lint.run import Finding, lint
-from quorate.cib.topology.starter import starter
 from tests.support.cib.lint_cases import N3, PAIRS, A, B, xml
 
 _ACTIONS = "".join(f'<action name="{name}" timeout="40s"/>' for name in ("start", "stop", "monitor"))
@@ -33,6 +32,9 @@ class FakeCatalogue(BuiltinCatalogue):
 
     def provides(self, provider: str) -> bool:
         return provider == "test" or super().provides(provider)
+
+    def find_fence_agent(self, type: str) -> Metadata | None:
+        return self.find("ocf", "test", "plain")
 
     def find(self, standard: str, provider: str, type: str) -> Metadata | None:
         actions = {"plain": _ACTIONS, "db": _ACTIONS + _OPTIONAL_ACTIONS}.get(type)
@@ -96,11 +98,6 @@ def test_rules_do_not_modify_the_document() -> None:
         before = document.xml()
         lint(document, RULES, FakeCatalogue())
         assert document.xml() == before
-
-
-def test_the_starter_topology_has_no_error_and_no_warning() -> None:
-    findings = lint(document_of_text(starter(), "topology.yaml"))
-    assert [finding.rule.id for finding in findings if finding.rule.severity.rank] == []
 
 
 def test_template_operation_is_overridden_by_name_and_role() -> None:

@@ -95,7 +95,7 @@ def test_unmodified_topology_has_no_warnings() -> None:
         ("name: power", "name: galera", "t.yaml:14: services.galera: ", "used by fencing device 'galera'"),
         ("  galera: {}", "  galera: {id: keystone}", "t.yaml:16: services.keystone: ", "used by service 'galera'"),
         ("name: n2", "name: n_2!", "t.yaml:6: nodes[1].name: ", "is not a valid node name"),
-        ("agent: fence_ipmilan", "agent: 'stonith:x'", "t.yaml:10: fencing[0].agent: ", "without a prefix"),
+        ("agent: fence_virsh", "agent: 'stonith:x'", "t.yaml:10: fencing[0].agent: ", "without a prefix"),
         # operations
         (
             "  galera: {}",
@@ -128,8 +128,8 @@ def test_unmodified_topology_has_no_warnings() -> None:
             "must be one of ignore, block",
         ),
         (
-            "    agent: fence_ipmilan",
-            "    agent: fence_ipmilan\n    operations: {monitor: {timeout: 2s}}",
+            "    agent: fence_virsh",
+            "    agent: fence_virsh\n    operations: {monitor: {timeout: 2s}}",
             "t.yaml:11: fencing[0].operations.monitor.timeout: ",
             "2s is shorter than the 20s",
         ),

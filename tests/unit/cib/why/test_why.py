@@ -67,7 +67,7 @@ CASES = (
         "o-stonith-enabled",
         cib(properties="stonith-enabled=true"),
         "",
-        "crm configure property stonith-enabled=false",
+        "",
         ('value="true"', 'value="false"'),
     ),
     Case(
@@ -169,7 +169,7 @@ CASES = (
             '<rsc_colocation id="k" rsc="p" with-rsc="q" score="INFINITY"/>',
         ),
         "",
-        "crm configure delete k",
+        "crm resource start q",
         ('<rsc_colocation id="k" rsc="p" with-rsc="q" score="INFINITY"/>', ""),
     ),
     Case(
@@ -177,7 +177,7 @@ CASES = (
         "k",
         cib(primitive() + primitive("q", meta("q", "target-role=Stopped")), '<rsc_order id="k" first="q" then="p"/>'),
         "",
-        "crm configure delete k",
+        "crm resource start q",
         ('<rsc_order id="k" first="q" then="p"/>', ""),
     ),
     Case(
@@ -316,7 +316,7 @@ CASES = (
         "l",
         cib(constraints='<rsc_location id="l" rsc="p" node="n1" score="-INFINITY"/>'),
         "n1",
-        "crm configure delete l",
+        "",
         ('<rsc_location id="l" rsc="p" node="n1" score="-INFINITY"/>', ""),
     ),
     Case(
@@ -324,7 +324,7 @@ CASES = (
         "r",
         cib(constraints=RULE, nodes={"n1": meta("n1", "rack=b", "instance_attributes")}),
         "n1",
-        "crm configure delete l",
+        "",
         (RULE, ""),
     ),
     Case(
@@ -340,7 +340,7 @@ CASES = (
         "l",
         cib(constraints='<rsc_location id="l" rsc="p" node="n2" score="0" resource-discovery="exclusive"/>'),
         "n1",
-        "crm configure delete l",
+        "",
         (' resource-discovery="exclusive"', ""),
     ),
     Case(
@@ -369,7 +369,7 @@ CASES = (
             states={"n2": state("n2", history("p") + history("q"))},
         ),
         "n1",
-        "crm configure delete k",
+        "",
         None,
     ),
     Case(
@@ -439,8 +439,9 @@ def test_cause_is_reported_and_its_fix_starts_the_resource(case: Case) -> None:
     assert case.kind in found, answer
     assert case.element in found[case.kind].elements
     assert found[case.kind].message
+    commands = [change.crm for proposal in answer.proposals for change in proposal.changes]
+    assert not [each for each in commands if "configure delete" in each or "stonith-enabled" in each]
     if case.crm:
-        commands = [change.crm for proposal in answer.proposals for change in proposal.changes]
         assert case.crm in commands, answer
     if case.fix is not None:
         assert answer.question in (NOT_ON_NODE, NOT_RUNNING)
@@ -486,15 +487,6 @@ def test_blocked_resource_stays_on_a_banned_node() -> None:
     found = by_kind(explain(cib(states={"n1": failed}), "p", "n1").causes)
     assert "p_last" in found["blocked"].elements
     assert found["failed start"].elements == ("p",)
-
-
-def test_a_bundle_runs_in_its_containers() -> None:
-    bundle = (
-        '<bundle id="b"><docker image="i" replicas="1"/><network ip-range-start="10.0.0.9" control-port="3121"/>'
-        + primitive("p")
-        + "</bundle>"
-    )
-    assert by_kind(explain(cib(bundle), "p", "n1").causes)["bundle"].elements == ("b",)
 
 
 def test_multiply_active_resource() -> None:

@@ -1,0 +1,59 @@
+"""Orders and colocations between top-level resources, with resource sets, tags and templates expanded."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from quorate.cib.lint.graph import reachable
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.constraints import Edge
+from quorate.cib.query.placement import resource_edges, start_orders
+from quorate.cib.query.resources import PROMOTED_ROLES
+
+Action = tuple[str, str]
+"""A top-level resource and one of its actions."""
+
+
+class Relations:
+    """Answers whether resources are ordered or colocated, directly or through other resources.
+
+    Attributes:
+        orders: Direct orders of starts and promotions. A symmetrical order of stops is given as its inverse.
+        colocations: Direct colocations with a positive score.
+    """
+
+    def __init__(self, cib: CibView) -> None:
+        self.orders = list(_top_level(cib, start_orders(cib)))
+        self.colocations = list(
+            _top_level(cib, resource_edges(cib, (edge for edge in cib.colocations if edge.score > 0)))
+        )
+        self._later: dict[Action, list[Action]] = defaultdict(list)
+        for edge in self.orders:
+            self._later[edge.first, edge.first_detail].append((edge.then, edge.then_detail))
+        for container in cib.containers:
+            if container.promotable:
+                self._later[container.id, "start"].append((container.id, "promote"))
+        self._together: dict[tuple[str, bool], list[tuple[str, bool]]] = defaultdict(list)
+        for edge in self.colocations:
+            ends = (edge.first, edge.first_detail in PROMOTED_ROLES), (edge.then, edge.then_detail in PROMOTED_ROLES)
+            # Two resources that each run with some instance of a clone need not share a node.
+            for (name, promoted), other in (ends, ends[::-1]):
+                if promoted or cib.clone_of(name) is None:
+                    self._together[name, promoted].append(other)
+
+    def is_ordered(self, first: Action, then: Action) -> bool:
+        """Return whether a chain of orders puts *first* before *then*."""
+        return then in reachable(self._later, first)
+
+    def companions(self, resource: str) -> set[tuple[str, bool]]:
+        """Return (id, whether in the promoted role) for everything that shares a node with the uncloned *resource*."""
+        return reachable(self._together, (resource, False)) - {(resource, False)}
+
+
+def _top_level(cib: CibView, edges: Iterable[Edge]) -> Iterator[Edge]:
+    for edge in edges:
+        first, then = cib.top_level_id(edge.first), cib.top_level_id(edge.then)
+        if first != then:
+            yield replace(edge, first=first, then=then)

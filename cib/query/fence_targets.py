@@ -1,0 +1,60 @@
+"""Find nodes whose fencing devices would switch off the same machine."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+
+_BMC_AGENT = re.compile(
+    r"fence_(ipmilan(plus)?|idrac|drac|imm|ilo\d?(_ssh|_mp)?|redfish|amt(_ws)?|rsa|rsb|alom|irmc)"
+    r"|ipmilan|external/(ipmi|riloe|drac5|ibmrsa(-telnet)?)"
+)
+"""Agents for a controller that manages one machine, whichever node Pacemaker names."""
+_BMC_SELECTORS = ("target", "systems_uri", "systems-uri")
+"""Parameters that select one of several machines behind an address (IPMI bridging, Redfish)."""
+_DEFAULT_PORTS = ("22", "443", "623")
+
+DeviceSettings = tuple[str, str, Mapping[str, str], Iterable[str]]
+"""The id, agent type, parameters and target nodes of a fencing device."""
+
+
+def shared_targets(devices: Iterable[DeviceSettings]) -> Iterator[tuple[str, str]]:
+    """Yield (device id, message) for each node that has the same BMC or plug as an earlier node."""
+    owners: dict[Hashable, tuple[str, str]] = {}
+    for device, agent, parameters, nodes in devices:
+        host_map = dict(re.findall(r"([^\s;:=]+)[:=]((?:\\.|[^\s;])+)", parameters.get("pcmk_host_map", "")))
+        for node in sorted(nodes) or parameters.get("hostname", "").split():
+            for key, description in _targets(agent, parameters, host_map.get(node, "")):
+                other, other_device = owners.setdefault(key, (node, device))
+                if other != node:
+                    yield (
+                        device,
+                        f"{other} ({other_device}) and {node} ({device}) are fenced through the same {description}",
+                    )
+
+
+def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator[tuple[Hashable, str]]:
+    """Yield an identity and a description for each thing that the device switches off for one node."""
+    plug = parameters.get("plug") or parameters.get("port") or mapped
+    if _BMC_AGENT.fullmatch(agent):
+        # Without an address parameter, these agents take the plug as the address.
+        if address := parameters.get("ip") or parameters.get("ipaddr") or plug:
+            port = parameters.get("ipport")
+            selectors = tuple(parameters[name] for name in _BMC_SELECTORS if name in parameters)
+            yield (_canonical(address), None if port in _DEFAULT_PORTS else port, selectors), f"BMC address {address}"
+    elif plug and agent.startswith("fence_"):
+        switch = frozenset(
+            (name, value)
+            for name, value in parameters.items()
+            if not name.startswith("pcmk_") and name not in ("plug", "port", "delay")
+        )
+        for each in plug.split(","):
+            yield (agent, switch, each), f"plug {each}"
+
+
+def _canonical(address: str) -> str:
+    try:
+        return str(ipaddress.ip_address(address.strip("[] ")))
+    except ValueError:
+        return address.lower().rstrip(".")

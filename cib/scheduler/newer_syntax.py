@@ -1,0 +1,41 @@
+"""Translate the configuration syntax of Pacemaker 3 for an older ``crm_simulate``."""
+
+from __future__ import annotations
+
+import re
+
+from lxml import etree
+
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
+from quorate.cib.safe_xml import parse_xml
+from quorate.cib.schemas import newest_schema
+from quorate.lib.version import version_tuple
+
+_SCHEMA = re.compile(r"""validate-with=["']pacemaker-(\d+\.\d+)""")
+
+
+def translate_newer_syntax(cib: str) -> str:
+    """Return the XML *cib* with an installed schema, and with property names and values that all versions accept."""
+    declared, newest = _SCHEMA.search(cib), newest_schema()
+    too_new = declared and newest and version_tuple(declared[1]) > version_tuple(newest.removeprefix("pacemaker-"))
+    if not too_new and not any(name in cib for name in (*RENAMED_PROPERTIES, 'value="fence"')):
+        return cib
+    root = parse_xml(cib)
+    if too_new and newest:
+        root.set("validate-with", newest)
+        # Older schemas require a score even on the rules where it has no meaning.
+        for rule in root.xpath("configuration//rule[@id][not(@score or @score-attribute)]"):
+            rule.set("score", "0")
+    pairs = root.findall("configuration/crm_config/cluster_property_set/nvpair")
+    properties = read_cib(root).properties
+    renamed = {new: old for new, old in RENAMED_PROPERTIES.items() if new in properties}
+    for pair in pairs:
+        name = pair.get("name", "")
+        if (name, pair.get("value")) == ("no-quorum-policy", "fence"):
+            pair.set("value", "suicide")
+        elif name in renamed.values():
+            pair.set("value", properties[name].value)
+        elif name in renamed and accepts_new_names(properties):
+            pair.set("name", renamed[name])
+    return etree.tostring(root, encoding="unicode")
