@@ -24,6 +24,7 @@ nav:
       - guides/lab.md
       - guides/deploy.md
       - guides/migrate.md
+      - guides/configure.md
       - guides/check-cib.md
       - guides/change-cib.md
       - guides/layouts.md

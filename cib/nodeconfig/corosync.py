@@ -24,9 +24,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if not isinstance(host, Node):
         return
     first = topology.nodes[0]
-    for own, other in ((host.address, first.address), (host.ring1_address, first.ring1_address)):
-        if (":" in own) != (":" in other):
-            raise Problem(f"nodes: {own} of {host.name} and {other} of {first.name} must have the same IP version")
+    if (":" in host.ring1_address) != (":" in first.ring1_address):
+        raise Problem(f"nodes: ring1-address must have the same IP version on {first.name} and {host.name}")
     totem = {
         "cluster_name": topology.name,
         "transport": "knet",

@@ -9,10 +9,11 @@ from quorate.cib.nodeconfig.mysql_check import CHECKS
 from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.lib.errors import Problem
+from quorate.lib.system.addresses import excludes
 
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. Raises Problem if an HTTPS service would be offered to clients without TLS."""
+    """Yield the files of *host*. Raises Problem if an HTTPS service would lose TLS, or HAProxy cannot reach one."""
     if host.name not in site.proxy_hosts:
         return
     if not site.proxied:
@@ -20,6 +21,11 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
         return
     http = [site.services[name] for name in site.proxied if site.services[name].is_http]
     for service in http:
+        bind = service.parameters["bind"]
+        if bind and any(excludes(bind, server.address, service.port) for server in service.hosts.values()):
+            raise Problem(
+                f"services.{service.name}.parameters.bind: HAProxy connects to each node's address, not {bind}"
+            )
         if service.uses_tls and site.frontend.addresses and not site.frontend.certificate:
             raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
     # The database stays off the front end addresses, unless a client has no proxy on its own node.

@@ -128,6 +128,7 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
     )
     yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
     yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", render_template("apache.conf"))
-    if site.shares_port(dashboard):
+    # Debian's ports.conf takes ports 80 and 443 on every address.
+    if site.proxied.get(dashboard.name) in (dashboard.port, 80, 443):
         content = render_template("apache-ports.conf", address=host.address, port=dashboard.port)
         yield ConfigFile("/etc/apache2/ports.conf", content)

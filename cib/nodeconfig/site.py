@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import PurePosixPath
 
 from quorate.agents.registry import AGENTS
 from quorate.cib.topology.model import Node, Placement, Remote, Topology
@@ -48,6 +47,12 @@ class Deployed:
         return "probe_path" in self.parameters
 
     @property
+    def address_is_rendered(self) -> bool:
+        """Whether our files choose the listen address, which they do only for Debian's default HTTP servers."""
+        layout = (each for each in self.agent.parameters if each.name in ("bind", "binary", "unit", "apache_config"))
+        return self.is_http and all(self.parameters[each.name] == (each.default or "") for each in layout)
+
+    @property
     def uses_tls(self) -> bool:
         """Whether the topology states that the service speaks HTTPS."""
         tls = self.parameters.get("tls")
@@ -56,7 +61,7 @@ class Deployed:
     @property
     def project(self) -> str:
         """The OpenStack project whose oslo.config files the service reads, or empty."""
-        return PurePosixPath(self.parameters["config"]).stem if hasattr(self.agent, "database_sections") else ""
+        return getattr(self.agent, "project", "")
 
     @property
     def databases(self) -> dict[str, str]:
@@ -142,7 +147,7 @@ class Site:
                     other.name
                     for other in self.services.values()
                     if other.port == port
-                    and not (other is service and service.is_http)
+                    and not (other is service and service.address_is_rendered)
                     and other.hosts.keys() & self.proxy_hosts.keys()
                 ]
                 if users:
