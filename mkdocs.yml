@@ -22,9 +22,11 @@ nav:
   - Overview: README.md
   - Guides:
       - guides/lab.md
+      - guides/install.md
       - guides/deploy.md
       - guides/migrate.md
       - guides/configure.md
+      - guides/upgrade.md
       - guides/check-cib.md
       - guides/change-cib.md
       - guides/layouts.md

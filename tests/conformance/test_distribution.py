@@ -1,0 +1,68 @@
+"""The Debian package, the wheel and the sdist."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from quorate import __version__
+from quorate.agents.installer import deb
+from quorate.agents.installer.tree import read_tree
+from quorate.agents.registry import AGENTS
+
+ROOT = Path(__file__).parents[2]
+IMAGE_TAG = """
+from quorate.lab.images import apt, layers
+print(layers.plan(12, apt.Sources("bookworm", "http://a.example", "http://b.example"), ndb=True)[-1].tag)
+"""
+
+
+def run(*argv: str | Path, cwd: Path = Path("/")) -> str:
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    done = subprocess.run(argv, cwd=cwd, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def test_the_debian_version_is_the_project_version() -> None:
+    assert (ROOT / "debian/changelog").read_text().startswith(f"quorate ({__version__}) ")
+
+
+@pytest.mark.slow
+def test_the_package_passes_lintian_and_documents_every_parameter(tmp_path: Path) -> None:
+    package = deb.build_into(tmp_path)
+    run("lintian", "--fail-on", "error,warning", package)
+    run("dpkg-deb", "--raw-extract", package, tmp_path / "root")
+    for script in ("postinst", "prerm", "postrm"):
+        assert "deb-systemd" not in (tmp_path / "root/DEBIAN" / script).read_text()
+    for agent in AGENTS:
+        page = run("man", "--manpath", tmp_path / "root/usr/share/man", f"ocf_quorate_{agent.name}")
+        assert {parameter.name for parameter in agent.parameters} <= set(page.split())
+
+
+@pytest.mark.slow
+def test_a_wheel_built_from_the_sdist_works_without_the_checkout(tmp_path: Path) -> None:
+    clone, venv, node = tmp_path / "clone", tmp_path / "venv", tmp_path / "node"
+    ignored = shutil.ignore_patterns(".git", ".venv", ".state", ".*_cache", "*.egg-info", "chaos-*", "bench-*")
+    shutil.copytree(ROOT, clone, symlinks=True, ignore=ignored)
+    run(sys.executable, "-m", "build", "--outdir", tmp_path, clone)
+    shutil.rmtree(clone)
+    run(sys.executable, "-m", "venv", venv)
+    run(venv / "bin/pip", "install", "--no-compile", "--constraint", ROOT / "constraints.txt", *tmp_path.glob("*.whl"))
+
+    (installed,) = venv.glob("lib/*/site-packages/quorate")
+    for package in ("agents", "cib", "cli", "lab", "lib"):
+        assert read_tree(installed / package) == read_tree(ROOT / package)
+    assert run(venv / "bin/python", "-c", IMAGE_TAG) == run(sys.executable, "-c", IMAGE_TAG, cwd=ROOT / ".src")
+
+    quorate = venv / "bin/quorate"
+    assert Path(run(quorate, "agent", "package", "-o", tmp_path).strip()).is_file()
+    run(quorate, "agent", "install", "--root", node)
+    assert 'name="galera"' in run(node / "usr/lib/ocf/resource.d/quorate/galera", "meta-data")
+    run(quorate, "agent", "uninstall", "--root", node)
+    assert not list(node.rglob("*quorate*"))

@@ -1,0 +1,133 @@
+"""The commands of docs/guides/upgrade.md, on the default lab under client load."""
+
+from __future__ import annotations
+
+import json
+import random
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from quorate.agents.installer import deb
+from quorate.agents.installer.tree import write_tree
+from quorate.lab.chaos import runner
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.checkers.base import VALID
+from quorate.lab.cluster import sentinels
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import archive
+from quorate.lab.faults.base import Injected
+from quorate.lab.images.layers import PACKAGE_FILE
+from quorate.lab.logs import events
+from quorate.lab.workloads.base import LoadProfile
+from tests.support.lab.guides import Workstation, commands
+from tests.support.releases import NEXT_VERSION, next_release
+
+WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
+SERVICES = ("mariadb", "rabbitmq-server", "keystone", "nova-api", "apache2", "haproxy", "pacemaker", "corosync")
+
+
+@dataclass(frozen=True)
+class Procedure:
+    """An operator's procedure, in the role of a fault."""
+
+    perform: Callable[[], None]
+    name: str = "upgrade-guide"
+    description: str = "follow the upgrade guide"
+
+    def unavailable_reason(self, lab: Lab) -> str:
+        return ""
+
+    @contextmanager
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        # The checkers judge the requests that follow the injection, so the procedure must come after it.
+        yield Injected(lab.nodes, self.description)
+        self.perform()
+
+
+def under_load(lab: Lab, directory: Path, perform: Callable[[], None], uninterrupted: tuple[str, ...] = ()) -> None:
+    """Call *perform* under client load. No write may be lost, no resource may fail, and no node may be fenced."""
+    began, procedure = time.time(), Procedure(perform)
+    profiles = dict.fromkeys(WORKLOADS, LoadProfile(rate=4.0))
+    scenario = Scenario(procedure.name, "", procedure, WORKLOADS, profiles=profiles, uninterrupted=uninterrupted)
+    outcome = runner.run(scenario, lab, directory / "run")
+    assert not outcome.error, outcome.error
+    assert not [verdict for verdict in outcome.verdicts if verdict.value != VALID]
+    assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCE)]
+
+
+@pytest.fixture
+def workstation(lab: Lab, tmp_path: Path) -> Workstation:
+    if not lab.has_systemd:
+        pytest.skip("the guide is for hosts with systemd")
+    return Workstation(lab, tmp_path)
+
+
+def follow(workstation: Workstation, heading: str) -> None:
+    workstation.run(commands("upgrade.md", "Check the cluster", heading), timeout=700)
+
+
+def main_pids(lab: Lab, *units: str) -> dict[str, list[str]]:
+    pids = {node: lab.exec(node, ["systemctl", "show", "-P", "MainPID", *units]).out.split() for node in lab.nodes}
+    assert not any("0" in each for each in pids.values()), pids
+    return pids
+
+
+def test_a_package_upgrade_restarts_no_service(lab: Lab, workstation: Workstation) -> None:
+    name, content = deb.build(next_release())
+    write_tree(workstation.directory / "dist", {name: (content, 0o644)})
+    original = archive.File(PACKAGE_FILE, archive.get_file(lab.container("n1"), PACKAGE_FILE))
+    services, sentinel = main_pids(lab, *SERVICES), main_pids(lab, "quorate-sentinel")
+
+    def upgrade() -> None:
+        follow(workstation, "Upgrade the package")
+        assert main_pids(lab, "quorate-sentinel") == sentinel
+        assert not sentinels.watch_problems(lab)
+        follow(workstation, "Restart the sentinel")
+        assert main_pids(lab, "quorate-sentinel") != sentinel
+
+    try:
+        under_load(lab, workstation.directory, upgrade, uninterrupted=WORKLOADS)
+        for node in lab.nodes:
+            assert NEXT_VERSION in lab.exec(node, ["crm_resource", "--show-metadata", "ocf:quorate:galera"]).out
+    finally:
+        for node in lab.nodes:
+            lab.put(node, [original])
+            lab.exec(node, ["apt-get", "install", "--yes", "--allow-downgrades", PACKAGE_FILE])
+    follow(workstation, "Restart the sentinel")
+    assert main_pids(lab, *SERVICES) == services
+
+
+def stop_times(lab: Lab, node: str, unit: str, since: float, until: float) -> list[int]:
+    """Return the times of systemd's messages about *unit* during a shutdown, in microseconds."""
+    argv = ["journalctl", "--merge", "-ojson", f"-S@{since:.0f}", f"-U@{until + 1:.0f}", f"UNIT={unit}.service"]
+    return [int(json.loads(line)["__REALTIME_TIMESTAMP"]) for line in lab.exec(node, argv).out.splitlines()]
+
+
+def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, workstation: Workstation) -> None:
+    began = time.time()
+    shutdowns: list[tuple[str, float]] = []
+
+    def reboot() -> None:
+        with ThreadPoolExecutor(1) as pool:
+            guide = pool.submit(follow, workstation, "Reboot the nodes")
+            while not guide.done():
+                # A container exits where a machine would reset.
+                for node in set(lab.nodes) - set(lab.running()):
+                    shutdowns.append((node, time.time()))
+                    lab.power_on(node)
+                time.sleep(1)
+            guide.result()
+
+    under_load(lab, workstation.directory, reboot)
+    assert tuple(node for node, _ in shutdowns) == lab.nodes
+    for node, ended in shutdowns:
+        times = {unit: stop_times(lab, node, unit, began, ended) for unit in SERVICES}
+        for client, server in (("nova-api", "keystone"), ("nova-api", "rabbitmq-server"), ("keystone", "mariadb")):
+            assert max(times[client]) < min(times[server]), f"{node}: {server} stopped before {client}"
+            assert max(times[server]) < max(times["pacemaker"]), f"{node}: Pacemaker stopped before {server}"
