@@ -66,18 +66,19 @@ else
 endif
 
 .PHONY: test-all
-test-all: check test-offline test-lab test-ndb test-heartbeat ## Run every test: the checks and the next four targets
+test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy ## Run every test: the checks and the next five targets
 
 .PHONY: test-offline
-test-offline: packages $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
+test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
+	@lab/setup.sh packages lintian
 	$(OFFLINE) -m 'not lab$(UNLESS_ROOT)'
 
 .PHONY: test-lab
 test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
 	$(UP)
-	$(ON_LAB) -m 'not (ndb or heartbeat)'
+	$(ON_LAB) -m 'not (ndb or heartbeat or deploy)'
 
-# These two create their own labs. A second running lab would compete for the CPUs and cause timeouts.
+# These create their own labs. A second running lab would compete for the CPUs and cause timeouts.
 .PHONY: test-ndb
 test-ndb: engine lab-down ## Remove the default lab and run the tests on MySQL Cluster (built on first use)
 	$(ON_LAB) -m ndb
@@ -85,6 +86,10 @@ test-ndb: engine lab-down ## Remove the default lab and run the tests on MySQL C
 .PHONY: test-heartbeat
 test-heartbeat: engine lab-down ## Remove the default lab and run the tests on the ocf:heartbeat agents
 	$(ON_LAB) -m heartbeat
+
+.PHONY: test-deploy
+test-deploy: engine lab-down ## Remove the default lab and execute the deployment guide on stock Debian containers
+	$(ON_LAB) -m deploy
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation

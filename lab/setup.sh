@@ -1,7 +1,7 @@
 #!/bin/bash
 # Prepare this host for the Quorate lab.
 #
-#   lab/setup.sh packages    install missing packages with apt
+#   lab/setup.sh packages    install missing packages with apt, including any given as further arguments
 #   lab/setup.sh engine      also start the Docker engine if it is not running
 #
 # The script is idempotent and leaves existing installations unchanged.
@@ -9,7 +9,8 @@
 set -euo pipefail
 
 readonly ENGINE_PACKAGES=(docker.io iptables)
-readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv)
+readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
+    curl openssh-client)
 readonly CLUSTER_SERVICES=(pacemaker corosync)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
@@ -204,7 +205,7 @@ start_engine() {
 case "${1:-}" in
 packages)
     acquire_lock
-    install_missing "${PACKAGES[@]}"
+    install_missing "${PACKAGES[@]}" "${@:2}"
     ;;
 engine)
     acquire_lock

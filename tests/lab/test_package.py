@@ -8,18 +8,14 @@ from quorate import __version__
 from quorate.agents.installer import deb
 from quorate.lab.docker import archive
 from quorate.lab.images.layers import PACKAGE_FILE
+from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import Sandbox
 from tests.support.releases import NEXT_VERSION, next_release
 
 AGENTS = "/usr/lib/ocf/resource.d/quorate"
-ONE_NODE_CLUSTER = """
-printf '%s\n' 'totem {' 'version: 2' 'cluster_name: one' '}' 'quorum {' 'provider: corosync_votequorum' '}' \
-  'nodelist {' 'node {' 'name: n1' 'nodeid: 1' 'ring0_addr: 127.0.0.1' '}' '}' >/etc/corosync/corosync.conf
-install -o hacluster -g haclient -m 0600 /usr/lib/quorate-lab/seed.xml /var/lib/pacemaker/cib/cib.xml
-systemctl start pacemaker
-timeout 90 sh -c 'until crm_mon -1 | grep Online; do sleep 1; done'
+ADD_RESOURCE = """
 crm_attribute --name stonith-enabled --update false
-cibadmin --create --scope resources --xml-text '<primitive id="sentinel" class="ocf" provider="quorate" type="sentinel"/>'
+cibadmin --create --scope resources -X '<primitive id="sentinel" class="ocf" provider="quorate" type="sentinel"/>'
 crm_resource --wait --timeout 60
 """
 
@@ -58,7 +54,8 @@ def test_monitors_and_the_sentinel_survive_an_upgrade(systemd_sandbox: Sandbox) 
 
 def test_removal_is_refused_until_the_node_is_in_standby(systemd_sandbox: Sandbox) -> None:
     node = systemd_sandbox
-    node.sh(ONE_NODE_CLUSTER)
+    start_pacemaker(node)
+    node.sh(ADD_RESOURCE)
     refused = node.run("dpkg", "--remove", "quorate-agents")
     assert refused.rc != 0
     assert "runs sentinel" in refused.output

@@ -58,7 +58,7 @@ def under_load(lab: Lab, directory: Path, perform: Callable[[], None], uninterru
     outcome = runner.run(scenario, lab, directory / "run")
     assert not outcome.error, outcome.error
     assert not [verdict for verdict in outcome.verdicts if verdict.value != VALID]
-    assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCE)]
+    assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCED)]
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ the savepoint. Otherwise, everything except a rollback fails, so that a partial 
 
 ``?plugin=quorate_ndb_durable`` also commits write transactions with the procedure from ``quorate ndb durable``.
 
-``make install`` installs this file as a standalone module, so it must not import anything from Quorate.
+The installer ships this file as a standalone module, so it must not import anything from Quorate.
 """
 
 from __future__ import annotations
