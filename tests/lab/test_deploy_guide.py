@@ -33,7 +33,7 @@ AFTER_INSTALLATION = """
 rm /usr/sbin/policy-rc.d
 printf '%s\n' 'totem {' 'version: 2' 'cluster_name: debian' '}' 'quorum {' 'provider: corosync_votequorum' '}' \
   'nodelist {' 'node {' 'name: node1' 'nodeid: 1' 'ring0_addr: 127.0.0.1' '}' '}' >/etc/corosync/corosync.conf
-systemctl start pacemaker mariadb rabbitmq-server haproxy
+systemctl start systemd-user-sessions pacemaker mariadb rabbitmq-server haproxy
 """
 FIT_INTO_CONTAINER = """
 sed -i '/^apparmor-profile/d; s/,apparmor$//; s/^processes = .*/processes = 2/; s/^lazy-apps = .*/lazy-apps = false/' \
