@@ -103,15 +103,15 @@ def test_a_package_upgrade_restarts_no_service(lab: Lab, workstation: Workstatio
     assert main_pids(lab, *SERVICES) == services
 
 
-def stop_times(lab: Lab, node: str, unit: str, since: float, until: float) -> list[int]:
-    """Return the times of systemd's messages about *unit* during a shutdown, in microseconds."""
-    argv = ["journalctl", "--merge", "-ojson", f"-S@{since:.0f}", f"-U@{until + 1:.0f}", f"UNIT={unit}.service"]
+def stop_times(lab: Lab, node: str, unit: str, since: float) -> list[int]:
+    """Return when systemd began and finished stopping *unit*, in microseconds."""
+    argv = ["journalctl", "--merge", "-ojson", f"--since=@{since:.0f}", "JOB_TYPE=stop", f"UNIT={unit}.service"]
     return [int(json.loads(line)["__REALTIME_TIMESTAMP"]) for line in lab.exec(node, argv).out.splitlines()]
 
 
 def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, workstation: Workstation) -> None:
     began = time.time()
-    shutdowns: list[tuple[str, float]] = []
+    shutdowns: list[str] = []
 
     def reboot() -> None:
         with ThreadPoolExecutor(1) as pool:
@@ -119,15 +119,15 @@ def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, workstation: Workstatio
             while not guide.done():
                 # A container exits where a machine would reset.
                 for node in set(lab.nodes) - set(lab.running()):
-                    shutdowns.append((node, time.time()))
+                    shutdowns.append(node)
                     lab.power_on(node)
                 time.sleep(1)
             guide.result()
 
     under_load(lab, workstation.directory, reboot)
-    assert tuple(node for node, _ in shutdowns) == lab.nodes
-    for node, ended in shutdowns:
-        times = {unit: stop_times(lab, node, unit, began, ended) for unit in SERVICES}
+    assert tuple(shutdowns) == lab.nodes
+    for node in shutdowns:
+        times = {unit: stop_times(lab, node, unit, began) for unit in SERVICES}
         for client, server in (("nova-api", "keystone"), ("nova-api", "rabbitmq-server"), ("keystone", "mariadb")):
             assert max(times[client]) < min(times[server]), f"{node}: {server} stopped before {client}"
             assert max(times[server]) < max(times["pacemaker"]), f"{node}: Pacemaker stopped before {server}"
