@@ -16,7 +16,7 @@ AGENTS = "/usr/lib/ocf/resource.d/quorate"
 ADD_RESOURCE = """
 crm_attribute --name stonith-enabled --update false
 cibadmin --create --scope resources -X '<primitive id="sentinel" class="ocf" provider="quorate" type="sentinel"/>'
-crm_resource --wait --timeout 60
+timeout 90 sh -c 'until crm_mon -1 | grep Started; do sleep 1; done'
 """
 
 
