@@ -25,6 +25,7 @@ from quorate.cib.plan.errors import RolledBack
 from quorate.cib.plan.history_workarounds import delete_probe_records
 from quorate.cib.plan.merge import digest
 from quorate.cib.plan.nvsets import unset
+from quorate.cib.plan.pending_operations import PENDING_CODE
 from quorate.cib.plan.predict import current_time
 from quorate.cib.plan.push import load
 from quorate.cib.query.cluster import CibView, read_cib
@@ -162,15 +163,17 @@ class _Migration:
         for each in self.switches:
             self.run("crm_resource", "--refresh", "--force", "--resource", each.clone)
         deadline = self.timeout.now() + self.timeout.seconds
-        # The refresh returns before the CIB is updated, so the cluster can look idle.
-        while self._has_old_history() and self.timeout.now() < deadline:
+        self.settle()
+        # The cluster also looks idle until the refresh has reached the CIB, and (Pacemaker 2.1.5) while probes run.
+        while self._awaits_probes() and self.timeout.now() < deadline:
             self.timeout.sleep(0.5)
         self.settle()
 
-    def _has_old_history(self) -> bool:
+    def _awaits_probes(self) -> bool:
         cib = read_cib(parse(query(self.cluster)))
         return any(
             (history.get("provider") or "") != cib.by_id[resource].provider
+            or history.find(f"lrm_rsc_op[@interval='0'][@rc-code='{PENDING_CODE}']") is not None
             for resource, node in self.running
             for history in cib.node_states[node].iter("lrm_resource")
             if base_id(history.get("id", "")) == resource

@@ -21,7 +21,7 @@ class Context:
         instance: The resource id without a clone suffix.
         timeout: The action's timeout in seconds.
         depth, depth_given: OCF_CHECK_LEVEL, and whether the caller set it.
-        probe: A monitor with interval 0. It also runs on nodes where the service is not installed.
+        probe: A non-recurring monitor from Pacemaker. It also runs on nodes where the service is not installed.
         recurring: A monitor with a non-zero interval. A manual monitor is neither this nor a probe.
         node: The local node name, or "" if the caller did not provide it.
     """

@@ -60,7 +60,8 @@ def require_utf8(agent: type[Agent], given: dict[str, str]) -> None:
 def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> Context:
     """Build the Context from the OCF environment. Raises OcfError(ERR_ARGS) if OCF_CHECK_LEVEL is invalid."""
     interval = environ.get(f"{META}interval", "")
-    probe = action == "monitor" and interval == "0"
+    # Pacemaker passes no interval to a probe. It does pass the node, which a manual monitor lacks.
+    probe = action == "monitor" and (interval == "0" or (not interval and f"{META}on_node" in environ))
     depth_text = environ.get("OCF_CHECK_LEVEL", "") or "0"
     if action not in ("monitor", "validate-all"):
         # Other actions have no check level. In particular, an invalid one must not fail a stop.

@@ -40,6 +40,8 @@ primitive vip ocf:pacemaker:Dummy op monitor interval=30s
 colocation vip-with-db inf: vip ms_db:Promoted
 order db-then-vip Mandatory: ms_db:promote vip:start
 """
+# In Pacemaker 2.1.5, crm_resource --wait can return while the last start is still running.
+WAIT_FOR_STARTS = "while crm_mon -1 | grep Starting; do sleep 1; done"
 PROCESSES = f"{guide.SERVER_PIDS}; stat -c %y /run/Dummy-vip.state"
 
 
@@ -56,6 +58,7 @@ def shell(node: Sandbox, tmp_path_factory: pytest.TempPathFactory) -> PacemakerS
     """A shell on the running cluster, after the guide's import."""
     shell = PacemakerShell(str(node.container.id), tmp_path_factory.mktemp("migration"))
     shell("crm configure load update -; crm_resource --wait --timeout=300s", CLUSTER)
+    shell(WAIT_FOR_STARTS)
     # systemd reports the unit as started before Keystone has loaded.
     node.sh("curl -fs --retry 60 --retry-delay 1 --retry-all-errors http://127.0.0.1:5000/v3")
     shell(f"{guide.IMPORT.strip()} --address n1=127.0.0.1")
@@ -83,9 +86,12 @@ def test_switching_in_both_directions_restarts_nothing(node: Sandbox, shell: Pac
     shell(guide.SWITCH + guide.LOAD)
     assert agents(shell) == [f"ocf:quorate:{name}" for name in ("galera", "rabbitmq", "keystone", "dashboard")]
     assert node.sh(PROCESSES) == processes
+    for name in ("p_db", "mq"):
+        assert 'value="run' in node.sh(f"attrd_updater --query --name quorate-{name}"), "a peer could not rejoin"
     assert shell.run("quorate cib migrate before.xml").returncode == 2, "the sentinel is still running"
 
     shell(guide.RESTART_N1)
+    shell(WAIT_FOR_STARTS)
     assert node.sh("systemctl is-active mariadb rabbitmq-server keystone apache2").split() == ["active"] * 4
     restarted = node.sh(PROCESSES)
     assert set(restarted.splitlines()).isdisjoint(processes.splitlines())

@@ -245,6 +245,11 @@ def test_the_context() -> None:
     assert (bare.instance, bare.timeout, bare.probe) == ("recording", 33, False)
 
 
+def test_pacemakers_probe_has_no_interval() -> None:
+    assert context_from(RecordingAgent, "monitor", {"OCF_RESKEY_CRM_meta_on_node": "n2"}, FakeHost()).probe
+    assert not context_from(RecordingAgent, "monitor", {}, FakeHost()).probe
+
+
 @pytest.mark.parametrize(("depth", "timeout"), [("0", 20), ("10", 44), ("7", 20)])
 def test_declared_timeout_is_the_fallback(depth: str, timeout: float) -> None:
     for extra in ({}, {"OCF_RESKEY_CRM_meta_timeout": "soon"}, {"OCF_RESKEY_CRM_meta_timeout": "0"}):
