@@ -241,7 +241,11 @@ class HttpService(Daemon):
         """Repeat a failed check, because a reload of the server may have aborted it or moved the endpoint."""
         if self._endpoint_saved:
             self._server, self._endpoint_saved = None, False
-        self._endpoint = endpoint = self._discover()
+        previous, endpoint = self.endpoint(), self._discover()
+        if endpoint.port != previous.port and not health.bound_addresses(self.host, self._pid(), endpoint.port):
+            # The configuration has been edited but not loaded, or could not be read.
+            endpoint = previous
+        self._endpoint = endpoint
         try:
             self._check(endpoint, deadline)
         except HealthCheckError as error:

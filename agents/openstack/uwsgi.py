@@ -12,7 +12,7 @@ from functools import cached_property
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.server import Server
 from quorate.lib.ocf.declare import Command
-from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, split_port, with_port
 from quorate.lib.system.process import BASE_PATH
 from quorate.lib.system.systemd import Unit
@@ -48,6 +48,13 @@ class Uwsgi(Server):
         if not self._command_is_known:
             return
         self.service.require_program(self._argv[0])
+        user = self.params.text("user")
+        if self.host.user_id(user) is None:
+            raise OcfError(ERR_INSTALLED, f"there is no user {user} on this host")
+        if self.host.files.executable(self._script) and not self._packaged_argv and "ini" not in self.params.given:
+            # A guessed command line could lack TLS.
+            reason = f"'{self._script} show-args' printed no uWSGI command: fix it, or set parameter ini or binary"
+            raise OcfError(ERR_GENERIC, reason)
         if _value(self._argv, "--ini") == self.params.text("ini"):
             self.service.require_files("ini")
         if not self._sockets(self._argv):
@@ -55,10 +62,10 @@ class Uwsgi(Server):
         if self.endpoint().tls:
             return
         directory = f"/etc/{self.service.project}/ssl"
-        fix = f"{self.params.text('user')} must be able to read {directory}/private/*.pem and public/*.crt"
+        fix = f"{user} must be able to read {directory}/private/*.pem and public/*.crt"
         if self.service.requires_tls():
             raise OcfError(ERR_ARGS, f"TLS is required, but uWSGI would serve plain HTTP: {fix}")
-        if self.params.text("tls") == "auto" and self._first_file(f"{directory}/private", ".pem"):
+        if self.params.text("tls") == "auto" and self._may_contain_key(f"{directory}/private"):
             raise OcfError(
                 ERR_ARGS, f"A TLS key is installed, but uWSGI would serve plain HTTP: {fix}; or set tls=false"
             )
@@ -125,6 +132,13 @@ class Uwsgi(Server):
         socket = with_port(ANY_IPV4, self.service.port)
         listen = ["--https-socket", ",".join([socket, *identity])] if all(identity) else ["--http-socket", socket]
         return [self.params.text("binary"), *listen, "--ini", self.params.text("ini")]
+
+    def _may_contain_key(self, directory: str) -> bool:
+        try:
+            return any(name.lower().endswith((".pem", ".key")) for name in self.host.files.listdir(directory))
+        except OSError:
+            # For example, only root can read it.
+            return self.host.files.exists(directory)
 
     def _first_file(self, directory: str, suffix: str) -> str:
         try:

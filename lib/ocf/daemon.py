@@ -314,7 +314,8 @@ class Daemon(Supervised):
     def _block_port_once_listening(self) -> None:
         block, endpoint = self._pending_block, self.listens_on()
         while block and endpoint and not self.deadline.passed() and (main := self.main_process()):
-            if accepts(self.host, endpoint, self.deadline.at_most(1.0)):
+            # The service may turn out to listen on another address.
+            if block.apply(self.deadline, main.pid) or accepts(self.host, endpoint, self.deadline.at_most(1.0)):
                 block.apply(self.deadline, main.pid)
                 return
             self.host.clock.sleep(LISTEN_POLL_INTERVAL)

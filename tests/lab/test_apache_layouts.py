@@ -9,29 +9,12 @@ import pytest
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING
 from tests.support.lab import openstack
 from tests.support.lab.openstack import CA, CERTIFICATE_NAME, Resource, status
+from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import Sandbox
 
 IDENTITY, LOGIN = "http://localhost:5000/v3", "http://localhost/horizon/auth/login/"
 BREAK_HORIZON = "echo 'raise RuntimeError' > /usr/share/openstack-dashboard/wsgi.py"
-ONE_NODE_CLUSTER = """
-cat > /etc/corosync/corosync.conf <<END
-totem {
-  version: 2
-  cluster_name: test
-}
-quorum {
-  provider: corosync_votequorum
-}
-nodelist {
-  node {
-    name: n1
-    nodeid: 1
-    ring0_addr: 127.0.0.1
-  }
-}
-END
-systemctl start pacemaker
-until crm_attribute -n dc-deadtime -v 2s; do sleep 1; done
+RESOURCES = """
 crm -F configure load update - <<END
 property stonith-enabled=false load-threshold=9000% node-action-limit=4
 op_defaults timeout=180
@@ -84,6 +67,7 @@ def test_a_redirect_to_https_does_not_hide_a_broken_horizon(node: Sandbox) -> No
     direct.expect("start")
     direct.expect("monitor", ca_file=CA, host_header=CERTIFICATE_NAME)
     redirected.expect("monitor")
+    direct.expect("monitor", probe_path="/i18n/js/horizon/")
     node.sh(BREAK_HORIZON)
     assert status(node, "http://[fd00::1]/auth/login/") == 302
     assert "500" in redirected.expect("monitor", ERR_GENERIC)
@@ -131,9 +115,14 @@ def test_resources_in_one_apache_stop_and_recover_independently(node: Sandbox) -
 
 
 def test_a_running_shared_apache_is_adopted(node: Sandbox) -> None:
-    node.sh(openstack.KEYSTONE_SITE + "apache2ctl start")
+    """Both applications are on port 80, and Horizon is embedded in Apache's workers."""
+    node.sh(f"""{openstack.KEYSTONE_SITE}
+        sed -i -E '/Listen|VirtualHost|WSGIProcessGroup/d; s,Alias / (.*),Alias /identity \\1 process-group=keystone,' \\
+          /etc/apache2/sites-enabled/keystone.conf
+        apache2ctl start
+    """)
     keystone, dashboard = Resource(node, "keystone", unit="apache2"), Resource(node, "dashboard")
-    wait_for(node, f"curl -fs {IDENTITY}")
+    wait_for(node, "curl -fs localhost/identity/v3")
     together("probe", keystone, dashboard)
     pid = keystone.pid()
     dashboard.expect("stop")
@@ -146,9 +135,20 @@ def test_a_running_shared_apache_is_adopted(node: Sandbox) -> None:
     assert node.run("pgrep", "apache2").rc == 1
 
 
+def test_an_apache_of_the_heartbeat_agent_is_adopted(systemd_sandbox: Sandbox) -> None:
+    node = systemd_sandbox
+    node.sh("a2enmod ssl; OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=a /usr/lib/ocf/resource.d/heartbeat/apache start")
+    dashboard = Resource(node, "dashboard")
+    dashboard.expect("probe")
+    dashboard.expect("stop")
+    assert node.run("pgrep", "apache2").rc == 1
+
+
 def test_the_sentinel_watches_each_resource_of_a_shared_apache(systemd_sandbox: Sandbox) -> None:
     node = systemd_sandbox
-    node.sh(openstack.SETUP + openstack.KEYSTONE_SITE + openstack.HORIZON_DAEMON_MODE + ONE_NODE_CLUSTER)
+    node.sh(openstack.SETUP + openstack.KEYSTONE_SITE + openstack.HORIZON_DAEMON_MODE)
+    start_pacemaker(node)
+    node.sh(RESOURCES)
     watched = "[ -e /run/quorate/leases/keystone -a -e /run/quorate/leases/dashboard ]"
     wait_for(node, watched)
     node.sh("crm_resource -r keystone --meta -p target-role -v Stopped; crm_resource --wait; sleep 10")

@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 # Seconds for daemon processes to exit. mod_wsgi gives their requests 5 s (shutdown-timeout).
 UNLOAD_TIMEOUT = 8.0
 # Seconds for Apache to reject a request for a stopped application. It needs no Python for that.
-CONFIRM_TIMEOUT = 6.0
+CONFIRM_TIMEOUT = 12.0
+# Seconds for one such request. During a reload, it may reach an old worker and load the application there.
+ATTEMPT_TIMEOUT = 2.0
 
 
 class Apache(Server):
@@ -232,8 +234,9 @@ class Apache(Server):
     def _rejects_requests(self, main: Process) -> bool:
         deadline, endpoint = self._within(CONFIRM_TIMEOUT), self.service.endpoint()
         while not deadline.passed():
+            attempt = self._within(ATTEMPT_TIMEOUT)
             try:
-                if health.fetch(self.host, main.pid, endpoint, deadline, STOPPED_MESSAGE.encode())[1].matched:
+                if health.fetch(self.host, main.pid, endpoint, attempt, STOPPED_MESSAGE.encode())[1].matched:
                     return True
             except HealthCheckError:
                 pass
