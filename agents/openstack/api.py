@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.agents.openstack import parameters
+from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.http_service import HttpService
 from quorate.lib.ocf.declare import Action, Command, Parameter
+from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
+from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -62,6 +64,32 @@ class ApiService(HttpService):
         if self._under_apache() and "unit" not in self.params.given:
             return "httpd.service" if self._program() == "httpd" else "apache2.service"
         return super().unit_name()
+
+    def _owns_unit(self, main: Process, started: bool) -> bool:
+        return not self._belongs_to_another(main) and super()._owns_unit(main, started)
+
+    def use_server(self, main: Process) -> None:
+        if not self._belongs_to_another(main):
+            super().use_server(main)
+
+    def _belongs_to_another(self, main: Process) -> bool:
+        """Return whether only another resource has recorded *main*. No server but Apache can be shared."""
+        files, owners = self.host.files, []
+        if self._under_apache() or not files.exists(RUN_DIR):
+            return False
+        record = PidRecord(main.pid, main.start).encode()
+        for name in files.listdir(RUN_DIR):
+            try:
+                if name.endswith(".pid") and files.read(f"{RUN_DIR}/{name}") == record:
+                    owners.append(name.removesuffix(".pid"))
+            except OSError:
+                continue
+        # A renamed resource must still adopt its server, which it recognises by the port.
+        return bool(owners) and self.context.instance not in owners and not self._describes(main)
+
+    def _describes(self, main: Process) -> bool:
+        installed = self.host.files.exists(self.params.text("config"))
+        return installed and bool(health.bound_addresses(self.host, main.pid, self.endpoint().port))
 
     def service_user(self) -> str:
         return "root" if self._under_apache() else super().service_user()

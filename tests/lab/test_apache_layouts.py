@@ -117,7 +117,7 @@ def test_resources_in_one_apache_stop_and_recover_independently(node: Sandbox) -
 def test_a_running_shared_apache_is_adopted(node: Sandbox) -> None:
     """Both applications are on port 80, and Horizon is embedded in Apache's workers."""
     node.sh(f"""{openstack.KEYSTONE_SITE}
-        sed -i -E '/Listen|VirtualHost|WSGIProcessGroup/d; s,Alias / (.*),Alias /identity \\1 process-group=keystone,' \\
+        sed -i -E '/Listen|VirtualHost|ProcessGroup/d; s,Alias / (.*),Alias /identity \\1 process-group=keystone,' \\
           /etc/apache2/sites-enabled/keystone.conf
         apache2ctl start
     """)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from tests.support.lab import openstack
 from tests.support.lab.openstack import CA, CERTIFICATE_NAME, Resource, status
 from tests.support.lab.sandbox import Sandbox
@@ -23,6 +23,9 @@ def test_keystone_with_certificates_serves_https(node: Sandbox) -> None:
     keystone.expect("probe", NOT_RUNNING)
     keystone.expect("start")
     assert (status(node, "https://localhost:5000/v3"), status(node, "http://localhost:5000/v3")) == (200, 0)
+    for action, rc in (("monitor", NOT_RUNNING), ("stop", SUCCESS)):
+        assert node.agent("keystone", action, instance="other", binary="/none", config="/none").rc == rc
+        assert node.agent("keystone", action, instance="other", port="5001").rc == rc
     keystone.expect("monitor")
     keystone.expect("monitor", ca_file=CA, host_header=f"{CERTIFICATE_NAME}:5000")
     assert "mismatch" in keystone.expect("monitor", DEGRADED, ca_file=CA, host_header="other.cloud.test")
