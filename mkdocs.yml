@@ -50,6 +50,7 @@ nav:
   - Results:
       - results/recovery.md
       - results/chaos.md
+      - results/migration.md
       - results/ndb.md
       - results/overhead.md
       - results/scale.md

@@ -94,6 +94,21 @@ def _managed(root: etree._Element) -> etree._Element:
     return result
 
 
+def _has_runnable_actions(cib: CibView) -> bool:
+    """Whether an operation is running or due, in maintenance mode.
+
+    ``crm_resource --wait`` (2.1.5) is not usable there: after a failed probe it waits until its timeout.
+    """
+    if cib.root.find(f"status//lrm_rsc_op[@interval='0'][@rc-code='{PENDING_CODE}']") is not None:
+        return True
+    # A failed probe looks due again after its failure-timeout, but Pacemaker does not repeat it before the next event.
+    return any(
+        step.task != "monitor" or not any(failed_operations(cib, base_id(step.resource), step.node))
+        for step in simulate(cib.root, now=current_time()).steps
+        if step.kind == "resource"
+    )
+
+
 def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[str, str]]:
     """Return (resource, node) for each instance to switch. Raises Problem unless the cluster is ready for that."""
     state = simulate(_managed(cib.root), run=False, now=current_time())
@@ -142,7 +157,7 @@ class _Migration:
         return ""
 
     def _switch_to(self, source: CibView) -> None:
-        self.settle()
+        self._wait_while(_has_runnable_actions)
         current = parse(query(self.cluster))
         target = switched(current, source, self.switches)
         if digest(target) != digest(current):
@@ -159,25 +174,26 @@ class _Migration:
 
     def _probe(self) -> None:
         """Delete the resources' history, and wait for the probes that Pacemaker then runs."""
-        self.settle()
+        self._wait_while(_has_runnable_actions)
         for each in self.switches:
             self.run("crm_resource", "--refresh", "--force", "--resource", each.clone)
-        deadline = self.timeout.now() + self.timeout.seconds
-        self.settle()
-        # The cluster also looks idle until the refresh has reached the CIB, and (Pacemaker 2.1.5) while probes run.
-        while self._awaits_probes() and self.timeout.now() < deadline:
-            self.timeout.sleep(0.5)
-        self.settle()
+        # The refresh returns before the CIB is updated, so the cluster can look idle.
+        self._wait_while(lambda cib: self._has_old_history(cib) or _has_runnable_actions(cib))
 
-    def _awaits_probes(self) -> bool:
-        cib = read_cib(parse(query(self.cluster)))
+    def _has_old_history(self, cib: CibView) -> bool:
         return any(
             (history.get("provider") or "") != cib.by_id[resource].provider
-            or history.find(f"lrm_rsc_op[@interval='0'][@rc-code='{PENDING_CODE}']") is not None
             for resource, node in self.running
             for history in cib.node_states[node].iter("lrm_resource")
             if base_id(history.get("id", "")) == resource
         )
+
+    def _wait_while(self, busy: Callable[[CibView], bool]) -> None:
+        deadline = self.timeout.now() + self.timeout.seconds
+        while busy(read_cib(parse(query(self.cluster)))):
+            if self.timeout.now() >= deadline:
+                raise Failed(f"Pacemaker still has pending operations after {self.timeout.seconds:g} s")
+            self.timeout.sleep(1.0)
 
     def problems(self) -> str:
         """Describe the instances that are not running, or else what Pacemaker would do outside maintenance mode."""
