@@ -84,7 +84,9 @@ class Migration:
                 finished.set()
         self.steps[name] = began, time.time()
         assert unreachable.result() == restarted, name
-        assert {node for node, pids in server_pids(lab).items() if pids != before[node]} == restarted, name
+        for node, pids in server_pids(lab).items():
+            replaced = set(pids.split()) - set(before[node].split())
+            assert len(replaced) == (len(SERVICES) if node in restarted else 0), (name, node)
         resources = read_cib(parse(lab.cib())).by_id
         assert {resources[each].provider for each in SERVICES} == {provider}, name
 

@@ -41,7 +41,7 @@ colocation vip-with-db inf: vip ms_db:Promoted
 order db-then-vip Mandatory: ms_db:promote vip:start
 """
 # In Pacemaker 2.1.5, crm_resource --wait can return while the last start is still running.
-WAIT_FOR_STARTS = "while crm_mon -1 | grep Starting; do sleep 1; done"
+WAIT_FOR_STARTS = "for _ in $(seq 60); do crm_mon -1r | grep -E 'Starting|Stopped' || break; sleep 1; done"
 PROCESSES = f"{guide.SERVER_PIDS}; stat -c %y /run/Dummy-vip.state"
 
 
@@ -92,7 +92,8 @@ def test_switching_in_both_directions_restarts_nothing(node: Sandbox, shell: Pac
 
     shell(guide.RESTART_N1)
     shell(WAIT_FOR_STARTS)
-    assert node.sh("systemctl is-active mariadb rabbitmq-server keystone apache2").split() == ["active"] * 4
+    units = node.sh("systemctl is-active mariadb rabbitmq-server keystone apache2").split()
+    assert units == ["active"] * 4, node.sh("crm_mon -1r; grep -a 'galera(' /var/log/pacemaker/pacemaker.log | tail")
     restarted = node.sh(PROCESSES)
     assert set(restarted.splitlines()).isdisjoint(processes.splitlines())
 
