@@ -102,7 +102,8 @@ def test_rabbitmq_forms_a_cluster(systemd_sandbox: Sandbox, addresses: tuple[str
     assert sorted(running) == [f"rabbit@{name if long_names else name.partition('.')[0]}" for name in NAMES]
     assert listen_addresses(second, 5672) == listen_addresses(second, 25672) == {addresses[1]}
     assert listen_addresses(second, 4369) - {"127.0.0.1", "::1"} == {addresses[1]}
-    pair.succeed("rabbitmq", "monitor", depth=20, credentials_file="/root/amqp", check_timeout=30)
+    outcome = pair.agent(0, "rabbitmq", "monitor", depth=20, credentials_file="/root/amqp", check_timeout=30)
+    assert outcome.rc == SUCCESS, outcome.output
     # The status is cached only if the link to the peer was found in /proc/net.
     first.sh("test -s /run/quorate/rabbitmq.status-cache")
     first.sh("rabbitmqctl stop_app")

@@ -49,7 +49,7 @@ crm --force configure load update - <<END
 property stonith-enabled=false node-action-limit=4 load-threshold=10000%
 op_defaults timeout=300
 primitive sentinel ocf:quorate:sentinel params peers="{PEERS}"
-primitive galera ocf:quorate:galera params peers="{PEERS}" credentials_file=/root/sql op monitor interval=1h
+primitive galera ocf:quorate:galera params peers="{PEERS}" credentials_file=/root/sql check_timeout=30
 primitive rabbitmq ocf:quorate:rabbitmq params peers="{PEERS}" check_timeout=30
 END
 """
@@ -88,9 +88,8 @@ def test_every_module_agent_and_command_loads(node: Sandbox) -> None:
 
 def test_services_run_and_recover_under_pacemaker(node: Sandbox) -> None:
     def settle() -> None:
-        node.sh("crm_resource --wait --timeout 400s")
-        status = node.sh("crm_mon -1")
-        assert status.count("Started n1") == 3, status
+        node.sh("""until [ $(crm_mon -1 | grep -c 'Started n1') = 3 ]; do
+            [ $SECONDS -lt 400 ] || { crm_mon -1; exit 1; }; sleep 5; done""")
 
     def server() -> str:
         return node.run("pgrep", "-x", "mariadbd").output
@@ -108,7 +107,7 @@ def test_services_run_and_recover_under_pacemaker(node: Sandbox) -> None:
     assert server() == original
     node.sh("echo password=sesame >>/root/sql")
 
-    # The next monitor is an hour away, so only the sentinel can report this.
+    # There is no recurring monitor, so only the sentinel can report this.
     node.sh(f"kill -KILL {original}")
     wait_until("the server has been restarted", lambda: server() not in ("", original))
     settle()
