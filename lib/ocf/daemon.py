@@ -196,6 +196,7 @@ class Daemon(Supervised):
             self._mark_started()
             self.announce_running()
             return
+        self.supervisor.require_available()
         if remaining := self.service_processes():
             self.log.warning(f"start: terminating leftover processes: {processes.describe(remaining)}")
         if remaining or not self.supervisor.is_idle():

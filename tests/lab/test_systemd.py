@@ -22,14 +22,13 @@ from tests.support.lab.units import (
 UNITS = {"galera": "mariadb", "rabbitmq": "rabbitmq-server", "sentinel": "quorate-sentinel"}
 AGENTS = "/usr/lib/ocf/resource.d/quorate"
 SERVERS = "mariadbd,mysqld_safe,beam.smp,quorate-sentinel"
-# Opens AMQP connections, then runs the agent's monitor and prints the broker's own list of them.
+# Opens AMQP connections, then runs the agent's monitor and lists those that are still established.
 HOLD_CONNECTIONS = f"""
-import amqp, subprocess, sys
+import amqp, concurrent.futures, subprocess, sys
 held = [amqp.Connection(userid="test", password="test", connect_timeout=60) for _ in range(int(sys.argv[1]))]
-for connection in held:
-    connection.connect()
+list(concurrent.futures.ThreadPoolExecutor(50).map(amqp.Connection.connect, held))
 subprocess.run(["env", "OCF_RESKEY_peers={PEERS}", "{AGENTS}/rabbitmq", "monitor"], check=True)
-subprocess.run(["rabbitmqctl", "list_connections", "state"], check=True)
+subprocess.run(["ss", "-tn", "sport = 5672"], check=True)
 """
 
 
@@ -192,7 +191,7 @@ def test_unit_with_other_data_is_left_alone(node: Sandbox) -> None:
     node.sh("cp -a /var/lib/mysql /var/lib/other; galera_new_cluster")
     pid = show(node, "mariadb", "MainPID")
     expect(node, "galera", "probe", NOT_RUNNING, datadir="/var/lib/other")
-    assert "mariadb.service" in expect(node, "galera", "start", ERR_GENERIC, datadir="/var/lib/other", port="3310")
+    assert "mariadb.service" in expect(node, "galera", "start", ERR_GENERIC, datadir="/var/lib/other")
     expect(node, "galera", "stop", datadir="/var/lib/other")
     assert show(node, "mariadb", "MainPID") == pid
 
@@ -226,10 +225,10 @@ def test_unusable_units_are_refused_but_probe_and_stop_succeed(node: Sandbox) ->
 
 @pytest.mark.parametrize(("supervisor", "count"), [("systemd", 3900), ("direct", 1300)])
 def test_broker_does_not_inherit_the_file_limit_of_pacemaker(node: Sandbox, supervisor: str, count: int) -> None:
-    write(node, "/etc/rabbitmq/rabbitmq.conf", "default_user = test\ndefault_pass = test")
+    write(node, "/etc/rabbitmq/rabbitmq.conf", "default_user = test\ndefault_pass = test\nhandshake_timeout = 60000")
     node.sh(f"ulimit -Sn 1024; OCF_RESKEY_peers={PEERS} OCF_RESKEY_supervisor={supervisor} {AGENTS}/rabbitmq start")
     outcome = node.run("prlimit", "--nofile=8192", "python3", "-c", HOLD_CONNECTIONS, str(count))
-    assert outcome.output.count("running") == count, outcome.output[-2000:]
+    assert outcome.output.count("ESTAB") == count, outcome.output[-2000:]
 
 
 @pytest.mark.ndb

@@ -35,6 +35,9 @@ class Supervisor:
         """Return the main process if the supervisor is running the service, whoever asked it to."""
         return None
 
+    def require_available(self) -> None:
+        """Raise OcfError if :meth:`find_main` saw another resource's service in the place of ours."""
+
     def is_idle(self) -> bool:
         """Return whether :meth:`find_main` saw nothing that :meth:`stop` would have to end or cancel."""
         return True

@@ -85,12 +85,16 @@ class SystemdSupervisor(Supervisor):
 
     # --- start
 
+    def require_available(self) -> None:
+        if self._foreign:
+            reason = f"Unit {self._unit.name} is running another server: stop it, or set parameter unit or supervisor"
+            raise OcfError(ERR_GENERIC, reason)
+
     def spawn(self, command: Command, deadline: Deadline) -> int:
         files = self._host.files
         self._refresh(deadline)
         if self._override and not self.is_idle():
-            reason = f"Unit {self._unit.name} is running another server: stop it, or set parameter unit or supervisor"
-            raise OcfError(ERR_GENERIC, reason)
+            raise OcfError(ERR_GENERIC, f"Unit {self._unit.name} was started outside the cluster during this start")
         settings = self._install_drop_in(deadline)
         targets = (settings.get(key, "").partition(":") for key in ("StandardOutput", "StandardError"))
         self._output_offsets = {path: files.size(path) for kind, _, path in targets if kind == "append"}
