@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab.docker import engine
-from quorate.lab.images import layers
+from quorate.lab.images import layers, mysql_cluster
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING
 from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import PEERS, Sandbox, open_sandbox
@@ -237,14 +237,15 @@ def test_ndb_nodes_run_in_the_shipped_units() -> None:
     with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as node:
         assert node.sh("systemd-analyze verify --man=no /lib/systemd/system/quorate-*") == ""
         for name in names:
-            expect(node, name, "start")
+            options = f"--plugin-dir={mysql_cluster.PREFIX}/plugin" if name == "ndb-sql" else ""
+            expect(node, name, "start", options=options)
             pid = show(node, f"quorate-{name}", "MainPID")
             assert node.sh(f"ps -o user= -p {pid}") == "mysql"
             node.sh(f"rm /run/quorate/{name}.pid")
             expect(node, name, "probe")
             node.sh(f"kill -KILL {pid}")
             for action in ("stop", "start", "monitor"):
-                expect(node, name, action)
+                expect(node, name, action, options=options)
         for name in reversed(names):
             expect(node, name, "stop")
             assert show(node, f"quorate-{name}", "ActiveState") == "inactive"
