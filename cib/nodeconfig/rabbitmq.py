@@ -60,8 +60,9 @@ def transport_url(broker: Deployed, secrets: Secrets) -> str:
 
 
 def _password(secrets: Secrets) -> str:
-    # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution).
-    return secrets.password("amqp-password", forbidden="#'(")
+    # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution). oslo.messaging 14 passes
+    # a slash to kombu without encoding it again.
+    return secrets.password("amqp-password", forbidden="#'(/")
 
 
 def _vhost(broker: Deployed) -> str:

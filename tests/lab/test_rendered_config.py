@@ -30,8 +30,8 @@ config:
   rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
   galera: {wsrep_provider_options: gcache.size=16M}
 """
-PASSWORD = "p@ss:w/rd$x%41&,"
-SQL_PASSWORD = PASSWORD + "'\\"
+PASSWORD = "p@ss:word$x%41&,"
+SQL_PASSWORD = PASSWORD + "/'\\"
 INSTALL = "sh -s -- {} < /root/install.sh"
 
 NOVA_CLIENT = f"""

@@ -67,6 +67,7 @@ def test_supplied_secrets_are_used_and_made_private(tmp_path: Path) -> None:
         ("horizon-secret-key", ""),
         ("nova-db-password", "sesame\nx"),
         ("amqp-password", "sesame#"),
+        ("amqp-password", "sesame/"),
         ("corosync-authkey", "sesame"),
         ("fernet-keys/0", "sesame"),
         ("fernet-keys", "sesame"),
