@@ -5,11 +5,11 @@ This is a separate module because importing ``ssl`` costs as much as all other i
 
 from __future__ import annotations
 
-import os
 import ssl
 
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.files import RealFiles
+from quorate.lib.system.memory_file import memory_file
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
     OpenSSL would follow any link and wait on a FIFO, so it gets a copy in memory instead of the paths.
     """
     files = RealFiles()
-    with open(os.memfd_create("identity"), "wb", buffering=0) as copy:
+    with open(memory_file("identity"), "wb", buffering=0) as copy:
         path = f"/proc/self/fd/{copy.fileno()}"
         copy.write(files.read_secret(certificate))
         context.load_verify_locations(path)

@@ -12,6 +12,7 @@ import signal
 import time
 
 from quorate.lib.system.host import TIMED_OUT, Result
+from quorate.lib.system.memory_file import memory_file
 
 # Seconds between checks for a command's exit if pidfd_open(2) is unavailable.
 POLL_INTERVAL = 0.005
@@ -28,8 +29,8 @@ class RunningCommand:
         self._timeout = timeout
         self._deadline = time.monotonic() + timeout
         self._pid = 0
-        self._out = os.memfd_create("out")
-        self._err = os.memfd_create("err")
+        self._out = memory_file("out")
+        self._err = memory_file("err")
         try:
             self._pid = os.posix_spawn(
                 find(argv[0], env.get("PATH", "")),
