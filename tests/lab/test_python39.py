@@ -114,4 +114,4 @@ def test_services_run_and_recover_under_pacemaker(node: Sandbox) -> None:
     assert "galera" in node.sh("quorate-sentinel status")
     assert "Traceback" not in node.run("quorate-recover", "galera").output
     node.sh("systemctl stop pacemaker")
-    assert node.run("pgrep", "-x", "mariadbd|beam.smp").output == ""
+    assert node.run("pgrep", "-x", "mariadbd|beam.smp").rc == 1
