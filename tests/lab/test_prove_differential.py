@@ -43,7 +43,7 @@ node 1: n1
 node 2: n2
 node 3: n3
 primitive power stonith:fence_quorate_lab params ip=gateway secret_file=/etc/quorate/fencing.secret
-property stonith-action=off dc-deadtime=2s load-threshold=900%
+property stonith-action=off dc-deadtime=2s load-threshold=9000%
 """
 ALL_JOINED = "count(//node_state[@join = 'member']) = 3"
 
