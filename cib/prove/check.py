@@ -106,7 +106,7 @@ class InvariantChecker:
     def _check_active(self, index: int, phase: Phase, earlier: tuple[Phase, ...]) -> Iterator[Violation]:
         before = self.count_all(healthy(phase.before))
         survivors = self.count_all(item for item in healthy(phase.before) if not phase.affects(item))
-        ends = [self.count_all(healthy(transition)) for transition in phase.transitions]
+        ends = [self.count_all(healthy(each)) for each in phase.transitions if not each.aborted or each is phase.final]
         for name, service in self._cib.top_level.items():
             minimum = self._minimum(name)
             # A single-instance service may be down while it is recovered, so only its final state counts. A clone

@@ -37,7 +37,6 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
-from quorate.cib.scheduler.runner import MAX_TRANSITIONS
 from quorate.cib.secret import Redactor
 from quorate.lib.errors import Failed, Problem
 
@@ -270,7 +269,9 @@ class _Prover:
         if len(judged) < len(phases) and not violations:
             unsettled = phases[len(judged)]
             actions = "; ".join(str(action) for action in unsettled.final.actions[:3])
-            reason = f"{unsettled.label}: the cluster does not settle in {MAX_TRANSITIONS} transitions: {actions}"
+            reason = (
+                f"{unsettled.label}: the cluster does not settle: {actions}"
+            )
             return Result(case, weight, UNKNOWN, reason)
         last = [phase for phase in phases[:-1] if phase.partition] or [phases[-2]]
         fenced = frozenset().union(*(phase.fenced for phase in phases[:-1]))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import threading
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
 from lxml import etree
@@ -15,7 +15,6 @@ from quorate.cib.prove.instances import with_remote_nodes
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import base_id
-from quorate.cib.scheduler.agent_attributes import promotion_attribute
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import (
     DEFAULT_TIME,
@@ -33,7 +32,6 @@ from quorate.cib.scheduler.synthetic_status import (
     erase_node_history,
     node_states,
     remove_element,
-    set_transient_attribute,
 )
 from quorate.lib.errors import Failed
 
@@ -141,7 +139,7 @@ class Scheduler:
                 return self._cache[key]
             if self._limit is not None and self.simulations >= self._limit:
                 raise SimulationLimitReached(f"the limit of {self._limit} simulations is reached")
-        transitions = settle(cib, events, persistent=always, timeout=self._timeout, limit=max_transitions)
+        transitions = settle(cib, events, persistent=always, timeout=self._timeout, limit=max_transitions, abort=True)
         with self._lock:
             self.simulations += len(transitions)
             if len(self._cache) >= _CACHE_SIZE:
@@ -210,24 +208,9 @@ class FaultSimulator:
         phase = Phase(label, state.last, transitions, lost=frozenset({node}), failed=failed)
         return (phase,), State(phase.final, phase.final.after, state.lost | phase.lost, state.failed | failed)
 
-    def _withdraw_promotion_score(self, state: State, event: Failure | FailedStart) -> State:
-        """Remove the failing instance's promotion score. Raises Failed if the instance is not active.
-
-        An agent removes the score when it stops, at the latest. That aborts the transition, so another instance is
-        promoted. crm_simulate would complete the transition and promote the same instance again.
-        """
-        for item in state.last.active:
-            if (item.instance, item.node) == (event.instance, event.node):
-                monitors = self._cib.by_id[item.resource].operations_named("monitor")
-                if any(op.interval == event.interval and op.on_fail in ("ignore", "block") for op in monitors):
-                    return state
-                root = parse(state.after)
-                set_transient_attribute(root, *promotion_attribute(self._cib, state.last, item), None)
-                return replace(state, after=_text(root))
-        raise Failed(f"{event.instance} is not active on {event.node}")
-
     def _fail(self, state: State, event: Failure | FailedStart) -> tuple[tuple[Phase, ...], State]:
-        state = self._withdraw_promotion_score(state, event)
+        if not any((item.instance, item.node) == (event.instance, event.node) for item in state.last.active):
+            raise Failed(f"{event.instance} is not active on {event.node}")
         if isinstance(event, FailedStart):
             transitions = self._fail_to_start(state, event)
         else:

@@ -16,6 +16,7 @@ from quorate.cib.scheduler.synthetic_status import Instances, set_transient_attr
 
 PROMOTION_PREFIX = "master-"
 _DEFAULT_PROMOTION_SCORE = 100
+_STATEFUL = "ocf:pacemaker:Stateful"
 _PING_AGENTS = ("ocf:pacemaker:ping", "ocf:pacemaker:pingd", "ocf:heartbeat:pingd")
 
 
@@ -69,7 +70,7 @@ def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Inst
     Failed instances and those in *unscored* are left as they are. Returns whether *root* changed.
     """
     cib = read_cib(root)
-    promotable = {name for clone in cib.containers if clone.promotable for name in cib.primitive_ids(clone.id)}
+    promotable = _promotable(cib)
     if not promotable:
         return False
     current = {
@@ -81,7 +82,7 @@ def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Inst
     wanted: dict[tuple[str, str], str | None] = dict.fromkeys(current)
     for item in state.active:
         if item.resource in promotable:
-            key = promotion_attribute(cib, state, item)
+            key = _promotion_attribute(cib, state, item)
             if item.failed or (item.resource, item.node) in unscored:
                 wanted.pop(key, None)
             else:
@@ -90,7 +91,20 @@ def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Inst
     return _update(cib, wanted)
 
 
-def promotion_attribute(cib: CibView, state: Simulation, item: ActiveInstance) -> tuple[str, str]:
+def score_changes(cib: CibView) -> set[tuple[str, str]]:
+    """Return the (primitive id, operation) pairs that change a promotion score."""
+    return {
+        (name, operation)
+        for name in _promotable(cib)
+        for operation in ("start", "stop", *(("promote", "demote") if cib.by_id[name].agent == _STATEFUL else ()))
+    }
+
+
+def _promotable(cib: CibView) -> set[str]:
+    return {name for clone in cib.containers if clone.promotable for name in cib.primitive_ids(clone.id)}
+
+
+def _promotion_attribute(cib: CibView, state: Simulation, item: ActiveInstance) -> tuple[str, str]:
     """Return the (node, name) of the attribute that holds the promotion score of *item*.
 
     See Pacemaker Explained, "Bundle Node Attributes", for ``container-attribute-target``.
@@ -100,7 +114,7 @@ def promotion_attribute(cib: CibView, state: Simulation, item: ActiveInstance) -
 
 
 def _promotion_score(primitive: Primitive, role: str, current: str | None, peers: list[int]) -> str:
-    if primitive.agent == "ocf:pacemaker:Stateful" and current in (None, "5", "10"):
+    if primitive.agent == _STATEFUL and current in (None, "5", "10"):
         return "10" if role in PROMOTED_ROLES else "5"
     # A new instance must not outrank those whose scores come from a real cluster.
     return current or str(min((score for score in peers if score > 0), default=_DEFAULT_PROMOTION_SCORE))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from graphlib import CycleError, TopologicalSorter
+
 from quorate.cib.query.resources import base_id
 from quorate.cib.safe_xml import parse_xml
 
@@ -12,10 +14,12 @@ class TransitionGraph:
     def __init__(self, xml: str) -> None:
         self._inputs: dict[str, list[str]] = {}
         self._actions: dict[tuple[str, str], dict[str, str]] = {}
+        self._durations: dict[str, int] = {}
         for synapse in parse_xml(xml).iterfind("synapse"):
             for action in synapse.iterfind("action_set/*"):
                 identifier = action.get("id", "")
                 self._inputs[identifier] = [each.get("id", "") for each in synapse.iterfind("inputs/trigger/*")]
+                self._durations[identifier] = int(action.tag != "pseudo_event" and action.get("operation") != "cancel")
                 for primitive in action.iterfind("primitive"):
                     key = base_id(primitive.get("id", "")), action.get("operation", "")
                     self._actions.setdefault(key, {})[identifier] = action.get("on_node", "")
@@ -23,6 +27,20 @@ class TransitionGraph:
     def actions(self, resource: str, operation: str) -> dict[str, str]:
         """Return {action id: node} for each *operation* of the primitive *resource*."""
         return self._actions.get((resource, operation), {})
+
+    def finish_times(self) -> dict[tuple[str, str, str], int]:
+        """Return when each (primitive id, operation, node) ends, if every agent call takes one unit of time.
+
+        The result is empty if the graph has a cycle.
+        """
+        times: dict[str, int] = {}
+        try:
+            for action in TopologicalSorter(self._inputs).static_order():
+                start = max((times[each] for each in self._inputs.get(action, ())), default=0)
+                times[action] = start + self._durations.get(action, 0)
+        except CycleError:
+            return {}
+        return {(*key, node): times[action] for key, nodes in self._actions.items() for action, node in nodes.items()}
 
     def predecessors(self, action: str) -> set[str]:
         """Return the ids of all actions that must complete before *action* begins."""

@@ -131,6 +131,7 @@ class Simulation:
         after: The resulting CIB as XML, usable as input for the next run.
         errors: Error output of crm_simulate, normally empty.
         graph: The transition graph as XML; see :mod:`.graph`.
+        aborted: Only the first part of the graph was executed; see :mod:`.abort`.
     """
 
     actions: tuple[PlannedAction, ...]
@@ -143,6 +144,7 @@ class Simulation:
     after: str = field(repr=False)
     errors: str = ""
     graph: str = field(default="", repr=False, compare=False)
+    aborted: bool = False
 
     @property
     def settled(self) -> bool:

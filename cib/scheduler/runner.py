@@ -19,6 +19,7 @@ from lxml import etree
 
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.safe_xml import parse_xml
+from quorate.cib.scheduler.abort import skipped_actions, undo
 from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
 from quorate.cib.scheduler.result import Simulation, parse_simulation
@@ -47,6 +48,9 @@ DEFAULT_TIME = "2024-01-02T12:00:00Z"
 
 MAX_TRANSITIONS = 8
 """A cluster that has not settled this many transitions after an event is assumed to be in a transition loop."""
+
+_MAX_ABORTS = 24
+"""The same limit for aborted transitions, of which one recovery can need several."""
 
 _MEMBERSHIP_TIMESTAMP = re.compile(r'\b(in_ccm|crmd)="[1-9]\d+"')
 _FEATURE_SET_ATTRIBUTE = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_feature_set=")([\d.]+)')
@@ -123,6 +127,7 @@ def simulate(
     *,
     scores: bool = False,
     run: bool = True,
+    abort: bool = False,
     timeout: float = TIMEOUT,
     now: str = DEFAULT_TIME,
 ) -> Simulation:
@@ -132,6 +137,7 @@ def simulate(
         scores: Also collect allocation and promotion scores.
         run: Execute the transition instead of only planning it. Every action succeeds, except those named by
             :func:`op_will_fail`.
+        abort: End the transition when a promotion score changes, as the controller does.
         now: The time (ISO 8601) used for rules and failure expiry.
 
     Raises:
@@ -165,6 +171,15 @@ def simulate(
     output, after = tool.run(text, others, "--save-output", *flags)
     result = replace(parse_simulation(output.out, after, output.err), graph=output.graph)
     errors.append(result.errors)
+    if abort and (skipped := skipped_actions(read_cib(before := parse(text)), result)):
+        failed = {(item.resource, "start", item.node) for item in result.active if item.failed}
+        failed &= {(step.resource, step.task, step.node) for step in result.steps}
+        succeeding = [injection for injection in others if injection.option != "--op-fail"]
+        if succeeding == others or not failed:
+            result = undo(result, before, skipped)
+        elif failed <= skipped:
+            # The transition ends before it reaches the start that would fail.
+            return simulate(text, succeeding, scores=scores, abort=True, timeout=timeout, now=now)
     if run:
         result = _correct_status(tool, result)
     return replace(result, errors="\n".join(filter(None, errors)))
@@ -184,7 +199,7 @@ def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
     cleared = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
     cancelled = 'operation="cancel"' in run.after
     unfenced = {step.node for step in run.steps if (step.kind, step.task) == ("fence", "on")}
-    if not (cancelled or cleared or unfenced or run.fenced_guests or any(done.values())):
+    if not (run.aborted or cancelled or cleared or unfenced or run.fenced_guests or any(done.values())):
         return run
     root = parse(run.after)
     prune_history(root, done["delete"], done["start"])
@@ -198,7 +213,7 @@ def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
     if cancelled:
         drop_cancelled(root)
     after = etree.tostring(root, encoding="unicode")
-    if not (cancelled or run.fenced_guests):
+    if not (run.aborted or cancelled or run.fenced_guests):
         return replace(run, after=after)
     output, _ = tool.run(after, (), "--save-input")
     state = parse_simulation(output.out, after)
@@ -262,21 +277,27 @@ def settle(
     scores: bool = False,
     timeout: float = TIMEOUT,
     limit: int = MAX_TRANSITIONS,
+    abort: bool = False,
 ) -> tuple[Simulation, ...]:
     """Simulate transitions until the cluster settles, and return them in order.
 
     *injections* apply to the first transition, *persistent* ones to all. Between transitions, :mod:`.agent_attributes`
     stands in for the agents. The simulation ends after *limit* transitions; check ``settled`` on the last one.
+    Transitions that end early because of *abort* (see :func:`simulate`) have a separate limit.
     """
     always = tuple(persistent)
-    done = [simulate(cib, (*injections, *always), scores=scores, timeout=timeout)]
-    while len(done) < limit:
-        last = done[-1]
+    events = (*injections, *always)
+    done: list[Simulation] = []
+    aborts = 0
+    while len(done) - aborts < limit and aborts < _MAX_ABORTS:
+        last = simulate(cib, events, scores=scores, abort=abort, timeout=timeout)
         root = parse(last.after)
-        changed = set_promotion_scores(root, last) | set_agent_attributes(root, last)
+        if changed := set_promotion_scores(root, last) | set_agent_attributes(root, last):
+            last = replace(last, after=etree.tostring(root, encoding="unicode"))
+        done.append(last)
         if last.settled and not changed:
             break
-        done.append(simulate(root if changed else last.after, always, scores=scores, timeout=timeout))
+        cib, events, aborts = last.after, always, aborts + last.aborted
     return tuple(done)
 
 

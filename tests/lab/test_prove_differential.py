@@ -20,7 +20,7 @@ from quorate.cib.document import parse_document
 from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import Invariants
-from quorate.cib.prove.proof import UNKNOWN
+from quorate.cib.prove.proof import UNKNOWN, Inconclusive
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import layout
@@ -129,7 +129,10 @@ def test_placement(lab: Lab, seed: int, tmp_path: Path) -> None:
     actual = placement(lab)
     (tmp_path / "outcome.json").write_text(json.dumps({"case": str(event), "placement": actual}))
 
-    (result,) = prove(parse(before), Invariants(), Options(only=str(event))).results
+    try:
+        (result,) = prove(parse(before), Invariants(), Options(only=str(event))).results
+    except Inconclusive as reason:
+        pytest.skip(f"unknown: {reason}")
     if result.verdict == UNKNOWN:
         pytest.skip(f"unknown: {result.reason}")
     predicted = sorted(

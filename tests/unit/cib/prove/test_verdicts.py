@@ -219,3 +219,13 @@ resources:
 def test_generated_configuration(name: str) -> None:
     proof = proof_of(GENERATED[name], "*")
     assert proof.proven, ([(each.violation.message, each.trigger) for each in proof.counterexamples], proof.unknown)
+
+
+@pytest.mark.slow
+def test_new_promotion_score_aborts_the_planned_promotion() -> None:
+    """Seen on a real cluster: the scheduler plans to promote the survivor, but the new instance wins the next tie."""
+    root = document_of_text(PRIMARY.replace("notify=true", "clone-max=2"), "test").root
+    baseline = steady_state(root)
+    assert (baseline.where("db"), baseline.where("vip")) == (("b", "c"), ("b",))
+    assert settle(baseline.after, [node_fail("b")])[-1].where("vip") == ("c",)
+    assert predict_event(root, [NodeLoss(("b",))]).promoted == {"db": ("a",)}
