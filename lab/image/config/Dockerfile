@@ -2,7 +2,7 @@
 ARG BASE
 FROM ${BASE}
 # Pacemaker starts the managed services, as the deployment guide says. The lab does not use the other units.
-RUN systemctl disable apache2 haproxy keystone mariadb nova-api rabbitmq-server \
+RUN systemctl disable apache2 haproxy keystone mariadb memcached nova-api rabbitmq-server \
  && for unit in cron logd nova-api-metadata pcsd pcsd-ruby; do systemctl disable $unit || true; done
 COPY files/ /
 # uWSGI settings:
