@@ -43,7 +43,8 @@ class ClusterAttributes:
         self._attrd("-n", name, "-U", value, "--private", "-d", "0")
 
     def clear(self, name: str) -> None:
-        self._attrd("-n", name, "-D")
+        # The first request for a name decides whether the attribute is private, even if it is a deletion.
+        self._attrd("-n", name, "-D", "--private")
 
     def all(self, name: str) -> dict[str, str]:
         result = self._run(["attrd_updater", "-n", name, "-Q", "-A"])

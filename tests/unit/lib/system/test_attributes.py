@@ -43,7 +43,7 @@ def test_attributes_are_private_and_undamped() -> None:
     attributes.set("a", "v")
     attributes.clear("a")
     assert host.ran[0][1:] == ["-n", "a", "-U", "v", "--private", "-d", "0"]
-    assert host.ran[1][1:] == ["-n", "a", "-D"]
+    assert host.ran[1][1:] == ["-n", "a", "-D", "--private"]
 
 
 def test_tools_do_not_inherit_ocf_variables(monkeypatch: pytest.MonkeyPatch) -> None:
