@@ -52,7 +52,8 @@ def test_run_logs_stay_in_their_directory(lab: MagicMock, tmp_path: Path, monkey
     monkeypatch.setattr(files, "read", lambda *_: dict.fromkeys(names, "text"))
     lab.exec().out = "=== quorate: ../state\ntext"
     assert collect.collect_run(lab, tmp_path, {}, 0) == []
-    assert [path for path in tmp_path.rglob("*") if path.is_file()] == [tmp_path / "logs/n1/good.log"]
+    written = {path for path in tmp_path.rglob("*") if path.is_file()}
+    assert written == {tmp_path / "logs/n1/good.log", tmp_path / "logs/n1/journal.log"}
 
 
 def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:

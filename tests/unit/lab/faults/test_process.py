@@ -105,7 +105,7 @@ def test_fault_facts_include_timestamps_by_node(monkeypatch: pytest.MonkeyPatch)
 
     monkeypatch.setattr(helpers, "boot_state", lambda lab, node: ("running", "today"))
     monkeypatch.setattr(helpers, "is_off", lambda lab, node: False)
-    monkeypatch.setattr(daemons, "_reset_if_corosync_down", lambda lab, node: None)
+    monkeypatch.setattr(daemons, "_reset_if_cluster_stack_down", lambda lab, node: None)
     with daemons.KillDaemon("pacemaker-execd").inject(LocalLab(), random.Random(1)) as injected:  # type: ignore[arg-type]
         assert injected.facts == {"pid": 11, "sent": {"n1": 100.0}, "confirmed": {"n1": 100.5}}
 
@@ -119,6 +119,6 @@ def test_no_timestamps_if_the_node_goes_down_with_the_daemon(monkeypatch: pytest
     monkeypatch.setattr(Processes, "send_signal", send_signal)
     monkeypatch.setattr(helpers, "boot_state", lambda lab, node: next(boots))
     monkeypatch.setattr(helpers, "power_on_if_off", lambda lab, node: None)
-    monkeypatch.setattr(daemons, "_reset_if_corosync_down", lambda lab, node: None)
+    monkeypatch.setattr(daemons, "_reset_if_cluster_stack_down", lambda lab, node: None)
     with daemons.KillDaemon("corosync").inject(LocalLab(), random.Random(1)) as injected:  # type: ignore[arg-type]
         assert injected.facts == {"pid": 0}
