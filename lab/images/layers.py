@@ -30,8 +30,10 @@ RELEASE_LABEL = "quorate.release"
 LAYERS = ("base", "stack", "data", "control", "dashboard", "system", "config", "node")
 """Layer names in build order. Each is built from ``lab/image/<layer>/Dockerfile`` on top of the previous one."""
 
-NDB_LAYERS = (*LAYERS[:-1], "ndb", LAYERS[-1])
-"""The layers for a lab with NDB Cluster."""
+PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay")}
+"""The layers that each lab profile inserts after ``system``."""
+
+_STOCK_LAYERS = LAYERS[: LAYERS.index("system") + 1]
 
 TITLES = {
     "base": "package sources",
@@ -40,6 +42,9 @@ TITLES = {
     "control": "keystone and nova-api",
     "dashboard": "dashboard",
     "system": "systemd",
+    "cloud": "nova, placement, glance and neutron",
+    "overlay": "cinder, heat and ceilometer",
+    "clients": "Tempest and Chromium",
     "config": "configuration",
     "ndb": "MySQL Cluster",
     "node": "agents",
@@ -59,11 +64,23 @@ class Layer:
     context: Callable[[], Files]
 
 
-def plan(release: int, sources: apt.Sources, *, ndb: bool = False) -> tuple[Layer, ...]:
-    """Compute the layers for Debian *release*, including NDB Cluster if *ndb*. Reads files but builds nothing."""
+def plan(release: int, sources: apt.Sources, *, ndb: bool = False, profile: str = "default") -> tuple[Layer, ...]:
+    """Compute the layers of *profile* for Debian *release*, with NDB Cluster if *ndb*. Builds nothing."""
+    names = (*_STOCK_LAYERS, *PROFILE_LAYERS[profile], "config", *(["ndb"] if ndb else []), "node")
+    return _chain(names, release, sources)
+
+
+def current_tags(release: int, sources: apt.Sources) -> set[str]:
+    """Return the tags of all up-to-date layers, for every profile and database, whether they are built or not."""
+    chains = [plan(release, sources, ndb=ndb, profile=profile) for profile in PROFILE_LAYERS for ndb in (False, True)]
+    chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
+    return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
+
+
+def _chain(names: Iterable[str], release: int, sources: apt.Sources) -> tuple[Layer, ...]:
     parent = root_tag(release, sources)
     layers = []
-    for name in NDB_LAYERS if ndb else LAYERS:
+    for name in names:
         inputs = _inputs(name, sources)
         if name == "ndb":
             content, mode = inputs["Dockerfile"]
@@ -86,14 +103,26 @@ def ensure(
     progress: Progress | None = None,
     *,
     ndb: bool = False,
+    profile: str = "default",
 ) -> str:
     """Build the missing layers, prune outdated ones, and return the tag of the node image.
 
     Raises Failed with the end of the build log if a layer cannot be built.
     """
-    progress = progress or Progress()
     sources = apt.machine_sources(release)
-    layers = plan(release, sources, ndb=ndb)
+    layers = plan(release, sources, ndb=ndb, profile=profile)
+    return _ensure_chain(client, layers, release, sources, progress or Progress())
+
+
+def ensure_clients(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE) -> str:
+    """Like :func:`ensure`, for the image with the ``openstack`` command, Tempest and Chromium."""
+    sources = apt.machine_sources(release)
+    return _ensure_chain(client, _chain((*_STOCK_LAYERS, "clients"), release, sources), release, sources, Progress())
+
+
+def _ensure_chain(
+    client: docker.DockerClient, layers: tuple[Layer, ...], release: int, sources: apt.Sources, progress: Progress
+) -> str:
     if _exists(client, layers[-1].tag):
         return layers[-1].tag
     if not any(_exists(client, layer.tag) for layer in layers):
@@ -107,13 +136,13 @@ def ensure(
             mysql_cluster.ensure(client, prefix, layers[0].tag, progress)
         with progress.step(f"image: {TITLES[layer.name]}"):
             _build(client, layer, release, progress)
-    prune(client, release, keep={layers[0].parent, *(layer.tag for layer in layers)})
+    prune(client, release, keep=current_tags(release, sources))
     return layers[-1].tag
 
 
-def layer_below_code(release: int, *, ndb: bool = False) -> str:
+def layer_below_code(release: int, *, ndb: bool = False, profile: str = "default") -> str:
     """Return the tag of the layer below the agents. If it changes, the containers must be recreated."""
-    return plan(release, apt.machine_sources(release), ndb=ndb)[-2].tag
+    return plan(release, apt.machine_sources(release), ndb=ndb, profile=profile)[-2].tag
 
 
 def package_of(client: docker.DockerClient, image: str) -> bytes:
@@ -130,7 +159,7 @@ def prune(client: docker.DockerClient, release: int | None = None, keep: Iterabl
     kept = set(keep)
     labels = [IMAGE_LABEL] + ([f"{RELEASE_LABEL}={release}"] if release is not None else [])
     removed = 0
-    for _ in LAYERS:  # a parent can be removed once its children are gone
+    for _ in TITLES:  # a parent can be removed once its children are gone
         before = removed
         for image in client.images.list(filters={"label": labels}):
             if kept.isdisjoint(image.tags):

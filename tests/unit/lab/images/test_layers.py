@@ -102,3 +102,20 @@ def test_ndb_layer_is_built_only_for_ndb_labs() -> None:
     prefix = mysql_cluster.tag_of(12, layers.root_tag(12, SOURCES))
     assert f"COPY --from={prefix} " in cluster[-2].context()["Dockerfile"][0].decode()
     assert cluster[-1].tag != plain[-1].tag
+
+
+def test_profiles_share_their_package_layers() -> None:
+    default, cloud, full = (
+        {layer.name: layer for layer in layers.plan(12, SOURCES, profile=name)} for name in ("default", "cloud", "full")
+    )
+    assert "cloud" not in default
+    assert cloud["cloud"].parent == default["system"].tag
+    assert full["overlay"].parent == cloud["cloud"].tag
+
+
+def test_pruning_keeps_the_layers_of_other_profiles_but_not_outdated_ones(copied: Path) -> None:
+    built = {layer.name: layer.tag for layer in layers.plan(12, SOURCES, ndb=True, profile="full")}
+    (copied / "agents" / "keystone.py").write_text("# changed")
+    kept = layers.current_tags(12, SOURCES)
+    assert [name for name, tag in built.items() if tag not in kept] == ["node"]
+    assert any(tag.startswith("quorate/clients-") for tag in kept)

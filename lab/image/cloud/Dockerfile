@@ -1,0 +1,10 @@
+# Profiles `cloud` and `full`: the other services that booting a server needs. Without debconf answers, the packages
+# neither create databases nor register endpoints. Pacemaker starts the units.
+ARG BASE
+FROM ${BASE}
+RUN apt-get -q update && apt-get -q -y install nova-conductor nova-scheduler nova-consoleproxy placement-api glance-api \
+      neutron-api neutron-rpc-server \
+ && rm -f /etc/systemd/system/*.wants/nova-* /etc/systemd/system/*.wants/placement-* \
+      /etc/systemd/system/*.wants/glance-* /etc/systemd/system/*.wants/neutron-* \
+ && find /var/log/nova /var/log/placement /var/log/glance /var/log/neutron -type f -delete \
+ && apt-get clean && rm -rf /var/lib/apt/lists/*
