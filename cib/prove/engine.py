@@ -269,9 +269,7 @@ class _Prover:
         if len(judged) < len(phases) and not violations:
             unsettled = phases[len(judged)]
             actions = "; ".join(str(action) for action in unsettled.final.actions[:3])
-            reason = (
-                f"{unsettled.label}: the cluster does not settle: {actions}"
-            )
+            reason = f"{unsettled.label}: the cluster does not settle: {actions}"
             return Result(case, weight, UNKNOWN, reason)
         last = [phase for phase in phases[:-1] if phase.partition] or [phases[-2]]
         fenced = frozenset().union(*(phase.fenced for phase in phases[:-1]))

@@ -416,7 +416,9 @@ def failing(settled_cib: str, directory: Path) -> FakeCluster:
 
 @pytest.fixture(scope="module")
 def addition(current: etree._Element) -> Plan:
-    return make_plan(current, parse(changed(NEW)))
+    """A plan that adds e. If its start fails, it stays failed on that node instead of moving."""
+    start = '<operations><op id="e-start" name="start" interval="0" on-fail="block"/></operations>'
+    return make_plan(current, parse(changed((NEW[0], NEW[1].replace("/>", f">{start}</primitive>")))))
 
 
 def test_deviation_from_the_plan_is_reported(addition: Plan, settled_cib: str, tmp_path: Path) -> None:

@@ -51,10 +51,16 @@ def test_why_uses_the_effective_property(name: str, enabled: bool) -> None:
     assert ("no fencing device" in {cause.kind for cause in answer.causes}) is enabled
 
 
-def test_why_proposes_changing_the_effective_property() -> None:
+def test_why_never_proposes_disabling_fencing() -> None:
     (answer,) = why(without_fence_device("score.xml"), "a")
     assert answer.causes[0].elements == ("high-s",)
-    assert answer.proposals[0].changes[0].crm == "crm configure property stonith-enabled=false"
+    assert not answer.proposals
+
+
+def test_why_proposes_changing_the_effective_property() -> None:
+    (answer,) = why(load("score.xml", "stonith-enabled", "stop-all-resources"), "a")
+    assert answer.causes[0].elements == ("high-s",)
+    assert answer.proposals[0].changes[0].crm == "crm configure property stop-all-resources=false"
 
 
 @fencing_cases
