@@ -9,7 +9,7 @@ cluster:
     dc-deadtime: 2s
     # All nodes see the load average of the shared host, so with the default threshold Pacemaker
     # would throttle itself to one action at a time.
-    load-threshold: 900%
+    load-threshold: 9000%
 
 nodes:
   - {name: n1, address: 172.30.77.11}

@@ -14,7 +14,7 @@ cluster:
   name: quorate
   options:
     dc-deadtime: 2s
-    load-threshold: 900%
+    load-threshold: 9000%
 
 nodes:
   - {name: n1, address: 172.30.77.11}

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.deploy
 NAME = "quorate-deploy"
 NETWORK = "172.30.93."
 FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
-LAB_TOPOLOGY = """cluster: {options: {load-threshold: 900%}}
+LAB_TOPOLOGY = """cluster: {options: {load-threshold: 9000%}}
 fencing: [{name: power, agent: fence_quorate_lab, parameters: {secret_file: /root/fencing.secret}}]
 """
 # The image was built without starting services, and without Debian's one-node corosync.conf. Catch up on what apt

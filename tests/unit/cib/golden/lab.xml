@@ -6,7 +6,7 @@
         <nvpair id="cib-bootstrap-options-cluster-recheck-interval" name="cluster-recheck-interval" value="120s"/>
         <nvpair id="cib-bootstrap-options-concurrent-fencing" name="concurrent-fencing" value="true"/>
         <nvpair id="cib-bootstrap-options-dc-deadtime" name="dc-deadtime" value="2s"/>
-        <nvpair id="cib-bootstrap-options-load-threshold" name="load-threshold" value="900%"/>
+        <nvpair id="cib-bootstrap-options-load-threshold" name="load-threshold" value="9000%"/>
         <nvpair id="cib-bootstrap-options-no-quorum-policy" name="no-quorum-policy" value="stop"/>
         <nvpair id="cib-bootstrap-options-start-failure-is-fatal" name="start-failure-is-fatal" value="false"/>
         <nvpair id="cib-bootstrap-options-stonith-action" name="stonith-action" value="reboot"/>
