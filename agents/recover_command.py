@@ -62,7 +62,8 @@ class Situation:
         self.reports = read_reports(host, resource)
         if not self.reports:
             raise Refused(
-                f"No node reports on '{resource}'. Give the id of a galera or ndb-data primitive, not its clone"
+                f"No node has published a position for '{resource}'. Give the id of a galera or ndb-data primitive, "
+                "not its clone. If the id is right, wait until Pacemaker has probed the resource"
             )
         self.peers = tuple(dict.fromkeys(peer for report in self.reports.values() for peer in report.peers))
         self._ignored = ignored

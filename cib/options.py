@@ -145,6 +145,7 @@ RESOURCE_META: Mapping[str, Kind] = {
     "target-role": one_of("Started", "Stopped", "Promoted", "Unpromoted"),
 }
 
+# What a topology may set on the clone of an entry of "services".
 CLONE_META: Mapping[str, Kind] = {
     **RESOURCE_META,
     "clone-max": COUNT,
@@ -154,6 +155,7 @@ CLONE_META: Mapping[str, Kind] = {
     "ordered": FLAG,
 }
 
+# What a topology may set on a clone that it defines under "resources".
 ANY_CLONE_META: Mapping[str, Kind] = {**CLONE_META, "globally-unique": FLAG, "interleave": FLAG}
 
 PROMOTABLE_META: Mapping[str, Kind] = {**ANY_CLONE_META, "promoted-max": COUNT, "promoted-node-max": COUNT}

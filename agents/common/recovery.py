@@ -219,7 +219,10 @@ class RecoveryState:
         try:
             self._write(target)
         except OSError as error:
-            raise OcfError(ERR_GENERIC, f"Cannot store the timeline ({self._inner_path}): {error.strerror}") from None
+            raise OcfError(
+                ERR_GENERIC,
+                f"Cannot write {self._outer_path} or {self._inner_path}, which detect diverged data: {error.strerror}",
+            ) from None
         self.publish(self._data)
 
     def approved_absent(self, position: int) -> frozenset[str]:

@@ -261,7 +261,9 @@ class Start:
             digest = current_config_digest(self._client, self._params, self._data_node.check_deadline())
             self._store.save_config_digest(digest)
         except (HealthCheckError, OSError) as error:
-            self._log.warning(f"start: cannot record the data node's configuration: {error}")
+            self._log.warning(
+                f"start: cannot record the configuration digest for rolling restarts; a monitor will retry: {error}"
+            )
             self._store.forget_config_digest()
 
     def _is_waiting_for_nodes(self) -> bool:

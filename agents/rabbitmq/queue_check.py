@@ -63,8 +63,9 @@ class Scan:
         # Mirrored queues that use our policy.
         self.vhosts_missing_mirrors: set[str] = set()
         self.unsynchronised: list[QueueId] = []
-        # Quorum queues.
+        # Quorum queues to check with quorum_status: down, without an online leader, or with too few members.
         self.suspect: list[QueueId] = []
+        # Quorum queues whose member on this broker is down while the leader and a majority are online.
         self.local_member_down: list[QueueId] = []
 
 

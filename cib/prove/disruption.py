@@ -18,7 +18,7 @@ _DISRUPTIVE_ACTIONS = ("stop", "restart", "recover", "move", "migrate", "demote"
 
 
 class Disruptions:
-    """The instances that one phase stops, restarts, moves or demotes.
+    """The instances that the scheduler stops, restarts, moves or demotes after one simulated fault or its repair.
 
     A disruption is expected if the fault hit the instance itself, if it is an intended failback, or if a dependency
     ties the instance to another one whose disruption is expected.
@@ -43,7 +43,7 @@ class Disruptions:
         return [action for item, action in actions.items() if item not in expected and self._serves_clients(item)]
 
     def _actions(self) -> Iterator[tuple[ActiveInstance, PlannedAction]]:
-        # Actions number the instances of anonymous clones too, but the status does not.
+        # An anonymous clone instance is "galera:0" in an action but "galera" in the status.
         by_name = {(item.instance, item.node): item for item in self._before}
         for transition in self._phase.transitions:
             for action in transition.actions:

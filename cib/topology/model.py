@@ -80,8 +80,9 @@ class Resource:
     *clone* holds the clone's meta attributes, or None if the resource is not cloned. *after* and *colocated_with* hold
     (service or resource name, role) pairs, where the role is ``Promoted`` or empty.
 
-    *before* names services that start after this resource. With *fails_back*, the resource stays on its old node until
-    those in *after* have started.
+    *before* names services that start after this resource. *ordering* is the ``kind`` of these order constraints.
+    *fails_back* marks an address that returns to its preferred node. It keeps running on its current node until the
+    services in *after* have started.
     """
 
     name: str

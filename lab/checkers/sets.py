@@ -21,7 +21,10 @@ from quorate.lab.history import FAIL, INFO, OK, History, Op
 
 @dataclass(frozen=True)
 class SetChecker:
-    """Checks *add* N (unique) and the final *read* [from, to), which returns a node's elements in that range.
+    """Checks a workload that adds unique integers to a set and finally reads them back from every node.
+
+    *add* and *read* name the two operations. A read of (start, end) returns a node's elements with start <= n < end.
+    An add is indeterminate (outcome ``INFO``) if the client cannot tell whether it took effect.
 
     The verdict is unknown unless the final reads cover every possible element on every node. The metric ``recovered``
     counts indeterminate adds that took effect.

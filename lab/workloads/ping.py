@@ -33,7 +33,11 @@ QUEUE = "ping"
 
 
 class Ping:
-    """Operation: ``ping`` N. *prepare* creates what the clients need and returns a session factory."""
+    """A workload that repeats one request, recorded as ``ping`` with a sequence number.
+
+    *pure* means that the request changes nothing, so an error counts as a failure, not as an unknown outcome.
+    *prepare* creates what the clients need and returns a session factory.
+    """
 
     profile = LoadProfile(rate=RATE)
 
