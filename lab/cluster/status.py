@@ -7,6 +7,7 @@ from typing import Any
 
 from quorate.lab.cluster.crm_mon import Health
 from quorate.lab.cluster.database import describe_servers
+from quorate.lab.cluster.health import health_problems
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
 
@@ -39,11 +40,11 @@ class LabStatus:
 
 
 def status(lab: Lab) -> LabStatus:
-    """Query the current status of *lab*."""
+    """Query the current status of *lab*. It is healthy only if every instance also answers a client."""
     health: Health | None
     try:
         health = lab.health()
-        problems = health.health_problems(lab.nodes, lab.clones())
+        problems = health.health_problems(lab.nodes, lab.clones()) or health_problems(lab)
     except Failed as failure:
         health, problems = None, (str(failure),)
     running = lab.running()

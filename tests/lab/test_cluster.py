@@ -214,6 +214,20 @@ def test_status_as_json(lab: Lab) -> None:
     )
 
 
+def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
+    # Monitors connect through the loopback interface, so they keep succeeding.
+    rule = ["INPUT", "!", "-i", "lo", "-p", "tcp", "--dport", "8774", "-j", "REJECT"]
+    lab.exec("n2", ["iptables", "-I", *rule])
+    try:
+        result = cli("status", "--json")
+        assert lab.health_problems() == ()
+    finally:
+        lab.exec("n2", ["iptables", "-D", *rule])
+    assert result.exit_code == 1
+    (problem,) = json.loads(result.output)["problems"]
+    assert problem.startswith("nova-api on n2 ")
+
+
 def test_the_command_line_runs_commands(lab: Lab) -> None:
     assert cli("exec", "n1", "--", "hostname").output == "n1\n"
     assert cli("exec", "n1", "--", "sh", "-c", "exit 5").exit_code == 5
