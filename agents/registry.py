@@ -21,6 +21,7 @@ CLASSES = {
 
 # Command in /usr/sbin -> (module, summary for the manual page).
 COMMANDS = {
+    "quorate-doctor": ("quorate.agents.doctor.command", "check cluster nodes for configuration faults"),
     "quorate-rabbitmq-forget": ("quorate.lib.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
     "quorate-recover": ("quorate.agents.recover_command", "start a Galera or NDB cluster without its absent nodes"),
     "quorate-sentinel": ("quorate.agents.sentinel_command", "detect service failures between Pacemaker's monitors"),

@@ -16,12 +16,12 @@ Exit codes:
   1    the operation or check failed
   2    invalid option, key, value or file
   3    a required program, service or permission is unavailable
-  4    see the command's help; for cib prove, the verdict is unknown
+  4    see the command's help; for cib prove and doctor, the verdict is unknown
   130  interrupted
 """
 
 
-COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "ndb", "rabbitmq", "sentinel")}
+COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "sentinel")}
 COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 
 

@@ -6,27 +6,34 @@ import ast
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from quorate.lib.system.host import Files
 
 DIRECTORY = "/etc/openstack-dashboard"
 
 
-def allowed_hosts(files: Files) -> list[str]:
-    """Return the string literals of the last assignment to ALLOWED_HOSTS. The settings are parsed, never executed."""
+def assignments(files: Files, setting: str) -> Iterator[tuple[str, ast.expr]]:
+    """Yield the path and expression of each top-level assignment to *setting*. The files are parsed, never executed."""
     try:
         snippets = sorted(name for name in files.listdir(f"{DIRECTORY}/local_settings.d") if name.endswith(".py"))
     except OSError:
         snippets = []
-    allowed = []
     for name in ("local_settings", "local_settings.py", *(f"local_settings.d/{each}" for each in snippets)):
         try:
             statements = ast.parse(files.read(f"{DIRECTORY}/{name}")).body
         except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
             continue
         for statement in statements:
-            if isinstance(statement, ast.Assign) and getattr(statement.targets[0], "id", "") == "ALLOWED_HOSTS":
-                values = _literals(statement.value)
-                allowed = [value.lower() for value in values if isinstance(value, str)]
+            if isinstance(statement, ast.Assign) and getattr(statement.targets[0], "id", "") == setting:
+                yield f"{DIRECTORY}/{name}", statement.value
+
+
+def allowed_hosts(files: Files) -> list[str]:
+    """Return the string literals of the last assignment to ALLOWED_HOSTS."""
+    allowed = []
+    for _, expression in assignments(files, "ALLOWED_HOSTS"):
+        allowed = [value.lower() for value in _literals(expression) if isinstance(value, str)]
     return allowed
 
 

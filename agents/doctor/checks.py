@@ -1,0 +1,18 @@
+"""The list of checks. To add one, declare a ``Check``, list it here, and describe it in docs/guides/doctor.md."""
+
+from __future__ import annotations
+
+from quorate.agents.doctor import galera, keys
+from quorate.lib.admin.doctor import client, clock, network, packages, units
+
+CHECKS = (
+    packages.PACKAGES,
+    units.UNITS,
+    units.LIMITS,
+    galera.GALERA,
+    network.NAMES,
+    network.PORTS,
+    clock.CLOCK,
+    keys.KEYS,
+    client.CLIENT,
+)

@@ -1,0 +1,119 @@
+"""The check that all nodes have the same keys. Only digests with this run's salt leave a node."""
+
+from __future__ import annotations
+
+import ast
+import posixpath
+import re
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from quorate.agents.openstack import horizon_settings, oslo_config
+from quorate.lib.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
+from quorate.lib.admin.doctor.node import COROSYNC_CONF, HORIZON, Node
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Files
+
+_ABSENT = ""
+_HORIZON_KEY = "Horizon's SECRET_KEY"
+_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
+_PACEMAKER_KEY = "/etc/pacemaker/authkey"
+_COPY = "copy it from {} with its owner and mode"
+# What a difference causes, and its fix.
+_EFFECTS = {
+    "Corosync's authkey": ("the nodes cannot form a cluster", f"{_COPY}, and restart Corosync"),
+    "Pacemaker's authkey": ("the cluster cannot connect to remote nodes", _COPY),
+    "the Erlang cookie": ("the brokers cannot form a cluster", f"{_COPY}, and restart the broker"),
+    "Keystone's fernet-keys": ("tokens may be rejected by other nodes", f"{_COPY}; rotate keys on one node only"),
+    "Keystone's credential-keys": ("other nodes cannot decrypt credentials", f"back it up, then {_COPY}"),
+    _HORIZON_KEY: ("users are logged out when they reach another node", "use the key of {}, and restart Apache"),
+}
+
+
+def _inspect(node: Node) -> Iterator[Finding]:
+    files = node.host.files
+    facts = node.facts["keys"] = {}
+
+    def record(name: str, path: str, secret: bytes) -> None:
+        facts[name] = {"path": path, "digest": node.fingerprint(secret) if secret else _ABSENT}
+
+    corosync = dict(re.findall(r"^\s*(\w+)\s*:\s*(\S+)", node.read(COROSYNC_CONF), re.MULTILINE))
+    if "key" in corosync:
+        record("Corosync's authkey", COROSYNC_CONF, corosync["key"].encode())
+    elif corosync.get("secauth") == "on" or corosync.get("crypto_hash", "none") != "none":
+        path = corosync.get("keyfile", "/etc/corosync/authkey")
+        record("Corosync's authkey", path, key := _read(files, path))
+        if not key:
+            yield Finding(path, f"{path} is missing, so Corosync cannot start", "copy it from another node")
+    record("Pacemaker's authkey", _PACEMAKER_KEY, _read(files, _PACEMAKER_KEY))
+    for service in node.services("rabbitmq"):
+        path = f"{service.get('home')}/.erlang.cookie"
+        record("the Erlang cookie", path, _read(files, path).strip())
+        if files.exists(path) and files.mode(path) & 0o077:
+            yield Finding(path, f"other users can access {path}, so Erlang refuses to start", f"chmod 400 {path}")
+    for service in node.services("keystone"):
+        if files.exists(service.get("config")):
+            options = oslo_config.parse(oslo_config.read(files, service.get("config")))
+            for section, name in _REPOSITORIES.items():
+                path = options.get((section, "key_repository"), f"/etc/keystone/{name}").rstrip("/")
+                record(f"Keystone's {name}", path, _repository(files, path))
+    if node.services("dashboard") and files.exists(HORIZON):
+        path, secret = horizon_key(files)
+        if secret is None:
+            fix = "compare it yourself, or assign a string"
+            yield Finding(path, f"{path} computes SECRET_KEY, so it cannot be compared", fix, UNKNOWN)
+        else:
+            record(_HORIZON_KEY, path, secret)
+
+
+def _read(files: Files, path: str) -> bytes:
+    return files.read_secret(path) if files.exists(path) else b""
+
+
+def _repository(files: Files, path: str) -> bytes:
+    """Return the keys with their indexes, which decide the primary key. Keystone ignores other files."""
+    indexes = sorted(filter(str.isdecimal, files.listdir(path))) if files.exists(path) else []
+    return b"".join(b"%s %s\n" % (index.encode(), _read(files, f"{path}/{index}").strip()) for index in indexes)
+
+
+def horizon_key(files: Files) -> tuple[str, bytes | None]:
+    """Return the file with Horizon's SECRET_KEY, and the key: empty if there is none, or None if code computes it."""
+    assignments = list(horizon_settings.assignments(files, "SECRET_KEY"))
+    if not assignments:
+        return HORIZON, b""
+    path, value = assignments[-1]
+    if isinstance(value, ast.Call) and ast.unparse(value.func).endswith("generate_or_read_from_file") and value.args:
+        store = _literal(value.args[0])
+        return (store, _read(files, store)) if store else (path, None)
+    text = _literal(value)
+    return path, None if text is None else text.encode()
+
+
+def _literal(value: ast.expr) -> str | None:
+    """Evaluate a string, or ``os.path.join`` of strings."""
+    if isinstance(value, ast.Call) and ast.unparse(value.func) == "os.path.join" and value.args:
+        parts = [part for part in map(_literal, value.args) if part is not None]
+        return posixpath.join(*parts) if len(parts) == len(value.args) else None
+    return value.value if isinstance(value, ast.Constant) and isinstance(value.value, str) else None
+
+
+def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
+    digests = {node: {name: key["digest"] for name, key in keys.items()} for node, keys in facts.items()}
+    for name, groups in disagreements(digests):
+        absent = groups.pop(_ABSENT, [])
+        source = next(iter(groups.values()))[0]
+        path, (effect, fix) = facts[source][name]["path"], _EFFECTS[name]
+        sides = " | ".join(", ".join(nodes) for nodes in groups.values())
+        states = [f"differs between nodes ({sides})"] if len(groups) > 1 else []
+        states += [f"is missing on {', '.join(absent)}"] if absent else []
+        yield Finding(path, f"{name} in {path} {' and '.join(states)}, so {effect}", fix.format(source))
+    # A node generates these for itself when its service first starts.
+    for name in ("the Erlang cookie", _HORIZON_KEY):
+        keys = [each[name] for each in facts.values() if name in each]
+        if len(keys) > 1 and all(key["digest"] == _ABSENT for key in keys):
+            fix = "install the output of 'quorate config render', or the same random key on all nodes"
+            yield Finding(keys[0]["path"], f"no node has {name}, so each would generate its own", fix)
+
+
+KEYS = Check("keys", _inspect, _compare)

@@ -1,0 +1,119 @@
+"""The resources that Pacemaker may run on a node, according to a CIB."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+from xml.etree import ElementTree
+from xml.etree.ElementTree import Element
+
+from quorate.lib.errors import Failed
+from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
+from quorate.lib.system.cib import FALSE, primitive_and_parents
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+CIB_FILE = "/var/lib/pacemaker/cib/cib.xml"
+QUORATE = "ocf:quorate:"
+# Exit codes of cibadmin: CRM_EX_DISCONNECT, and the program is not installed.
+_NO_CLUSTER = (102, 127)
+
+
+@dataclass(frozen=True)
+class Resource:
+    """A primitive.
+
+    Attributes:
+        agent: For example ``ocf:quorate:galera`` or ``systemd:haproxy``.
+        parameters: Only those of ``ocf:quorate`` agents, because others may be secret.
+        optional: It is not known whether it may run on this node, so it need not be installed.
+    """
+
+    id: str
+    agent: str
+    parameters: dict[str, str] = field(default_factory=dict)
+    optional: bool = False
+
+
+def read_cib(host: Host) -> Element:
+    """Return the live CIB, the one on disk if Pacemaker is stopped, or an empty one. Raises Failed or OSError."""
+    result = host.run(["cibadmin", "--query"], timeout=3 * COMMAND_TIMEOUT, env=ENVIRONMENT)
+    if result.rc not in (0, *_NO_CLUSTER):
+        raise Failed(f"cannot query the CIB: {result.last_line()}")
+    if result.rc and not host.files.exists(CIB_FILE):
+        return Element("cib")
+    try:
+        return ElementTree.fromstring(host.files.read_secret(CIB_FILE) if result.rc else result.out)
+    except ElementTree.ParseError as error:
+        raise Failed(f"{CIB_FILE if result.rc else 'the CIB'} is not valid XML: {error}") from None
+
+
+def members(cib: Element) -> list[str]:
+    """Return the names of the full cluster nodes."""
+    nodes = cib.iterfind("configuration/nodes/node[@uname]")
+    return [node.attrib["uname"] for node in nodes if node.get("type") != "remote"]
+
+
+def resources_on(cib: Element, node: str) -> Iterator[Resource]:
+    """Yield the primitives outside bundles that the location constraints do not keep off *node*."""
+    configuration = cib.find("configuration")
+    if configuration is None:
+        return
+    entry = [each for each in configuration.iterfind("nodes/node") if each.get("uname") == node]
+    is_remote = node not in members(cib)
+    attributes = {**_values(configuration, entry), "#uname": node, "#kind": "remote" if is_remote else "cluster"}
+    symmetric = configuration.iterfind("crm_config//nvpair[@name='symmetric-cluster']")
+    opt_in = any(pair.get("value", "").lower() in FALSE for pair in symmetric)
+    templates = {each.get("id"): each for each in configuration.iterfind("resources/template")}
+    for primitive in configuration.iterfind("resources//primitive"):
+        lineage = primitive_and_parents(configuration, primitive.attrib["id"])
+        ids = {each.get("id") for each in lineage}
+        locations = [each for each in configuration.iter("rsc_location") if each.get("rsc") in ids]
+        allowed = _is_allowed(locations, attributes)
+        if allowed is False or any(each.tag == "bundle" for each in lineage):
+            continue
+        template = templates.get(primitive.get("template"), primitive)
+        agent = ":".join(filter(None, map(template.get, ("class", "provider", "type"))))
+        parameters = _values(configuration, [template, primitive]) if agent.startswith(QUORATE) else {}
+        optional = allowed is None or (not locations and (opt_in or is_remote))
+        yield Resource(primitive.attrib["id"], agent, parameters, optional)
+
+
+def _values(configuration: Element, owners: list[Element]) -> dict[str, str]:
+    """Return the instance attributes that do not depend on a rule. Those of the last owner take precedence."""
+    values = {}
+    for owner in owners:
+        for each in reversed(owner.findall("instance_attributes")):
+            if reference := each.get("id-ref"):
+                each = next((s for s in configuration.iter(each.tag) if s.get("id") == reference), each)
+            if each.find("rule") is None:
+                values.update({pair.get("name", ""): pair.get("value", "") for pair in each.iterfind("nvpair")})
+    return values
+
+
+def _is_allowed(locations: list[Element], attributes: dict[str, str]) -> bool | None:
+    """Return whether *locations* allow the node with *attributes*, or None if that depends on more than equality."""
+    exclusive: list[bool | None] = []
+    bans: list[bool | None] = []
+    for location in locations:
+        # A ban by crm_resource is temporary, and one for a role leaves the other role.
+        if location.get("id", "").startswith("cli-") or location.get("role", "Started") != "Started":
+            continue
+        for each in location.findall("rule") or [location]:
+            applies = each.get("node") == attributes["#uname"] if each is location else _matches(each, attributes)
+            if each.get("score", "").upper() == "-INFINITY":
+                bans.append(applies)
+            elif location.get("resource-discovery") == "exclusive":
+                exclusive.append(applies)
+    if True in bans or (exclusive and set(exclusive) == {False}):
+        return False
+    return None if None in bans or (exclusive and True not in exclusive) else True
+
+
+def _matches(rule: Element, attributes: dict[str, str]) -> bool | None:
+    if not len(rule) or rule.get("role") or any(each.get("operation") not in ("eq", "ne") for each in rule):
+        return None
+    results = [(attributes.get(e.get("attribute", "")) == e.get("value")) == (e.get("operation") == "eq") for e in rule]
+    return any(results) if rule.get("boolean-op") == "or" else all(results)
