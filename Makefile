@@ -75,6 +75,7 @@ test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including
 
 .PHONY: test-lab
 test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
+	@lab/setup.sh packages libfaketime
 	$(UP)
 	$(ON_LAB) -m 'not (ndb or heartbeat or deploy)'
 

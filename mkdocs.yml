@@ -26,6 +26,7 @@ nav:
       - guides/deploy.md
       - guides/migrate.md
       - guides/configure.md
+      - guides/doctor.md
       - guides/upgrade.md
       - guides/check-cib.md
       - guides/change-cib.md

@@ -45,6 +45,8 @@ def _known_addresses(node: Node) -> dict[str, list[str]]:
 
 def _inspect_names(node: Node) -> Iterator[Finding]:
     known = _known_addresses(node)
+    if len(known) == 1:
+        return
     names = list(dict.fromkeys([*known, *(each for hosts in known.values() for each in hosts)]))
     resolved = call_each(_resolve, names, TIMEOUT)
     for name in names:
@@ -54,7 +56,7 @@ def _inspect_names(node: Node) -> Iterator[Finding]:
             yield Finding(name, f"resolving {name} timed out", f"add {line} to /etc/hosts", UNKNOWN)
         elif not found:
             yield Finding(name, f"{name} does not resolve", f"add {line} to /etc/hosts")
-        elif addresses.numeric(name) or len(known) == 1:
+        elif addresses.numeric(name):
             continue
         elif (loopback := [*filter(_is_loopback, found)]) and not any(map(_is_loopback, expected)):
             message = f"{name} resolves to the loopback address {loopback[0]}, which other nodes cannot reach"
