@@ -10,7 +10,7 @@ from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.reader import read_topology
 from quorate.lib.admin.doctor.model import EXIT_CODES
 from quorate.lib.admin.doctor.node import Request
-from quorate.lib.admin.doctor.resources import QUORATE, Resource
+from quorate.lib.admin.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.lib.errors import Problem
 
 
@@ -68,5 +68,6 @@ def topology_requests(topology: Topology) -> dict[str, Request]:
             for device in topology.fencing
             if node.name in addresses and node.name != device.avoids
         )
+        resources += (Resource(remote.name, REMOTE, optional=True) for remote in topology.remotes)
         requests[node.name] = Request(node.name, resources, addresses)
     return requests

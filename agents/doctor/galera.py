@@ -71,6 +71,9 @@ def _inspect(node: Node) -> Iterator[Finding]:
         if service.is_ours and not node.host.files.executable(service.get("binary")):
             continue
         options = server_options(node.host, service.agent.params, node.deadline())
+        # Another agent may run a server that is not meant to replicate.
+        if not service.resource.agent.endswith(":galera") and options.get("wsrep_on", "OFF").upper() in _OFF:
+            continue
         if not options:
             command = f"{service.get('binary')} --print-defaults"
             fix = f"correct the option files, so that {service.get('user')} can run '{command}'"

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.agents.openstack import horizon_settings, oslo_config
 from quorate.lib.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
 from quorate.lib.admin.doctor.node import COROSYNC_CONF, HORIZON, Node
+from quorate.lib.admin.doctor.resources import REMOTE
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
@@ -46,7 +47,8 @@ def _inspect(node: Node) -> Iterator[Finding]:
         record("Corosync's authkey", path, key := _read(files, path))
         if not key:
             yield Finding(path, f"{path} is missing, so Corosync cannot start", "copy it from another node")
-    record("Pacemaker's authkey", _PACEMAKER_KEY, _read(files, _PACEMAKER_KEY))
+    if node.is_remote or any(resource.agent == REMOTE for resource in node.resources):
+        record("Pacemaker's authkey", _PACEMAKER_KEY, _read(files, _PACEMAKER_KEY))
     for service in node.services("rabbitmq"):
         path = f"{service.get('home')}/.erlang.cookie"
         record("the Erlang cookie", path, _read(files, path).strip())

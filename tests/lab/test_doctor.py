@@ -278,6 +278,9 @@ def test_different_cluster_names(cluster: Cluster) -> None:
 def test_a_firewall_that_drops_or_rejects(cluster: Cluster) -> None:
     with cluster.fault("n2", *firewall(f"-s {ADDRESSES['n1']} -p tcp --dport 4567 -j DROP")):
         assert cluster.findings("--check ports") == {("n1", "error", "n2")}
+    with cluster.fault("n2", *firewall("-p tcp ! --dport 22 --syn -j REJECT --reject-with icmp-host-prohibited")):
+        assert cluster.findings("--check ports") == {("n1", "unknown", "n2")}
+        assert ("n1", "error", "n2") in cluster.findings("--check ports n1 n2")
     with cluster.fault("n2", *listener("0.0.0.0", 4369)):
         assert cluster.findings("--check ports n1 n2") == set()
         with cluster.fault("n2", *firewall("-p tcp --dport 4369 -j REJECT")):

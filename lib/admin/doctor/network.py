@@ -89,13 +89,16 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
             refused.append((peer, address, port))
         elif error:
             blocked.setdefault((peer, error.strerror or str(error)), []).append(str(port))
-    node.facts["ports"] = {"name": node.name, "listening": listening, "refused": refused}
+    # A node that is down looks the same as a firewall that blocks everything.
+    answering = {peer for (peer, _, _), error in errors.items() if not error} | {peer for peer, _, _ in refused}
+    silent = sorted({peer for peer, _ in blocked} - answering)
+    node.facts["ports"] = {"name": node.name, "listening": listening, "refused": refused, "silent": silent}
     for (peer, reason), numbers in blocked.items():
-        # A node that is down looks the same as a firewall that drops everything.
-        answers = any(t[0] == peer and (not e or e.errno == errno.ECONNREFUSED) for t, e in errors.items())
         message = f"cannot connect to {peer} on TCP port {', '.join(numbers)}: {reason}"
-        fix = f"{'' if answers else f'start {peer} if it is down, or '}allow these ports between the nodes"
-        yield Finding(peer, message, fix, ERROR if answers else UNKNOWN)
+        if peer in silent:
+            yield Finding(peer, message, f"start {peer} if it is down, or allow these ports in the firewall", UNKNOWN)
+        else:
+            yield Finding(peer, message, "allow these ports between the nodes in the firewall")
 
 
 def _connect(node: Node, address: str, port: int) -> OSError | None:
@@ -138,10 +141,13 @@ def _belongs_to(node: Node, process: Process, service: Service) -> bool:
 def _compare_ports(facts: Mapping[str, Any]) -> Iterator[Finding]:
     listening = {each["name"]: each["listening"] for each in facts.values()}
     for node, each in facts.items():
+        for peer in filter(listening.__contains__, each["silent"]):
+            message = f"{peer} is up, but none of its service ports can be reached"
+            yield Finding(peer, message, "correct the firewall, or the route to its cluster address", node=node)
         for peer, address, port in each["refused"]:
             if port in listening.get(peer, ()):
                 message = f"{peer} listens on port {port}, but refuses connections to {address}"
-                fix = f"allow the port in the firewall, and check the listen address with 'ss -ltn' on {peer}"
+                fix = f"unless the service was just starting, correct the firewall or the listen address on {peer}"
                 yield Finding(peer, message, fix, node=node)
 
 

@@ -124,6 +124,11 @@ class Node:
                 self.source, self.resources = "installed", list(self._installed())
         self._services = [service for service in map(self._service, self.resources) if service]
 
+    @property
+    def is_remote(self) -> bool:
+        """Whether this is a Pacemaker Remote node."""
+        return self.name not in self.addresses and (self.source == "topology" or bool(self.which("pacemaker-remoted")))
+
     def services(self, *names: str) -> list[Service]:
         """Return the services with one of the agents *names*, by default all."""
         return [service for service in self._services if not names or service.name in names]

@@ -30,7 +30,7 @@ def missing(what: str, needed_by: str, package: str) -> Finding:
 
 def _inspect(node: Node) -> Iterator[Finding]:
     programs = {"corosync": "corosync", "pacemakerd": "pacemaker"}
-    if node.name not in node.addresses and (node.source == "topology" or node.which("pacemaker-remoted")):
+    if node.is_remote:
         programs = {"pacemaker-remoted": "pacemaker-remote"}
     for program, package in programs.items():
         if not node.which(program):

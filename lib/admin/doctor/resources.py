@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 CIB_FILE = "/var/lib/pacemaker/cib/cib.xml"
 QUORATE = "ocf:quorate:"
+REMOTE = "ocf:pacemaker:remote"
 # Exit codes of cibadmin: CRM_EX_DISCONNECT, and the program is not installed.
 _NO_CLUSTER = (102, 127)
 

@@ -109,6 +109,13 @@ def test_galera_settings(options: dict[str, str], wrong: dict[str, str]) -> None
     assert galera.wrong_settings({}, use_defaults=True).keys() == correct.keys()
 
 
+@pytest.mark.parametrize(("agent", "faulty"), [("ocf:heartbeat:galera", True), ("systemd:mariadb", False)])
+def test_a_standalone_database_needs_no_wsrep_settings(agent: str, faulty: bool) -> None:
+    node = node_with(Resource("db", agent))
+    node.host.commands["/usr/sbin/mariadbd"] = Result(0, "started with:\n--port=3306", "")
+    assert ("wsrep_on" in [each.subject for each in galera.GALERA.inspect(node)]) == faulty
+
+
 @pytest.mark.parametrize(
     ("expression", "key"),
     [
