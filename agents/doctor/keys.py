@@ -33,25 +33,34 @@ _EFFECTS = {
 
 
 def _inspect(node: Node) -> Iterator[Finding]:
+    node.facts["keys"] = {}
+    yield from _cluster_keys(node)
+    yield from _service_keys(node)
+
+
+def _record(node: Node, name: str, path: str, secret: bytes) -> None:
+    node.facts["keys"][name] = {"path": path, "digest": node.fingerprint(secret) if secret else _ABSENT}
+
+
+def _cluster_keys(node: Node) -> Iterator[Finding]:
     files = node.host.files
-    facts = node.facts["keys"] = {}
-
-    def record(name: str, path: str, secret: bytes) -> None:
-        facts[name] = {"path": path, "digest": node.fingerprint(secret) if secret else _ABSENT}
-
     corosync = dict(re.findall(r"^\s*(\w+)\s*:\s*(\S+)", node.read(COROSYNC_CONF), re.MULTILINE))
     if "key" in corosync:
-        record("Corosync's authkey", COROSYNC_CONF, corosync["key"].encode())
+        _record(node, "Corosync's authkey", COROSYNC_CONF, corosync["key"].encode())
     elif corosync.get("secauth") == "on" or corosync.get("crypto_hash", "none") != "none":
         path = corosync.get("keyfile", "/etc/corosync/authkey")
-        record("Corosync's authkey", path, key := _read(files, path))
+        _record(node, "Corosync's authkey", path, key := _read(files, path))
         if not key:
             yield Finding(path, f"{path} is missing, so Corosync cannot start", "copy it from another node")
     if node.is_remote or any(resource.agent == REMOTE for resource in node.resources):
-        record("Pacemaker's authkey", _PACEMAKER_KEY, _read(files, _PACEMAKER_KEY))
+        _record(node, "Pacemaker's authkey", _PACEMAKER_KEY, _read(files, _PACEMAKER_KEY))
+
+
+def _service_keys(node: Node) -> Iterator[Finding]:
+    files = node.host.files
     for service in node.services("rabbitmq"):
         path = f"{service.get('home')}/.erlang.cookie"
-        record("the Erlang cookie", path, _read(files, path).strip())
+        _record(node, "the Erlang cookie", path, _read(files, path).strip())
         if files.exists(path) and files.mode(path) & 0o077:
             yield Finding(path, f"other users can access {path}, so Erlang refuses to start", f"chmod 400 {path}")
     for service in node.services("keystone"):
@@ -59,14 +68,14 @@ def _inspect(node: Node) -> Iterator[Finding]:
             options = oslo_config.parse(oslo_config.read(files, service.get("config")))
             for section, name in _REPOSITORIES.items():
                 path = options.get((section, "key_repository"), f"/etc/keystone/{name}").rstrip("/")
-                record(f"Keystone's {name}", path, _repository(files, path))
+                _record(node, f"Keystone's {name}", path, _repository(files, path))
     if node.services("dashboard") and files.exists(HORIZON):
         path, secret = horizon_key(files)
         if secret is None:
             fix = "compare it yourself, or assign a string"
             yield Finding(path, f"{path} computes SECRET_KEY, so it cannot be compared", fix, UNKNOWN)
         else:
-            record(_HORIZON_KEY, path, secret)
+            _record(node, _HORIZON_KEY, path, secret)
 
 
 def _read(files: Files, path: str) -> bytes:

@@ -311,3 +311,5 @@ def test_a_node_without_the_package_is_checked(cluster: Cluster) -> None:
             faults.enter_context(cluster.fault("n3", *fault))
         expected = {("n3", "error", paths[-1]), ("n3", "error", "binlog_format")}
         assert cluster.findings("--check packages --check galera n1 n3") == expected
+        with cluster.fault("n3", *hidden(CIB)):
+            assert cluster.findings("--check packages n3") == {("n3", "warning", paths[-1])}

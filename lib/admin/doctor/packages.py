@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.lib.admin.doctor.model import Check, Finding
+from quorate.lib.admin.doctor.model import WARNING, Check, Finding
 from quorate.lib.admin.doctor.node import Node
 from quorate.lib.admin.doctor.resources import QUORATE
 
@@ -36,6 +36,9 @@ def _inspect(node: Node) -> Iterator[Finding]:
         if not node.which(program):
             yield missing(program, "the cluster", package)
     yield from _agents(node)
+    is_required = any(each.agent.startswith(QUORATE) and not each.optional for each in node.resources)
+    if node.services() and not is_required and not node.host.files.exists(path := f"{OCF_AGENTS}/quorate"):
+        yield Finding(path, "Quorate's agents are not installed", "install quorate-agents", WARNING)
     yield from _services(node)
 
 
