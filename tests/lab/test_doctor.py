@@ -288,14 +288,15 @@ def test_a_firewall_that_drops_or_rejects(cluster: Cluster) -> None:
 
 
 def test_clock_skew(cluster: Cluster) -> None:
-    """Containers share the kernel's clock, so libfaketime shifts it for all new processes."""
+    """Containers share the kernel's clock, so libfaketime shifts it for ssh sessions."""
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
     if library is None:
         pytest.skip("needs the package libfaketime")
     archive = subprocess.check_output(["tar", "-cC", library.parent, library.name])
     cluster.nodes["n3"].container.put_archive("/usr/lib", archive)
-    inject = f"echo -90 >/etc/faketimerc; echo /usr/lib/{library.name} >/etc/ld.so.preload"
-    with cluster.fault("n3", inject, "rm /etc/ld.so.preload"):
+    path, restart = "/etc/ssh/sshd_config.d/clock.conf", "systemctl restart ssh"
+    inject = f"echo SetEnv FAKETIME=-90 LD_PRELOAD=/usr/lib/{library.name} >{path}; {restart}"
+    with cluster.fault("n3", inject, f"rm {path}; {restart}"):
         assert cluster.findings("--check clock n1 n2 n3") == {("n3", "error", "skew")}
 
 
