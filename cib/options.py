@@ -73,7 +73,7 @@ FLAG = _Boolean("true or false", "")
 COUNT = Kind("a non-negative integer", r"\d{1,9}")
 NUMBER = Kind("an integer", r"-?\d{1,9}")
 SCORE = Kind("a score: an integer, INFINITY or -INFINITY", r"[+-]?(\d{1,9}|INFINITY)")
-PERCENTAGE = Kind("a percentage such as 80%", r"\d{1,3}%")
+PERCENTAGE = Kind("a percentage such as 80%", r"\d{1,4}%")
 
 ROLE = one_of("Promoted", "Unpromoted")
 RANGE = Kind("a number or a range such as 9-16", r"\d{1,4}(-\d{1,4})?")
