@@ -27,7 +27,7 @@ def write_atomically(path: str | Path, text: str, *, private: bool = False) -> N
 
 
 def _write_special(target: Path, text: str) -> None:
-    with target.open("w", encoding="utf-8") as stream:
+    with target.open("w", encoding="utf-8", errors="surrogateescape") as stream:
         stream.write(text)
 
 
@@ -35,7 +35,7 @@ def _replace(target: Path, text: str, private: bool) -> None:
     mode = stat.S_IMODE(target.stat().st_mode) if target.exists() else 0o666 & ~_umask()
     descriptor, temporary = tempfile.mkstemp(prefix=f".{target.name}.", dir=target.parent)
     try:
-        with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
+        with os.fdopen(descriptor, "w", encoding="utf-8", errors="surrogateescape") as stream:
             stream.write(text)
             os.fchmod(stream.fileno(), 0o600 if private else mode)
             stream.flush()

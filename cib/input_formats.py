@@ -49,7 +49,7 @@ def is_compressed(data: bytes) -> bool:
 def decode(data: bytes, name: str) -> str:
     """Return *data* as text, decompressed if necessary. Raises :class:`Problem`, prefixed with *name*."""
     if is_compressed(data):
-        data = _decompress(data, name)
+        data = decompress(data, name)
     try:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
@@ -57,7 +57,8 @@ def decode(data: bytes, name: str) -> str:
         raise Problem(f"{name}:{line}: is not UTF-8 text (byte 0x{data[error.start]:02x})") from None
 
 
-def _decompress(data: bytes, name: str) -> bytes:
+def decompress(data: bytes, name: str) -> bytes:
+    """Decompress *data*, for which :func:`is_compressed` is true. Raises :class:`Problem`, prefixed with *name*."""
     decompressor = next(each for magic, each in _DECOMPRESSORS.items() if data.startswith(magic))
     try:
         with decompressor(io.BytesIO(data)) as stream:

@@ -16,7 +16,7 @@ Exit codes:
   1    the operation or check failed
   2    invalid option, key, value or file
   3    a required program, service or permission is unavailable
-  4    see the command's help; for cib prove and doctor, the verdict is unknown
+  4    see the command's help; for cib prove, doctor and ndb, the verdict is unknown
   130  interrupted
 """
 

@@ -3,19 +3,28 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
 
 import click
 
-from quorate.cib.files import write_atomically
-from quorate.lib.admin.ndb_schema import durable
-from quorate.lib.errors import Failed, Problem
+from quorate.cib.files import refuse_overwriting, write_atomically
+from quorate.cib.input_formats import decompress, is_compressed, read_bytes
+from quorate.lib.admin.ndb_schema import durable, report, rules
+from quorate.lib.admin.ndb_schema.check import check
+from quorate.lib.admin.ndb_schema.convert import convert
+from quorate.lib.admin.ndb_schema.edits import diff
+from quorate.lib.admin.ndb_schema.live import alters
+from quorate.lib.admin.ndb_schema.loading import loadable
+from quorate.lib.admin.ndb_schema.reading import read_schema
+from quorate.lib.admin.ndb_schema.schema import Schema
+from quorate.lib.admin.ndb_schema.sizes import BYTES_PER_CHARACTER
+from quorate.lib.admin.ndb_schema.source import read_source
+from quorate.lib.errors import Failed, Inconclusive, Problem
 
-if TYPE_CHECKING:
-    from quorate.lib.admin.ndb_schema.schema import Schema
+_EXIT_CODES = {"valid": 0, "invalid": Failed.exit_code, "unknown": Inconclusive.exit_code}
 
 CHARSET = click.option(
     "--charset",
+    type=click.Choice(sorted(BYTES_PER_CHARACTER), case_sensitive=False),
     default="utf8mb4",
     show_default=True,
     metavar="NAME",
@@ -32,10 +41,12 @@ def ndb() -> None:
 @click.argument("file", metavar="FILE.sql")
 @CHARSET
 @click.option("--json", "as_json", is_flag=True, help="Print the findings as JSON on standard output.")
-def check_command(file: str, charset: str, as_json: bool) -> int:
+@click.option("--differences", is_flag=True, help="Also list how NDB differs from InnoDB at run time.")
+def check_command(file: str, charset: str, as_json: bool, differences: bool) -> int:
     """Check the tables in FILE.sql for compatibility with NDB.
 
-    Every table is checked as if it had ENGINE=NDB. The output also lists runtime differences from InnoDB.
+    Every table is checked as if it had ENGINE=NDB. A statement that may affect tables but is not understood is
+    reported, and makes the verdict unknown. FILE.sql may be compressed, or - for standard input.
 
     \b
     Examples:
@@ -43,18 +54,15 @@ def check_command(file: str, charset: str, as_json: bool) -> int:
       quorate ndb check keystone.sql --json
 
     \b
-    Exit codes: 0 compatible; 1 errors found; 2 bad input.
+    Exit codes: 0 compatible; 1 errors found; 2 bad input; 4 a statement was not checked.
     """
-    from quorate.lib.admin.ndb_schema import report
-    from quorate.lib.admin.ndb_schema.check import check
-
     schema = _load_schema(file, charset)
     findings = check(schema)
     if as_json:
-        click.echo(json.dumps(report.as_json(file, schema, findings), indent=2))
+        click.echo(json.dumps(report.as_json(file, schema, findings, differences=differences), indent=2))
     else:
-        click.echo(report.as_text(file, schema, findings), nl=False)
-    return 1 if report.errors(findings) else 0
+        _print(report.as_text(file, schema, findings, differences=differences))
+    return _EXIT_CODES[report.verdict(findings)]
 
 
 @ndb.command("convert")
@@ -74,7 +82,9 @@ def convert_command(file: str, charset: str, output: str | None, output_format: 
 
     Tables are reordered so that each follows the tables that its foreign keys reference. All other text is preserved.
 
-    If a fix would require changes to the application, the command reports it and writes nothing.
+    Changes to columns and keys are listed on standard error. A TEXT or BLOB column in a table with ON DELETE CASCADE
+    is narrowed, with a warning. If a row in the file would not fit, or another fix would require changes to the
+    application, the command reports it and writes nothing. The script of --alter checks the live rows first.
 
     \b
     Examples:
@@ -83,21 +93,17 @@ def convert_command(file: str, charset: str, output: str | None, output_format: 
       quorate ndb convert keystone.sql --alter | mysql keystone
 
     \b
-    Exit codes: 0 converted; 1 something cannot be converted safely; 2 bad input.
+    Exit codes: 0 converted; 1 something cannot be converted safely; 2 bad input; 4 a statement was not checked.
     """
-    from quorate.lib.admin.ndb_schema import report
-    from quorate.lib.admin.ndb_schema.convert import convert
-    from quorate.lib.admin.ndb_schema.edits import diff
-    from quorate.lib.admin.ndb_schema.live import alters
-    from quorate.lib.admin.ndb_schema.loading import loadable
-
+    refuse_overwriting(output, file)
     schema = _load_schema(file, charset)
     conversion = convert(schema, charset, small=small)
     if conversion.refusals:
         for line in report.refusals(file, conversion.refusals):
             click.echo(line, err=True)
-        errors = report.format_count(len(conversion.refusals), "error")
-        raise Failed(f"{file}: not converted: {errors} must be fixed manually")
+        findings = [refusal.finding for refusal in conversion.refusals]
+        error = Inconclusive if report.verdict(findings) == "unknown" else Failed
+        raise error(f"{file}: not converted: {report.summary(findings)}")
     if output_format == "diff":
         text = diff(file, schema.source.text, conversion.text, conversion.changes)
     elif output_format == "alter":
@@ -107,9 +113,12 @@ def convert_command(file: str, charset: str, output: str | None, output_format: 
     else:
         text = loadable(conversion)
     if output is None or output == "-":
-        click.echo(text, nl=False)
+        _print(text)
     else:
         write_atomically(output, text)
+    if output_format != "json":
+        for line in report.notes(file, conversion):
+            click.echo(line, err=True)
 
 
 @ndb.command("durable")
@@ -135,11 +144,18 @@ def durable_command(accounts: tuple[str, ...]) -> None:
 
 
 def _load_schema(file: str, charset: str) -> Schema:
-    # sqlglot is slow to import, so load it only for the commands that need it.
-    from quorate.lib.admin.ndb_schema.reading import read_schema
-    from quorate.lib.admin.ndb_schema.source import load_source
-
-    schema = read_schema(load_source(file), charset)
+    data = click.get_binary_stream("stdin").read() if file == "-" else read_bytes(file)
+    if is_compressed(data):
+        data = decompress(data, file)
+    # Without --hex-blob, a dump contains binary data, which must pass through unchanged.
+    schema = read_schema(read_source(data.decode(errors="surrogateescape"), file), charset)
     if not schema.tables:
+        skipped = [finding for finding in schema.findings if finding.rule is rules.NOT_CHECKED]
+        if skipped:
+            raise Problem(f"{file}:{skipped[0].line}: no table could be read: {skipped[0].reason}")
         raise Problem(f"{file}: the file defines no tables")
     return schema
+
+
+def _print(text: str) -> None:
+    click.echo(text.encode(errors="surrogateescape"), nl=False)

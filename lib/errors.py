@@ -28,3 +28,9 @@ class Unavailable(Problem):
     """A prerequisite such as Docker, a program or a permission is unavailable. Exit code 3."""
 
     exit_code = 3
+
+
+class Inconclusive(Problem):
+    """The input is valid, but no verdict can be reached. Exit code 4."""
+
+    exit_code = 4

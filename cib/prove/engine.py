@@ -26,7 +26,6 @@ from quorate.cib.prove.proof import (
     NO_QUORUM,
     UNKNOWN,
     VALID,
-    Inconclusive,
     PhaseSummary,
     Placement,
     Proof,
@@ -38,7 +37,7 @@ from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
 from quorate.cib.secret import Redactor
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Failed, Inconclusive, Problem
 
 SEQUENCE_LENGTH = 3
 """The number of events in a random sequence."""

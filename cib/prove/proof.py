@@ -9,18 +9,11 @@ from quorate.cib.prove.cases import Case
 from quorate.cib.prove.check import Violation
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.scheduler.result import PlannedAction
-from quorate.lib.errors import Problem
 
 VALID = "valid"
 INVALID = "invalid"
 NO_QUORUM = "no quorum"
 UNKNOWN = "unknown"
-
-
-class Inconclusive(Problem):
-    """The input is valid, but no verdict can be reached. Exit code 4."""
-
-    exit_code = 4
 
 
 Placement = Mapping[str, tuple[str, ...]]

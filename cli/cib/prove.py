@@ -17,10 +17,10 @@ from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
-from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Inconclusive, Proof, Result
+from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
 from quorate.cib.topology.reader import read_topology
 from quorate.cib.yaml_source import read_text
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Inconclusive, Problem
 
 _STYLE = {VALID: "green", INVALID: "bold red", NO_QUORUM: "yellow", UNKNOWN: "dim"}
 _EXIT_CODES = {VALID: 0, INVALID: 1, UNKNOWN: Inconclusive.exit_code}

@@ -75,6 +75,12 @@ def node_image() -> str:
     return os.environ.get("QUORATE_NODE_IMAGE") or layers.ensure(engine.connect(), release=RELEASE)
 
 
+@pytest.fixture(scope="session")
+def ndb_image() -> str:
+    """Like ``node_image``, with MySQL Cluster. QUORATE_NDB_IMAGE names another image."""
+    return os.environ.get("QUORATE_NDB_IMAGE") or layers.ensure(engine.connect(), ndb=True)
+
+
 @pytest.fixture
 def sandbox(node_image: str) -> Iterator[Sandbox]:
     """A fresh container in which nothing runs. It does not need the lab."""

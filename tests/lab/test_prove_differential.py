@@ -20,13 +20,14 @@ from quorate.cib.document import parse_document
 from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import Invariants
-from quorate.cib.prove.proof import UNKNOWN, Inconclusive
+from quorate.cib.prove.proof import UNKNOWN
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import layout
 from quorate.lab.cluster import bringup
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
+from quorate.lib.errors import Inconclusive
 from tests.support.cib import random_clusters
 from tests.support.cib.random_clusters import Instance
 from tests.support.lab.release import RELEASE, TOPOLOGY

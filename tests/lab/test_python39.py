@@ -17,7 +17,7 @@ from tests.support.lab.recovery import wait_until
 from tests.support.lab.sandbox import PEERS, Sandbox
 
 PYTHON = "/opt/python39/bin/python3.9"
-# The NDB schema tools need sqlglot, and are not installed on nodes.
+# The NDB schema tools are not installed on nodes.
 IMPORT_ALL = """
 import importlib, pkgutil, socket, sys, time
 sys.path.insert(0, "/usr/lib/ocf/lib")

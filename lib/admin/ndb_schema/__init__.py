@@ -3,5 +3,5 @@
 ``source`` splits a file into statements, ``reading`` builds a ``schema`` from them, ``check`` applies the ``rules``,
 and ``convert`` applies the ``fixes``. ``loading`` renders the result as a dump, and ``live`` as ALTER statements.
 
-This package requires sqlglot. Agents never import it, and only ``plugin`` is installed on cluster nodes.
+Agents never import this package, and only ``plugin`` is installed on cluster nodes.
 """

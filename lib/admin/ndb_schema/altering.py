@@ -1,114 +1,180 @@
-"""Apply ALTER TABLE statements to the schema model."""
+"""Apply ALTER TABLE and RENAME TABLE statements to the schema model."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 
-from sqlglot import Token, TokenType, exp
-
-from quorate.lib.admin.ndb_schema.elements import Definitions, ElementReader
-from quorate.lib.admin.ndb_schema.schema import Column, Key, KeyKind, Table
-from quorate.lib.admin.ndb_schema.source import Statement, keyword, matching_paren, split
+from quorate.lib.admin.ndb_schema.columns import read_default
+from quorate.lib.admin.ndb_schema.cursor import Cursor
+from quorate.lib.admin.ndb_schema.elements import add_element, place_column, read_column, require_column, validate_keys
+from quorate.lib.admin.ndb_schema.options import known_charset, read_options
+from quorate.lib.admin.ndb_schema.schema import Column, Table
+from quorate.lib.admin.ndb_schema.sizes import BLOB_CAPACITY, BYTES_PER_CHARACTER, STRING_TYPES, TEXTS, smallest_blob
 from quorate.lib.admin.ndb_schema.state import State
 
+_NO_EFFECT = ("DISABLE KEYS", "ENABLE KEYS", "FORCE", "WITH VALIDATION", "WITHOUT VALIDATION")
 
-def alter(state: State, statement: Statement) -> None:
-    """Update *state* with an ALTER TABLE statement. Raises Problem for an unsupported clause."""
-    if keyword(statement.tokens[-1]) == "KEYS" and keyword(statement.tokens[-2]) in ("DISABLE", "ENABLE"):
-        return
-    tree = statement.parse()
-    table = state.require_table(statement, tree.this)
-    reader = ElementReader(statement, table.database, table.charset)
-    for option in tree.args.get("options") or ():
-        if isinstance(option, exp.EngineProperty):
-            table = replace(table, engine=option.this.name, altered=True)
-    state.tables.pop((table.database, table.name))
-    state.put(table)
-    for action in tree.args.get("actions") or ():
-        changed = _apply_action(state, statement, reader, table, action)
-        state.tables.pop((table.database, table.name))
-        table = replace(changed, altered=True)
+
+def alter_table(state: State, cursor: Cursor) -> None:
+    """Apply the rest of a statement that starts with ALTER TABLE. Raises Unreadable for an unsupported clause."""
+    if [token.keyword for token in cursor.tokens[-2:]] in (["DISABLE", "KEYS"], ["ENABLE", "KEYS"]):
+        return  # Also appears in dumps without table definitions.
+    table = state.require_table(cursor)
+    clauses = cursor.items()
+    if any(clause.peek() != "ADD" for clause in clauses):
+        state.supersede(table, cursor.statement.line)
+    # The server drops before it adds, so a statement can reuse a name.
+    for clause in sorted(clauses, key=lambda clause: clause.peek() != "DROP"):
+        table = _apply_clause(state, clause, table)
+        clause.finish()
         state.put(table)
+    validate_keys(cursor, table)
 
 
-def _apply_action(
-    state: State, statement: Statement, reader: ElementReader, table: Table, action: exp.Expression
-) -> Table:
-    if isinstance(action, exp.ColumnDef):
-        definitions = reader.read(action, statement.tokens, None)
-        return _merge(table, replace(definitions, columns=(*table.columns, *definitions.columns)))
-    if isinstance(action, exp.ModifyColumn):
-        definitions = reader.read(action.this, statement.tokens, None)
-        renamed = action.args.get("rename_from")
-        columns = _replace_column(table, renamed.name if renamed else action.this.name, definitions.columns[0])
-        return _merge(table, replace(definitions, columns=columns))
-    if isinstance(action, exp.AddConstraint):
-        for tree in action.expressions:
-            table = _merge(table, replace(_read_constraint(statement, reader, tree), columns=table.columns))
+def rename_table(state: State, cursor: Cursor, table: Table) -> Table:
+    """Consume the new name of *table* and rename it, also in the foreign keys that reference it."""
+    old, new = (table.database, table.name), cursor.qualified_name(state.database)
+    if new in state.tables and new != old:
+        cursor.fail(f"table {new[1]!r} is already defined")
+    del state.tables[old]
+    state.put(replace(table, database=new[0], name=new[1]))
+    for child in list(state.tables.values()):
+        keys = tuple(
+            replace(key, parent_database=new[0], parent=new[1]) if (key.parent_database, key.parent) == old else key
+            for key in child.foreign_keys
+        )
+        state.put(replace(child, foreign_keys=keys))
+    return state.tables[new]
+
+
+def _apply_clause(state: State, cursor: Cursor, table: Table) -> Table:
+    if cursor.accept("ADD"):
+        if cursor.peek() != "(" and (cursor.peek(), cursor.peek(1)) != ("COLUMN", "("):
+            return add_element(state, cursor, table)
+        cursor.accept("COLUMN")
+        for item in cursor.group().items():
+            table = add_element(state, item, table)
         return table
-    if isinstance(action, exp.Drop):
-        for target in action.args["tables"]:
-            table = _apply_drop(state, statement, table, action.args["kind"], target.name)
+    if verb := cursor.accept("MODIFY", "CHANGE"):
+        return _redefine_column(state, cursor, table, renames=verb == "CHANGE")
+    if cursor.accept("DROP"):
+        return _drop(state, cursor, table)
+    if cursor.accept("RENAME"):
+        return _rename(state, cursor, table)
+    if cursor.accept("ALTER"):
+        return _alter_element(state, cursor, table)
+    if cursor.accept("CONVERT TO CHARACTER SET", "CONVERT TO CHARSET"):
+        charset = known_charset(cursor, cursor.name(), state.charsets.get(table.database, state.charset))
+        table = replace(table, charset=charset, columns=tuple(_recode(column, charset) for column in table.columns))
+    cursor.accept(*_NO_EFFECT)
+    # A comment that replaces the one of CREATE TABLE is not edited.
+    return replace(read_options(state, cursor, table), comment_span=table.comment_span)
+
+
+def _redefine_column(state: State, cursor: Cursor, table: Table, *, renames: bool) -> Table:
+    cursor.accept("COLUMN")
+    state.conditional(cursor, "IF EXISTS")
+    old = require_column(cursor, table)
+    if not renames:
+        cursor.position -= 1
+    table, new = read_column(state, cursor, table, None)
+    position = table.columns.index(old)
+    table = replace(table, columns=tuple(column for column in table.columns if column is not old))
+    return _rename_references(state, place_column(cursor, table, new, position), old.name, new.name)
+
+
+def _alter_element(state: State, cursor: Cursor, table: Table) -> Table:
+    if cursor.accept("INDEX", "CHECK", "CONSTRAINT"):
+        cursor.name()
+        cursor.expect("VISIBLE", "INVISIBLE", "ENFORCED", "NOT ENFORCED")
         return table
-    if isinstance(action, exp.DropPrimaryKey):
-        return replace(table, keys=tuple(key for key in table.keys if key.kind is not KeyKind.PRIMARY))
-    if isinstance(action, exp.AlterRename):
-        database, name = state.name(action.this)
-        return replace(table, database=database, name=name)
-    if isinstance(action, exp.AlterColumn) and action.args.get("default") is not None:
+    cursor.accept("COLUMN")
+    column = require_column(cursor, table)
+    action = cursor.expect("SET DEFAULT", "DROP DEFAULT", "SET VISIBLE", "SET INVISIBLE")
+    if not action.endswith("DEFAULT"):
         return table
-    statement.fail(f"unsupported ALTER TABLE clause for table {table.name!r}")
+    default = action == "SET DEFAULT" and read_default(state, cursor)
+    return _replace_column(table, column, replace(column, default=default, element=None))
 
 
-def _merge(table: Table, definitions: Definitions) -> Table:
-    return replace(
-        table,
-        columns=definitions.columns,
-        keys=(*table.keys, *definitions.keys),
-        foreign_keys=(*table.foreign_keys, *definitions.foreign_keys),
-    )
+def _rename(state: State, cursor: Cursor, table: Table) -> Table:
+    if cursor.accept("COLUMN"):
+        column = require_column(cursor, table)
+        cursor.expect("TO")
+        name = cursor.name()
+        table = _replace_column(table, column, replace(column, name=name, element=None))
+        return _rename_references(state, table, column.name, name)
+    if cursor.accept("INDEX", "KEY"):
+        name = cursor.name()
+        old = table.key(name) or cursor.fail(f"table {table.name!r} has no index {name!r}")
+        cursor.expect("TO")
+        new = replace(old, name=cursor.name(), element=None, statement=None)
+        return replace(table, keys=tuple(new if key is old else key for key in table.keys))
+    cursor.accept("TO", "AS")
+    return rename_table(state, cursor, table)
 
 
-def _replace_column(table: Table, name: str, new: Column) -> tuple[Column, ...]:
-    return tuple(new if column.name.lower() == name.lower() else column for column in table.columns)
+def _drop(state: State, cursor: Cursor, table: Table) -> Table:
+    kind = cursor.accept("PRIMARY KEY", "FOREIGN KEY", "INDEX", "KEY", "CHECK", "CONSTRAINT", "COLUMN") or "COLUMN"
+    optional = state.conditional(cursor, "IF EXISTS")
+    name = "PRIMARY" if kind == "PRIMARY KEY" else cursor.name()
+    if kind == "COLUMN" and (column := table.column(name)):
+        cursor.accept("RESTRICT", "CASCADE")
+        return _without_column(table, column)
+    if kind in ("FOREIGN KEY", "CHECK", "CONSTRAINT"):
+        foreign_keys = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
+        checks = tuple(check for check in table.checks if check.name.lower() != name.lower())
+        if (foreign_keys, checks) != (table.foreign_keys, table.checks):
+            return replace(table, foreign_keys=foreign_keys, checks=checks)
+    if kind in ("PRIMARY KEY", "INDEX", "KEY", "CONSTRAINT") and table.key(name):
+        return state.drop_index(cursor, table, name)
+    return table if optional else cursor.fail(f"table {table.name!r} has no {kind.lower()} {name!r}")
 
 
-def _read_constraint(statement: Statement, reader: ElementReader, tree: exp.Expression) -> Definitions:
-    inner = tree.expressions[0] if isinstance(tree, exp.Constraint) and tree.expressions else tree
-    if isinstance(inner, (exp.ForeignKey, exp.CheckColumnConstraint)):
-        return reader.read(tree, statement.tokens, None)
-    # A statement can add several keys. Find this key's tokens by matching its column list.
-    definition = inner.this if isinstance(inner, exp.UniqueColumnConstraint) else inner
-    column_names = [_column_name(column) for column in definition.expressions]
-    for part in split(statement.tokens):
-        opening = next((at for at, token in enumerate(part) if token.token_type == TokenType.L_PAREN), None)
-        if opening is not None and _listed_columns(part[opening:]) == column_names:
-            return reader.read(tree, part[opening:], None)
-    statement.fail("unsupported key definition")
+def _without_column(table: Table, column: Column) -> Table:
+    keys = []
+    for key in table.keys:
+        parts = tuple(part for part in key.parts if part.column.lower() != column.name.lower())
+        if parts:
+            keys.append(key if parts == key.parts else replace(key, parts=parts, element=None, statement=None))
+    return replace(table, columns=tuple(other for other in table.columns if other is not column), keys=tuple(keys))
 
 
-def _apply_drop(state: State, statement: Statement, table: Table, kind: str, name: str) -> Table:
-    if kind == "INDEX":
-        return state.drop_index(statement, table, name)
-    if kind in ("FOREIGN KEY", "CONSTRAINT"):
-        remaining = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
-        return replace(table, foreign_keys=remaining)
-    if kind == "COLUMN":
-        columns = tuple(column for column in table.columns if column.name.lower() != name.lower())
-        keys = (_without_column(key, name) for key in table.keys)
-        return replace(table, columns=columns, keys=tuple(key for key in keys if key.parts))
-    statement.fail(f"unsupported clause DROP {kind}")
+def _replace_column(table: Table, old: Column, new: Column) -> Table:
+    return replace(table, columns=tuple(new if column is old else column for column in table.columns))
 
 
-def _without_column(key: Key, column: str) -> Key:
-    return replace(key, parts=tuple(part for part in key.parts if part.column.lower() != column.lower()))
+def _rename_references(state: State, table: Table, old: str, new: str) -> Table:
+    """Rename a column of *table* in its keys, and in all foreign keys."""
+    if old.lower() == new.lower():
+        return table
+
+    def renamed(name: str) -> str:
+        return new if name.lower() == old.lower() else name
+
+    keys = []
+    for key in table.keys:
+        parts = tuple(replace(part, column=renamed(part.column)) for part in key.parts)
+        keys.append(key if parts == key.parts else replace(key, parts=parts, element=None, statement=None))
+    own = tuple(replace(key, columns=tuple(map(renamed, key.columns))) for key in table.foreign_keys)
+    state.put(replace(table, keys=tuple(keys), foreign_keys=own))
+    name = (table.database, table.name)
+    for child in list(state.tables.values()):
+        foreign_keys = tuple(
+            replace(key, parent_columns=tuple(map(renamed, key.parent_columns)))
+            if (key.parent_database, key.parent) == name
+            else key
+            for key in child.foreign_keys
+        )
+        state.put(replace(child, foreign_keys=foreign_keys))
+    return state.tables[name]
 
 
-def _column_name(tree: exp.Expression) -> str:
-    inner = tree.this if isinstance(tree, exp.Ordered) else tree
-    return inner.this.name if isinstance(inner, exp.ColumnPrefix) else inner.name
-
-
-def _listed_columns(tokens: Sequence[Token]) -> list[str]:
-    return [part[0].text if part else "" for part in split(tokens[1 : matching_paren(tokens, 0)])]
+def _recode(column: Column, charset: str) -> Column:
+    """Apply CONVERT TO CHARACTER SET, which enlarges a TEXT type so that it holds as many characters as before."""
+    if column.kind not in STRING_TYPES or column.charset in ("binary", charset):
+        return column
+    kind = column.kind
+    if kind in TEXTS and BYTES_PER_CHARACTER[charset] > BYTES_PER_CHARACTER[column.charset]:
+        kind = smallest_blob("TEXT", BLOB_CAPACITY.get(kind.removesuffix("TEXT"), 2**32) + 1)
+    return replace(column, kind=kind, charset=charset, element=None)

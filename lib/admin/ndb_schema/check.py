@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.collations import unsupported_collations
+from quorate.lib.admin.ndb_schema.collations import closest_collation, unsupported_collations
+from quorate.lib.admin.ndb_schema.edits import Edit
 from quorate.lib.admin.ndb_schema.engines import has_special_engine, is_excluded, is_ndb
 from quorate.lib.admin.ndb_schema.rules import Finding, Rule
 from quorate.lib.admin.ndb_schema.schema import Column, ForeignKey, Generated, Key, KeyKind, KeyPart, Schema, Table
@@ -21,6 +23,7 @@ from quorate.lib.admin.ndb_schema.sizes import (
     key_size,
     row_size,
 )
+from quorate.lib.admin.ndb_schema.source import span
 
 MAX_COLUMNS = 512
 MAX_KEYS = 64
@@ -33,14 +36,8 @@ MAX_JSON = 3
 def check(schema: Schema) -> tuple[Finding, ...]:
     """Return all findings, ordered by line number."""
     findings = [finding for table in schema.tables for finding in _check_table(schema, table)]
-    for dropped in schema.dropped:
-        reason = f"cannot drop this index, because foreign key {dropped.foreign_key!r} uses it"
-        if dropped.alternative:
-            reason += f"; unlike InnoDB, NDB does not switch to the equivalent index {dropped.alternative!r}"
-        findings.append(Finding(rules.FK_INDEX_DROPPED, dropped.table, dropped.index, dropped.line, reason))
-    for savepoint in schema.savepoints:
-        reason = f"`{savepoint.sql}`: NDB does not support savepoints"
-        findings.append(Finding(rules.SAVEPOINT, "", "", savepoint.line, reason))
+    findings += _check_earlier_tables(schema, findings)
+    findings += schema.findings
     findings += _check_constraint_names(schema)
     findings += _check_collations(schema)
     return tuple(sorted(findings, key=lambda finding: finding.line))
@@ -58,6 +55,19 @@ def _is_prefix(part: KeyPart, column: Column) -> bool:
 
 def _is_virtual(column: Column) -> bool:
     return column.generated is Generated.VIRTUAL
+
+
+def _check_earlier_tables(schema: Schema, final: list[Finding]) -> list[Finding]:
+    """Return the errors that a later ALTER TABLE corrects. Loading the file would stop before it gets there."""
+    seen = {(finding.rule, finding.line) for finding in final}
+    findings = []
+    for earlier in schema.earlier:
+        for finding in _check_table(Schema(schema.source, earlier.parents), earlier.table):
+            if finding.rule.severity is rules.Severity.ERROR and (finding.rule, finding.line) not in seen:
+                seen.add((finding.rule, finding.line))
+                reason = f"{finding.reason}, until line {earlier.until} changes the table"
+                findings.append(replace(finding, reason=reason, superseded=True))
+    return findings
 
 
 def _check_table(schema: Schema, table: Table) -> Iterator[Finding]:
@@ -99,7 +109,9 @@ def _check_collations(schema: Schema) -> Iterator[Finding]:
         if statement.keywords(1)[0] in ("CREATE", "ALTER", "SET"):
             for token in unsupported_collations(statement):
                 label, line = table_labels.get(id(statement), ""), schema.source.line(token.start)
-                yield Finding(rules.COLLATION, label, token.text, line, "MySQL does not support this collation")
+                replacement = closest_collation(token.text)
+                edit = Edit(span([token]), replacement) if replacement else None
+                yield Finding(rules.COLLATION, label, token.text, line, "MySQL does not support this collation", edit)
 
 
 def _check_constraint_names(schema: Schema) -> Iterator[Finding]:

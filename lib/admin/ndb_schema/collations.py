@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sqlglot import Token, TokenType
-
-from quorate.lib.admin.ndb_schema.source import Statement, keyword
+from quorate.lib.admin.ndb_schema.source import Statement, Token
 
 _COLLATION_KEYWORDS = ("COLLATE", "COLLATION_CONNECTION")
 _MARIADB_ONLY = ("uca1400", "nopad")
@@ -18,11 +16,11 @@ def unsupported_collations(statement: Statement) -> Iterator[Token]:
     """Yield the tokens of *statement* that name a MariaDB-only collation."""
     expect_name = False
     for token in statement.tokens:
-        if expect_name and token.token_type != TokenType.EQ:
+        if expect_name and token.keyword != "=":
             if any(marker in token.text.lower() for marker in _MARIADB_ONLY):
                 yield token
             expect_name = False
-        expect_name = expect_name or keyword(token) in _COLLATION_KEYWORDS
+        expect_name = expect_name or token.keyword in _COLLATION_KEYWORDS
 
 
 def closest_collation(collation: str) -> str:

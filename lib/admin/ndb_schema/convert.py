@@ -3,18 +3,23 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from operator import attrgetter
 
 from quorate.lib.admin.ndb_schema import rules
 from quorate.lib.admin.ndb_schema.check import check
-from quorate.lib.admin.ndb_schema.edits import Change, apply_edits
-from quorate.lib.admin.ndb_schema.engines import is_excluded, is_ndb
-from quorate.lib.admin.ndb_schema.fixes import Fixes, Refusal, fix
+from quorate.lib.admin.ndb_schema.edits import Change, Edit, apply_edits
+from quorate.lib.admin.ndb_schema.engines import is_excluded
+from quorate.lib.admin.ndb_schema.fixes import Fixes, Refusal, fix, refusal_reason
 from quorate.lib.admin.ndb_schema.hashed import hash_only
+from quorate.lib.admin.ndb_schema.narrowing import Narrowing, check_rows, narrowed_columns
 from quorate.lib.admin.ndb_schema.partitions import one_partition
 from quorate.lib.admin.ndb_schema.reading import read_schema
 from quorate.lib.admin.ndb_schema.rules import Finding, Severity
 from quorate.lib.admin.ndb_schema.schema import Schema, Table
 from quorate.lib.admin.ndb_schema.source import read_source
+
+_REMAINS = "this error remains after the automatic fixes"
+_SUPERSEDED = "convert the output of mysqldump --no-data instead"
 
 
 @dataclass(frozen=True)
@@ -25,15 +30,17 @@ class Conversion:
     text: str
     fixes: tuple[Fixes, ...]
     refusals: tuple[Refusal, ...]
+    replacements: tuple[Change, ...] = ()
+    """The changes from MariaDB's syntax to MySQL's."""
+    narrowings: tuple[Narrowing, ...] = ()
+    warnings: tuple[Finding, ...] = ()
+    """The narrowed columns, and the warnings of ``check``."""
 
     @property
     def changes(self) -> tuple[Change, ...]:
         """All changes, ordered by line number."""
-        return tuple(
-            sorted(
-                (change for table_fixes in self.fixes for change in table_fixes.changes), key=lambda change: change.line
-            )
-        )
+        changes = (change for table_fixes in self.fixes for change in table_fixes.changes)
+        return tuple(sorted((*self.replacements, *changes), key=lambda change: change.line))
 
 
 def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) -> Conversion:
@@ -42,7 +49,11 @@ def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) ->
     With *small*, each table gets one partition per node group, and single-column primary keys become hash-only.
     """
     source = schema.source
-    findings = [finding for finding in check(schema) if finding.rule.severity is Severity.ERROR]
+    found = check(schema)
+    # An error in an earlier form of a table may disappear with the other fixes, so it is left to the second check.
+    errors = [finding for finding in found if finding.rule.severity is not Severity.WARNING and not finding.superseded]
+    replacements = tuple(_replacement(finding, finding.edit) for finding in errors if finding.edit)
+    findings = [finding for finding in errors if not finding.edit]
     tables = {table.label: table for table in schema.tables}
     fixes = tuple(
         fix(schema, table, [finding for finding in findings if finding.table == table.label]) for table in schema.tables
@@ -55,25 +66,37 @@ def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) ->
     refusals = [refusal for table_fixes in fixes for refusal in table_fixes.refusals]
     for finding in findings:
         if finding.table not in tables:
-            refusals.append(Refusal(finding, "remove the statement"))
+            refusals.append(Refusal(finding, refusal_reason(finding)))
         elif finding.rule is rules.FK_ENGINE and not _converts_both_tables(schema, tables[finding.table], finding):
             refusals.append(Refusal(finding, "change the engine of one of the two tables manually"))
-    refusals += [refusal for table in schema.tables if (refusal := _check_altered_engine(table))]
-    text = apply_edits(
-        source.text, (edit for table_fixes in fixes for change in table_fixes.changes for edit in change.edits)
-    )
-    if not refusals:
-        # A fix can violate another rule (a STORED column enlarges the row) or be undone by a later statement.
-        remaining = check(read_schema(read_source(text, source.name), charset))
-        refusals = [
-            Refusal(finding, "this error remains after the automatic fixes")
-            for finding in remaining
-            if finding.rule.severity is Severity.ERROR
-        ]
     if refusals:
-        refusals.sort(key=lambda refusal: refusal.finding.line)
-        return Conversion(schema, source.text, (), tuple(refusals))
-    return Conversion(schema, text, fixes, ())
+        return _refused(schema, refusals)
+    result = Conversion(schema, source.text, fixes, (), replacements)
+    text = apply_edits(source.text, (edit for change in result.changes for edit in change.edits))
+    # A fix can violate another rule (a STORED column enlarges the row) or be undone by a later statement.
+    after = read_schema(read_source(text, source.name), charset)
+    if remaining := [finding for finding in check(after) if finding.rule.severity is not Severity.WARNING]:
+        # Prefer the original finding, whose line number is that of the input.
+        original = {(finding.rule, finding.table, finding.column): finding for finding in found}
+        remaining = [original.get((each.rule, each.table, each.column), each) for each in remaining]
+        return _refused(schema, [Refusal(each, _SUPERSEDED if each.superseded else _REMAINS) for each in remaining])
+    narrowings = narrowed_columns(schema, after)
+    if refusals := check_rows(schema, narrowings):
+        return _refused(schema, refusals)
+    warnings = [finding for finding in found if finding.rule.severity is Severity.WARNING]
+    warnings += [narrowing.finding for narrowing in narrowings]
+    return replace(result, text=text, narrowings=narrowings, warnings=tuple(sorted(warnings, key=attrgetter("line"))))
+
+
+def _refused(schema: Schema, refusals: list[Refusal]) -> Conversion:
+    return Conversion(schema, schema.source.text, (), tuple(sorted(refusals, key=attrgetter("finding.line"))))
+
+
+def _replacement(finding: Finding, edit: Edit) -> Change:
+    reason = f"{finding.reason}; " + (f"replaced with {edit.text}" if edit.text else "removed")
+    if finding.rule is rules.COLLATION:
+        reason = f"replaced {finding.column} with {edit.text}; only characters from Unicode 6 on sort differently"
+    return Change(finding.rule.id, finding.table, "", finding.line, reason, (edit,))
 
 
 def _small_table_changes(table: Table) -> tuple[Change, ...]:
@@ -87,13 +110,3 @@ def _converts_both_tables(schema: Schema, table: Table, finding: Finding) -> boo
             parent = schema.parent(foreign_key)
             return parent is not None and not is_excluded(table) and not is_excluded(parent)
     return False
-
-
-def _check_altered_engine(table: Table) -> Refusal | None:
-    """Return a refusal if a later ALTER TABLE would move the table out of NDB again."""
-    created = table.engine_span
-    text = table.create.source.text[created.start : created.end] if created else ""
-    if is_ndb(table.engine) or table.engine.upper() in text.upper():
-        return None
-    reason = f"a later statement changes the engine to {table.engine}"
-    return Refusal(Finding(rules.OTHER_ENGINE, table.label, "", table.line, reason), "remove that statement")

@@ -31,12 +31,15 @@ class Change:
 
 
 def apply_edits(text: str, edits: Iterable[Edit], within: Span | None = None) -> str:
-    """Return *text*, or only the span *within*, with the edits inside it applied. Edits must not overlap."""
+    """Return *text*, or only the span *within*, with the edits inside it applied.
+
+    Repeated edits are applied once, and an edit that starts inside another is omitted.
+    """
     bounds = within or Span(0, len(text))
     pieces = []
     offset = bounds.start
-    for edit in sorted(edits, key=lambda edit: (edit.span.start, edit.span.end)):
-        if bounds.start <= edit.span.start and edit.span.end <= bounds.end:
+    for edit in sorted(dict.fromkeys(edits), key=lambda edit: (edit.span.start, edit.span.end)):
+        if offset <= edit.span.start and edit.span.end <= bounds.end:
             pieces += [text[offset : edit.span.start], edit.text]
             offset = edit.span.end
     return "".join([*pieces, text[offset : bounds.end]])
@@ -46,7 +49,7 @@ def diff(name: str, before: str, after: str, changes: Iterable[Change]) -> str:
     """Return a unified diff, or "" if nothing changed. It starts with one comment per change, which patch ignores."""
     if before == after:
         return ""
-    reasons = [f"# {name}:{change.line}: {_subject(change)}: {change.kind}: {change.reason}\n" for change in changes]
+    reasons = [f"# {name}:{change.line}: {_subject(change)}{change.kind}: {change.reason}\n" for change in changes]
     lines = difflib.unified_diff(
         before.splitlines(keepends=True), after.splitlines(keepends=True), f"{name}", f"{name} (NDB)"
     )
@@ -54,8 +57,8 @@ def diff(name: str, before: str, after: str, changes: Iterable[Change]) -> str:
 
 
 def _subject(change: Change) -> str:
-    """``table.column``, or ``table``."""
-    return f"{change.table}.{change.column}" if change.column else change.table
+    """``table.column: ``, ``table: `` or nothing."""
+    return f"{'.'.join(filter(None, (change.table, change.column)))}: " if change.table else ""
 
 
 def _terminate_line(line: str) -> str:

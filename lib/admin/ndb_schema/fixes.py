@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 
 from quorate.lib.admin.ndb_schema import rewriting, rules
 from quorate.lib.admin.ndb_schema.check import blob_columns, mismatched_columns
-from quorate.lib.admin.ndb_schema.collations import closest_collation, unsupported_collations
 from quorate.lib.admin.ndb_schema.edits import Change, Edit
 from quorate.lib.admin.ndb_schema.engines import NDB, has_special_engine, is_ndb
 from quorate.lib.admin.ndb_schema.rules import Finding, Rule
@@ -22,7 +21,7 @@ from quorate.lib.admin.ndb_schema.sizes import (
     key_size,
     row_size,
 )
-from quorate.lib.admin.ndb_schema.source import Span, span
+from quorate.lib.admin.ndb_schema.source import Span
 from quorate.lib.admin.ndb_schema.state import covers_columns
 
 ROW_RESERVE = 2048
@@ -81,12 +80,8 @@ class _Fixer:
                 self._make_ascending(finding, stored)
             elif finding.rule is rules.FK_WIDTH:
                 self._widen_foreign_key(finding)
-            elif finding.rule is rules.COLLATION:
-                self._replace_collations(finding)
-            elif finding.rule is rules.FK_INDEX_DROPPED:
-                self._refuse(finding, "remove the statement, or drop the foreign key before it and add it back after")
             elif finding.rule not in (*_INDEX_RULES, rules.TEMPORARY, rules.FK_ENGINE):
-                self._refuse(finding, _REFUSAL_REASONS.get(finding.rule, "a fix would require application changes"))
+                self._refuse(finding, refusal_reason(finding))
         self._drop_removed_indexes()
         self._set_engine()
         return Fixes(self.table, tuple(self.changes), tuple(self.refusals))
@@ -129,13 +124,16 @@ class _Fixer:
         if obstacle := self._trim_obstacle(key, shorter):
             self._refuse(findings[0], obstacle)
             return
-        if key.element is None:
+        if key.element is None and key.statement is None:
             self._refuse(findings[0], _DEFINED_LATER)
             return
         reasons = ", ".join(finding.reason for finding in findings)
         if not kept:
             reason = f"{reasons}; index removed, so update any query that names it in USE INDEX or FORCE INDEX"
-            self.removed[key.element.index] = (key, findings[0].rule.id, reason)
+            if key.element:
+                self.removed[key.element.index] = (key, findings[0].rule.id, reason)
+            elif key.statement:
+                self._change(findings[0].rule, key.name, key.line, reason, Edit(key.statement, ""))
             return
         last, end = kept[-1].span, key.parts[-1].span
         if last is None or end is None:
@@ -234,7 +232,7 @@ class _Fixer:
         if free_bytes < 0 or any(length < MIN_VARCHAR_LENGTH for length in lengths.values()):
             self._refuse(finding, "the TEXT columns do not fit into the row as VARCHAR")
             return
-        begin = self.table.create.tokens[0].start
+        begin = self.table.create.span.start
         # A dump's header disables strict mode, so values that are too long would be silently truncated.
         strict = (Edit(Span(begin, begin), f"{rewriting.STRICT}\n"),)
         for column in columns:
@@ -258,7 +256,7 @@ class _Fixer:
     def _make_ascending(self, finding: Finding, stored: frozenset[str]) -> None:
         """Remove DESC. Indexes can be scanned backwards, so the direction matters only for mixed-order sorting."""
         key = next(key for key in self.table.keys if key.name == finding.column)
-        if key.element is None:
+        if key.element is None and key.statement is None:
             self._refuse(finding, _DEFINED_LATER)
             return
         edits = [Edit(part.descending, "") for part in self._supported_parts(key, stored) if part.descending]
@@ -281,19 +279,6 @@ class _Fixer:
             edits = rewriting.change_type(self.table, column, replacement)
             self._change(finding.rule, column.name, column.line, f"{finding.reason}; widened to {replacement}", *edits)
 
-    def _replace_collations(self, finding: Finding) -> None:
-        """Replace each MariaDB-only collation with the closest MySQL equivalent."""
-        if any(change.kind == finding.rule.id for change in self.changes):
-            return  # The first finding already fixed every occurrence.
-        for token in unsupported_collations(self.table.create):
-            replacement = closest_collation(token.text)
-            if not replacement:
-                self._refuse(finding, "there is no close equivalent; choose a MySQL collation manually")
-                return
-            reason = f"replaced {token.text} with {replacement}; only characters from Unicode 6 on sort differently"
-            line = self.table.create.source.line(token.start)
-            self._change(finding.rule, "", line, reason, Edit(span([token]), replacement))
-
     def _drop_removed_indexes(self) -> None:
         for index, edits in rewriting.remove_elements(self.table, self.removed).items():
             key, rule, reason = self.removed[index]
@@ -308,9 +293,9 @@ class _Fixer:
             replacement, reason = "InnoDB", "NDB does not support temporary tables"
         elif is_ndb(table.engine) or has_special_engine(table):
             return
-        edit = rewriting.set_engine(table, replacement)
-        line = table.create.source.line(edit.span.start)
-        self.changes.append(Change("engine", table.label, "", line, reason, (edit,)))
+        edits = rewriting.set_engine(table, replacement)
+        line = table.create.source.line(edits[0].span.start)
+        self.changes.append(Change("engine", table.label, "", line, reason, edits))
 
 
 _DEFINED_LATER = "it is defined after CREATE TABLE; convert the output of mysqldump --no-data instead"
@@ -322,9 +307,18 @@ _REFUSAL_REASONS = {
     rules.BLOB_DEFAULT: "without the default, inserts that omit this column would fail or store NULL",
     rules.AUTO_INCREMENT_PRIMARY: "add a primary key manually",
     rules.PARTITIONS: "remove the partitioning or change it to PARTITION BY KEY manually",
-    rules.SAVEPOINT: "the application must roll back the whole transaction instead",
+    rules.SAVEPOINT: "remove the statement; the application must roll back the whole transaction instead",
+    rules.COLLATION: "there is no close equivalent; choose a MySQL collation manually",
+    rules.MARIADB_SYNTAX: "rewrite it for MySQL",
+    rules.NOT_CHECKED: "load the file into a scratch server, and convert the output of mysqldump instead",
+    rules.FK_INDEX_DROPPED: "remove the statement, or drop the foreign key before it and add it back after",
     rules.NAME_LENGTH: "renaming it would require application changes",
 }
+
+
+def refusal_reason(finding: Finding) -> str:
+    """Explain why a finding of a rule without a fix is not converted."""
+    return _REFUSAL_REASONS.get(finding.rule, "a fix would require application changes")
 
 
 def _as_inline(column: Column, length: int) -> Column:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from quorate.lib.admin.ndb_schema.edits import Change, Edit
 from quorate.lib.admin.ndb_schema.engines import is_excluded
 from quorate.lib.admin.ndb_schema.schema import Table
-from quorate.lib.admin.ndb_schema.source import Span, keyword
+from quorate.lib.admin.ndb_schema.source import Span
 
 CHANGE_KIND = "hash-only"
 
@@ -25,7 +25,7 @@ def hash_only(table: Table) -> Change | None:
         return None
     span = key.element.span
     explicit_type = any(
-        keyword(token) == "USING" for token in table.create.tokens if span.start <= token.start < span.end
+        token.keyword == "USING" for token in table.create.tokens if span.start <= token.start < span.end
     )
     if explicit_type or is_excluded(table):
         return None

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from quorate.lib.admin.ndb_schema import partitions, rules
 from quorate.lib.admin.ndb_schema.convert import Conversion
-from quorate.lib.admin.ndb_schema.edits import Change, apply_edits
+from quorate.lib.admin.ndb_schema.edits import Change, Edit, apply_edits
 from quorate.lib.admin.ndb_schema.fixes import Fixes
-from quorate.lib.admin.ndb_schema.rewriting import STRICT
-from quorate.lib.admin.ndb_schema.schema import ForeignKey, Schema, Table
+from quorate.lib.admin.ndb_schema.narrowing import Narrowing
+from quorate.lib.admin.ndb_schema.rewriting import STRICT, quoted, quoted_table
+from quorate.lib.admin.ndb_schema.schema import ForeignKey, Key, Schema, Table
+from quorate.lib.admin.ndb_schema.source import Span
 from quorate.lib.errors import Failed
 
 
 def alters(conversion: Conversion) -> str:
     """Return the SQL script, which is only a comment if nothing needs to change.
+
+    The script first checks that the rows fit the narrowed columns, and fails without a change if they do not.
 
     Raises Failed if an affected foreign key is unnamed, or if a VIRTUAL column would have to become STORED.
     """
@@ -43,17 +48,25 @@ def alters(conversion: Conversion) -> str:
     lines = [
         "-- Stop all services that write to these tables first. Foreign keys are not enforced until the script ends.",
         "-- Each ALTER copies its table. Strict mode makes it fail instead of truncating values.",
+        *(_guard(narrowing) for narrowing in conversion.narrowings if narrowing.table.label in labels),
         STRICT,
-        *(f"ALTER TABLE {_quoted_table(table)} DROP FOREIGN KEY {_quoted(key.name)};" for table, key in keys),
+        *(f"ALTER TABLE {quoted_table(table)} DROP FOREIGN KEY {quoted(key.name)};" for table, key in keys),
         *(line for table_fixes in changed for line in _alter_table(table_fixes)),
         *(_add_foreign_key(conversion.schema, table, key) for table, key in keys),
     ]
     return "\n".join(lines) + "\n"
 
 
+def _guard(narrowing: Narrowing) -> str:
+    """Return a statement that fails if a row does not fit. It sets an invalid mode, as SIGNAL has no condition."""
+    subject = re.sub(r"[^\w.$-]", "?", f"{narrowing.table.label}.{narrowing.column.name}")
+    message = f"Nothing was changed: {subject} has a value longer than {narrowing.capacity}"
+    return f"SET SESSION sql_mode = IF(EXISTS(SELECT 1 {narrowing.overlong_rows}), '{message}', @@SESSION.sql_mode);"
+
+
 def _applies_to_live_table(change: Change) -> bool:
-    """Whether a table on MySQL can need *change*. It cannot have duplicate CHECK names or MariaDB collations."""
-    return change.kind not in (rules.CHECK_NAME.id, rules.COLLATION.id)
+    """Whether a table on MySQL can need *change*. It cannot have duplicate CHECK names."""
+    return change.kind != rules.CHECK_NAME.id
 
 
 def _parent_label(schema: Schema, foreign_key: ForeignKey) -> str:
@@ -79,33 +92,38 @@ def _alter_table(fixes: Fixes) -> Iterator[str]:
                 "from VIRTUAL to STORED; convert a dump and reload it instead"
             )
         clauses.append(f"MODIFY COLUMN {after}")
-    for key in table.keys:
-        if key.element is None or key.inline:
-            continue
-        span = key.element.span
-        removed = any(edit.span.start <= span.start and span.end <= edit.span.end for edit in edits)
-        after = "" if removed else apply_edits(text, edits, span)
-        if after == text[span.start : span.end]:
-            continue
-        clauses.append(f"DROP INDEX {_quoted(key.name)}")
-        if after:
-            clauses.append(f"ADD {after}")
+    clauses += [clause for key in table.keys for clause in _key_clauses(text, edits, key)]
     if any(change.kind == "engine" for change in fixes.changes):
         clauses.append("ENGINE=NDB")
     clauses += [partitions.clause(change) for change in fixes.changes if change.kind == partitions.CHANGE_KIND]
     for change in fixes.changes:
         yield f"-- {change.column or table.name}: {change.reason}"
-    yield f"ALTER TABLE {_quoted_table(table)}\n  " + ",\n  ".join(clauses) + ";"
+    yield f"ALTER TABLE {quoted_table(table)}\n  " + ",\n  ".join(clauses) + ";"
+
+
+def _key_clauses(text: str, edits: list[Edit], key: Key) -> Iterator[str]:
+    span, head, tail = key.element.span if key.element and not key.inline else None, "", ""
+    first, last = key.parts[0].span, key.parts[-1].span
+    if key.statement and first and last:
+        span, head, tail = Span(first.start, last.end), f"{'UNIQUE ' * key.unique}KEY {quoted(key.name)} (", ")"
+    if span is None:
+        return
+    removed = any(edit.span.start <= span.start and span.end <= edit.span.end for edit in edits)
+    after = "" if removed else apply_edits(text, edits, span)
+    if after != text[span.start : span.end]:
+        yield f"DROP INDEX {quoted(key.name)}"
+        if after:
+            yield f"ADD {head}{after}{tail}"
 
 
 def _add_foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> str:
     columns = foreign_key.target(schema.parent(foreign_key))
     database = foreign_key.parent_database
-    target = _quoted(foreign_key.parent)
+    target = quoted(foreign_key.parent)
     if database:
-        target = f"{_quoted(database)}.{target}"
+        target = f"{quoted(database)}.{target}"
     clauses = [
-        f"ALTER TABLE {_quoted_table(table)} ADD CONSTRAINT {_quoted(foreign_key.name)}",
+        f"ALTER TABLE {quoted_table(table)} ADD CONSTRAINT {quoted(foreign_key.name)}",
         f"FOREIGN KEY ({_quoted_list(foreign_key.columns)}) REFERENCES {target} ({_quoted_list(columns)})",
     ]
     for event, action in (("DELETE", foreign_key.on_delete), ("UPDATE", foreign_key.on_update)):
@@ -114,14 +132,5 @@ def _add_foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> s
     return " ".join(clauses) + ";"
 
 
-def _quoted_table(table: Table) -> str:
-    name = _quoted(table.name)
-    return f"{_quoted(table.database)}.{name}" if table.database else name
-
-
 def _quoted_list(names: Iterable[str]) -> str:
-    return ", ".join(map(_quoted, names))
-
-
-def _quoted(name: str) -> str:
-    return "`" + name.replace("`", "``") + "`"
+    return ", ".join(map(quoted, names))

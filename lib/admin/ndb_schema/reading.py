@@ -1,170 +1,282 @@
-"""Build the schema model by applying the statements of an SQL file in order."""
+"""Build the schema model by applying the statements of an SQL file in order.
+
+Each statement is applied, is known not to affect table definitions, or is reported under the rule ``not-checked``.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import re
+from collections.abc import Callable
 from dataclasses import replace
-from itertools import chain, count
+from itertools import islice
 
-from sqlglot import TokenType, exp
-
-from quorate.lib.admin.ndb_schema.altering import alter
-from quorate.lib.admin.ndb_schema.elements import ElementReader
-from quorate.lib.admin.ndb_schema.options import charset_of, options_of, partitions_of
-from quorate.lib.admin.ndb_schema.schema import Key, KeyKind, Savepoint, Schema, Table
-from quorate.lib.admin.ndb_schema.source import Source, Statement, keyword, matching_paren, span, split
+from quorate.lib.admin.ndb_schema import rules
+from quorate.lib.admin.ndb_schema.altering import alter_table, rename_table
+from quorate.lib.admin.ndb_schema.cursor import Cursor, Unreadable
+from quorate.lib.admin.ndb_schema.edits import Edit
+from quorate.lib.admin.ndb_schema.elements import KEY_KINDS, add_element, add_key, validate_keys
+from quorate.lib.admin.ndb_schema.options import CHARSET_OPTIONS, known_charset, read_options
+from quorate.lib.admin.ndb_schema.rules import Finding
+from quorate.lib.admin.ndb_schema.schema import Key, Schema, Table, Write
+from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
 from quorate.lib.admin.ndb_schema.state import State
-from quorate.lib.compat import zip_strict
 
-_IGNORED_STATEMENTS = frozenset(
-    (
-        *("ANALYZE", "BEGIN", "CALL", "COMMIT", "DELETE", "DO", "FLUSH", "GRANT", "INSERT", "LOCK", "OPTIMIZE"),
-        *("REPLACE", "REVOKE", "ROLLBACK", "SELECT", "SET", "START", "TRUNCATE", "UNLOCK", "UPDATE", "WITH"),
-    )
+_WRITES = ("INSERT", "REPLACE", "UPDATE", "LOAD")
+_WRITE_MODIFIERS = ("LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE", "INTO")
+_WRITE_HEADER_TOKENS = 12
+"""Enough to reach the table's name in the longest form of LOAD DATA."""
+_HARMLESS = (
+    *("ANALYZE", "BEGIN", "CHANGE MASTER", "CHANGE REPLICATION", "CHECK", "CHECKSUM", "COMMIT", "DEALLOCATE", "DELETE"),
+    *("DESC", "DESCRIBE", "DO", "EXPLAIN", "FLUSH", "GRANT", "LOCK", "OPTIMIZE", "PREPARE", "REPAIR", "RESET"),
+    *("REVOKE", "ROLLBACK", "SELECT", "SHOW", "START", "STOP", "TRUNCATE", "UNLOCK", "WITH", "RENAME USER"),
+    *(f"{verb} {kind}" for verb in ("CREATE", "CREATE OR REPLACE", "ALTER", "DROP") for kind in ("USER", "ROLE")),
+    *(f"{verb} {kind}" for verb in ("CREATE", "ALTER", "DROP") for kind in ("LOGFILE GROUP", "TABLESPACE", "SERVER")),
+    *(f"DROP {kind}" for kind in ("EVENT", "FUNCTION", "PREPARE", "PROCEDURE", "TRIGGER", "VIEW")),
 )
-"""The first keywords of statements that do not affect table definitions."""
-_IGNORED_OBJECTS = frozenset(("EVENT", "FUNCTION", "PROCEDURE", "ROLE", "TRIGGER", "USER", "VIEW"))
-"""Object types whose CREATE and ALTER statements are ignored."""
-_DATABASE = ("DATABASE", "SCHEMA")
-_INDEX_KINDS = {"UNIQUE": KeyKind.UNIQUE, "FULLTEXT": KeyKind.FULLTEXT, "SPATIAL": KeyKind.SPATIAL}
+"""How the statements start that do not affect table definitions."""
+_STORED_OBJECTS = ("EVENT", "FUNCTION", "PROCEDURE", "TRIGGER", "VIEW")
+_DEFINITION_HINT = re.compile(r"(?:CREATE|ALTER|DROP|RENAME|EXECUTE)\b", re.IGNORECASE)
+_DEFINITION = re.compile(
+    r"(?<!SHOW )\b(?:(?:CREATE|ALTER|DROP|RENAME)(?: OR REPLACE| UNIQUE| FULLTEXT| SPATIAL)? (?:TABLE|INDEX)"
+    r"|EXECUTE IMMEDIATE|; EXECUTE)\b"
+)
+_REMOVED_MODE = re.compile(r",NO_AUTO_CREATE_USER\b|\bNO_AUTO_CREATE_USER\b,?", re.IGNORECASE)
+"""MariaDB's default sql_mode has it, so dumps set it for every trigger and routine. MySQL 8.0 removed it."""
 
 
 def read_schema(source: Source, charset: str = "utf8mb4") -> Schema:
-    """Return the schema that *source* defines. *charset* is the default for databases that it does not create.
-
-    Raises Problem, naming the line and statement, for unsupported SQL.
-    """
+    """Return the schema that *source* defines. *charset* is the default for databases that it does not create."""
     state = State(charset)
     for statement in source.statements:
-        _apply(state, statement)
-    for table in state.tables.values():
-        _validate_key_columns(table)
-    return Schema(source, tuple(state.tables.values()), tuple(state.dropped), tuple(state.savepoints))
-
-
-def _validate_key_columns(table: Table) -> None:
-    # Otherwise, the checks would mistake an unknown column for an expression.
-    used = [(f"{key.kind} {key.name!r}", part.column) for key in table.keys for part in key.parts if part.column]
-    used += [(f"foreign key {key.name!r}", name) for key in table.foreign_keys for name in key.columns]
-    for label, name in used:
-        if table.column(name) is None:
-            table.create.fail(f"{label} of table {table.name!r} uses the unknown column {name!r}")
-
-
-def _apply(state: State, statement: Statement) -> None:
-    first, second, *rest = (*statement.keywords(5), "", "")
-    # One token can hold several keywords ("LOCK TABLES") or even the whole statement.
-    verb = first.split(" ")[0]
-    if first == "CREATE" and "TABLE" in (second, *rest) and not _IGNORED_OBJECTS.intersection((second, *rest)):
-        _create_table(state, statement)
-    elif first == "CREATE" and "INDEX" in (second, *rest[:1]):
-        _create_index(state, statement)
-    elif first in ("CREATE", "ALTER") and second in _DATABASE:
-        _set_database_charset(state, statement)
-    elif first == "ALTER" and second == "TABLE":
-        alter(state, statement)
-    elif first == "DROP":
-        _drop(state, statement)
-    elif first == "USE":
-        state.database = statement.tokens[-1].text
-    elif verb in ("SAVEPOINT", "RELEASE") or (first == "ROLLBACK" and "TO" in (second, *rest[:1])):
-        state.savepoints.append(Savepoint(" ".join(token.text for token in statement.tokens), statement.line))
-    elif first == "DELIMITER":
-        statement.fail("DELIMITER is not supported; dump without triggers and routines (--skip-triggers)")
-    elif verb not in _IGNORED_STATEMENTS and not (
-        first in ("CREATE", "ALTER") and _IGNORED_OBJECTS.intersection(statement.keywords(40))
-    ):
-        statement.fail("unsupported statement type")
-
-
-def _set_database_charset(state: State, statement: Statement) -> None:
-    name = next((token for token in statement.tokens[2:] if keyword(token) not in ("IF", "NOT", "EXISTS")), None)
-    if name is not None:
-        state.charsets[name.text] = charset_of(statement, options_of(statement.tokens), state.charset)
-
-
-def _create_table(state: State, statement: Statement) -> None:
-    tokens = statement.tokens
-    opening = next((index for index, token in enumerate(tokens) if token.token_type == TokenType.L_PAREN), None)
-    end = None if opening is None else matching_paren(tokens, opening)
-    if opening is None or end is None:
-        statement.fail("CREATE TABLE must have an explicit column list")
-    options = tokens[end + 1 :]
-    if any(keyword(token) in ("SELECT", "AS", "WITH") for token in options):
-        statement.fail("CREATE TABLE ... SELECT is not supported")
-    tree = statement.parse(tokens[: end + 1]).this
-    token_groups = split(tokens[opening + 1 : end])
-    if not isinstance(tree, exp.Schema) or len(token_groups) != len(tree.expressions):
-        statement.fail("CREATE TABLE must have an explicit column list")
-    option_values = options_of(options)
-    database, name = state.name(tree.this)
-    if (database, name) in state.tables:
-        statement.fail(f"table {name!r} is already defined")
-    charset = charset_of(statement, option_values, state.charsets.get(database, state.charset))
-    reader = ElementReader(statement, database, charset)
-    elements = enumerate(zip_strict(tree.expressions, token_groups))
-    definitions = [reader.read(element, group, index) for index, (element, group) in elements]
-    engine = option_values.get("ENGINE")
-    state.put(
-        Table(
-            database=database,
-            name=name,
-            engine=engine.text if engine else "",
-            columns=tuple(column for item in definitions for column in item.columns),
-            keys=_assign_key_names(key for item in definitions for key in item.keys),
-            foreign_keys=tuple(foreign_key for item in definitions for foreign_key in item.foreign_keys),
-            checks=tuple(check for item in definitions for check in item.checks),
-            temporary="TEMPORARY" in statement.keywords(opening),
-            partitions=partitions_of(options),
-            line=statement.line,
-            create=statement,
-            elements=tuple(span(group) for group in token_groups),
-            engine_span=span([engine]) if engine else None,
-            options_at=tokens[end].end + 1,
-            comment_span=span([option_values["COMMENT"]]) if "COMMENT" in option_values else None,
-            charset=charset,
-        )
+        try:
+            _apply(state, statement)
+        except Unreadable as error:
+            excerpt = " ".join(word for word in statement.keywords(2) if word.isascii() and word.isidentifier())
+            reason = f"the statement `{excerpt[:40]} …` was not checked: {error}"
+            state.findings.append(Finding(rules.NOT_CHECKED, "", "", error.line, reason))
+    for offset in source.mariadb_comments:
+        reason = "MariaDB executes this comment, but MySQL ignores it"
+        state.findings.append(Finding(rules.MARIADB_COMMENT, "", "", source.line(offset), reason))
+    return Schema(
+        source, tuple(state.tables.values()), tuple(state.findings), tuple(state.earlier), tuple(state.writes)
     )
 
 
-def _assign_key_names(keys: Iterable[Key]) -> tuple[Key, ...]:
-    """Make key names unique as MySQL does for unnamed keys, by appending _2, _3 and so on."""
-    result: list[Key] = []
-    for key in keys:
-        taken = {other.name.lower() for other in result}
-        numbered = (f"{key.name}_{number}" for number in count(2))
-        unique_name = next(name for name in chain((key.name,), numbered) if name.lower() not in taken)
-        result.append(replace(key, name=unique_name))
-    return tuple(result)
+def _apply(state: State, statement: Statement) -> None:
+    if statement.keywords(1)[0] in _WRITES:
+        _record_write(state, statement)
+        return
+    cursor = Cursor(statement)
+    if phrase := cursor.accept(*_HANDLERS):
+        before = dict(state.tables)
+        try:
+            _HANDLERS[phrase](state, cursor)
+        except Unreadable:
+            state.tables = before
+            raise
+    elif cursor.accept(*_HARMLESS):
+        _reject_embedded_definitions(statement)
+    elif cursor.accept("CREATE OR REPLACE", "CREATE", "ALTER"):
+        _stored_object(state, cursor)
+    elif cursor.accept("SOURCE", "\\ ."):
+        cursor.fail("included files are not read; concatenate them")
+    elif cursor.accept("EXECUTE"):
+        cursor.fail("a prepared statement may change tables")
+    else:
+        cursor.fail("unsupported statement type")
 
 
-def _create_index(state: State, statement: Statement) -> None:
-    tokens = statement.tokens
-    kind = _INDEX_KINDS.get(keyword(tokens[1]), KeyKind.INDEX)
-    # sqlglot cannot parse FULLTEXT or SPATIAL here. Without that keyword, the syntax is that of a plain index.
-    parsable = (tokens[0], *tokens[2:]) if kind in (KeyKind.FULLTEXT, KeyKind.SPATIAL) else tokens
-    index = statement.parse(parsable).this
-    parameters = index.args.get("params") if isinstance(index, exp.Index) else None
-    if parameters is None:
-        statement.fail("unsupported index definition")
-    table = state.require_table(statement, index.args["table"])
-    reader = ElementReader(statement, table.database, table.charset)
-    key = reader.key(kind, index.name, parameters.args.get("columns") or (), tokens, None)
-    state.put(replace(table, keys=(*table.keys, key), altered=True))
+def _reject_embedded_definitions(statement: Statement) -> None:
+    """Raise Unreadable for DDL inside another statement, such as in a routine or after a missing delimiter."""
+    if _DEFINITION_HINT.search(statement.source.text, statement.span.start, statement.span.end) and (
+        match := _DEFINITION.search(" ".join(token.keyword or "?" for token in statement.scan()))
+    ):
+        raise Unreadable(statement.line, f"it contains {match[0].lstrip('; ')}, which may change tables")
 
 
-def _drop(state: State, statement: Statement) -> None:
-    target = statement.keywords(3)[1:]
-    if "TABLE" in target:
-        for dropped in statement.parse().args.get("tables") or ():
-            state.tables.pop(state.name(dropped), None)
-    elif target[:1] == ("INDEX",):
-        tree = statement.parse()
-        cluster = tree.args.get("cluster")
-        if cluster is None:
-            statement.fail("DROP INDEX needs the table's name: DROP INDEX … ON …")
-        table = state.require_table(statement, cluster.this)
-        state.put(state.drop_index(statement, table, tree.args["tables"][0].name))
-    elif target[:1] and target[0] in _DATABASE:
-        database = statement.tokens[-1].text
-        state.tables = {name: table for name, table in state.tables.items() if name[0] != database}
+def _record_write(state: State, statement: Statement) -> None:
+    _reject_embedded_definitions(statement)
+    cursor = Cursor(statement, tuple(islice(statement.scan(), _WRITE_HEADER_TOKENS)))
+    if cursor.expect(*_WRITES) == "LOAD":
+        while not cursor.accept("INTO TABLE"):
+            cursor.value()
+    while cursor.accept(*_WRITE_MODIFIERS):
+        pass
+    if table := state.tables.get(cursor.qualified_name(state.database)):
+        state.writes.append(Write(statement, table, cursor.position))
+
+
+def _stored_object(state: State, cursor: Cursor) -> None:
+    """Read a view or stored program, after CREATE or ALTER."""
+    if cursor.accept("ALGORITHM ="):
+        cursor.value()
+    if cursor.accept("DEFINER ="):
+        cursor.value()
+        while cursor.accept("@", ".", "-"):
+            cursor.value()
+        cursor.accept("( )")
+    cursor.accept("SQL SECURITY DEFINER", "SQL SECURITY INVOKER", "AGGREGATE")
+    kind = cursor.accept(*_STORED_OBJECTS) or cursor.fail("unsupported statement type")
+    if kind != "VIEW" and cursor.tokens[1].keyword == "OR":
+        state.mariadb_only(cursor, 0, f"CREATE OR REPLACE {kind}")
+    cursor.accept("IF NOT EXISTS")
+    database, name = cursor.qualified_name(state.database)
+    if (kind, database, name.lower()) not in state.stored_objects:
+        state.stored_objects.add((kind, database, name.lower()))
+        reason = f"NDB does not distribute {kind.lower()} {name!r}, and its body is not checked"
+        reason += "" if kind == "EVENT" else "; create it on every SQL node"
+        state.findings.append(Finding(rules.STORED_OBJECT, "", "", cursor.statement.line, reason))
+    _reject_embedded_definitions(cursor.statement)
+
+
+def _call(state: State, cursor: Cursor) -> None:
+    database, name = cursor.qualified_name(state.database)
+    if ("PROCEDURE", database, name.lower()) not in state.stored_objects:
+        cursor.fail(f"procedure {name!r} is not defined in this file, and may change tables")
+
+
+def _set(state: State, cursor: Cursor) -> None:
+    statement = cursor.statement
+    _reject_embedded_definitions(statement)
+    if not any(token.keyword == "SQL_MODE" for token in cursor.tokens):
+        return
+    if any("NO_BACKSLASH_ESCAPES" in token.text.upper() for token in cursor.tokens):
+        cursor.fail("with NO_BACKSLASH_ESCAPES, the strings that follow may be misread")
+    for match in _REMOVED_MODE.finditer(statement.source.text, statement.span.start, statement.span.end):
+        reason, edit = "MySQL does not support the SQL mode NO_AUTO_CREATE_USER", Edit(Span(*match.span()), "")
+        state.findings.append(Finding(rules.MARIADB_SYNTAX, "", "", statement.line, reason, edit))
+
+
+def _savepoint(state: State, cursor: Cursor) -> None:
+    reason = f"`{' '.join(token.text for token in cursor.tokens)}`: NDB does not support savepoints"
+    state.findings.append(Finding(rules.SAVEPOINT, "", "", cursor.statement.line, reason))
+
+
+def _sequence(state: State, cursor: Cursor) -> None:
+    state.mariadb_only(cursor, 0, "sequences")
+
+
+def _use(state: State, cursor: Cursor) -> None:
+    state.database = cursor.name()
+    cursor.finish()
+
+
+def _define_database(state: State, cursor: Cursor) -> None:
+    cursor.accept("IF NOT EXISTS")
+    unnamed = cursor.tokens[0].keyword == "ALTER" and cursor.peek() in ("DEFAULT", "CHARACTER", "CHARSET", "COLLATE")
+    name = state.database if unnamed else cursor.name()
+    while not cursor.done:
+        cursor.accept("DEFAULT")
+        option = cursor.expect(*CHARSET_OPTIONS, "ENCRYPTION", "COMMENT", "READ ONLY")
+        cursor.accept("=")
+        value = cursor.name()
+        if option in CHARSET_OPTIONS:
+            state.charsets[name] = known_charset(cursor, value, state.charsets.get(name, state.charset))
+
+
+def _drop_database(state: State, cursor: Cursor) -> None:
+    cursor.accept("IF EXISTS")
+    database = cursor.name()
+    cursor.finish()
+    state.charsets.pop(database, None)
+    state.tables = {name: table for name, table in state.tables.items() if name[0] != database}
+
+
+def _create_table(state: State, cursor: Cursor) -> None:
+    header = [token.keyword for token in cursor.tokens[: cursor.position]]
+    if "REPLACE" in header:
+        state.mariadb_only(cursor, 0, "CREATE OR REPLACE TABLE")
+    optional = cursor.accept("IF NOT EXISTS")
+    database, name = cursor.qualified_name(state.database)
+    if (database, name) in state.tables and "REPLACE" not in header:
+        if optional:
+            return
+        cursor.fail(f"table {name!r} is already defined")
+    statement, temporary = cursor.statement, "TEMPORARY" in header
+    body = cursor.group() if cursor.peek() == "(" else cursor
+    if body.accept("LIKE"):
+        # The copy keeps the source positions of the original, because it inherits any edit made there.
+        original = state.require_table(body)
+        body.finish()
+        cursor.finish()
+        if temporary or original.temporary:
+            cursor.fail("CREATE TABLE ... LIKE is not supported for temporary tables")
+        state.put(replace(original, database=database, name=name, line=statement.line, foreign_keys=(), checks=()))
+        return
+    if body is cursor or body.peek() in ("SELECT", "WITH"):
+        cursor.fail("CREATE TABLE must have an explicit column list")
+    table = Table(database, name, statement.line, statement, cursor.span().end, temporary=temporary)
+    table = read_options(state, cursor, replace(table, charset=state.charsets.get(database, state.charset)))
+    table = replace(table, engine_span=next(reversed(table.engine_spans), None))
+    items = body.items()
+    for index, item in enumerate(items):
+        table = add_element(state, item, table, index)
+    validate_keys(cursor, table)
+    state.put(replace(table, elements=tuple(item.span() for item in items)))
+
+
+def _create_index(state: State, cursor: Cursor) -> None:
+    statement, kind = cursor.statement, KEY_KINDS[cursor.tokens[1].keyword]
+    optional = state.conditional(cursor, "IF NOT EXISTS")
+    name = cursor.name()
+    if cursor.accept("USING"):
+        cursor.value()
+    cursor.expect("ON")
+    table = state.require_table(cursor)
+    if not (optional and table.key(name)):
+        whole = Span(statement.span.start, statement.end)
+        table = add_key(state, cursor, table, Key(kind, name, (), statement.line, None, statement=whole))
+        validate_keys(cursor, table)
+        state.put(table)
+
+
+def _drop_index(state: State, cursor: Cursor) -> None:
+    optional = state.conditional(cursor, "IF EXISTS")
+    name = cursor.name()
+    cursor.expect("ON")
+    table = state.require_table(cursor)
+    read_options(state, cursor, table)
+    if table.key(name) or not optional:
+        state.supersede(table, cursor.statement.line)
+        state.put(state.drop_index(cursor, table, name))
+
+
+def _drop_tables(state: State, cursor: Cursor) -> None:
+    only_temporary = cursor.tokens[1].keyword == "TEMPORARY"
+    cursor.accept("IF EXISTS")
+    for item in cursor.items():
+        name = item.qualified_name(state.database)
+        item.accept("RESTRICT", "CASCADE")
+        item.finish()
+        if name in state.tables and (state.tables[name].temporary or not only_temporary):
+            del state.tables[name]
+
+
+def _rename_tables(state: State, cursor: Cursor) -> None:
+    for item in cursor.items():
+        table = state.require_table(item)
+        item.expect("TO")
+        rename_table(state, item, table)
+        item.finish()
+
+
+_HANDLERS: dict[str, Callable[[State, Cursor], None]] = {
+    phrase: handler
+    for handler, phrases in (
+        (_create_table, ("CREATE TABLE", "CREATE TEMPORARY TABLE", "CREATE OR REPLACE TABLE")),
+        (_create_index, ("CREATE INDEX", "CREATE UNIQUE INDEX", "CREATE FULLTEXT INDEX", "CREATE SPATIAL INDEX")),
+        (alter_table, ("ALTER TABLE",)),
+        (_rename_tables, ("RENAME TABLE", "RENAME TABLES")),
+        (_drop_tables, ("DROP TABLE", "DROP TABLES", "DROP TEMPORARY TABLE")),
+        (_drop_index, ("DROP INDEX",)),
+        (_define_database, ("CREATE DATABASE", "CREATE SCHEMA", "ALTER DATABASE", "ALTER SCHEMA")),
+        (_drop_database, ("DROP DATABASE", "DROP SCHEMA")),
+        (_use, ("USE", "\\ U")),
+        (_savepoint, ("SAVEPOINT", "RELEASE SAVEPOINT", "ROLLBACK TO", "ROLLBACK WORK TO")),
+        (_sequence, ("CREATE SEQUENCE", "CREATE OR REPLACE SEQUENCE", "ALTER SEQUENCE", "DROP SEQUENCE")),
+        (_call, ("CALL",)),
+        (_set, ("SET",)),
+    )
+    for phrase in phrases
+}
+"""The function that reads the rest of a statement, by its first keywords."""

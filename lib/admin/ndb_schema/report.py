@@ -2,20 +2,32 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
 
 from quorate.lib.admin.ndb_schema.behaviour import DIFFERENCES
 from quorate.lib.admin.ndb_schema.convert import Conversion
+from quorate.lib.admin.ndb_schema.edits import Change
 from quorate.lib.admin.ndb_schema.fixes import Refusal
-from quorate.lib.admin.ndb_schema.rules import Finding, Severity
+from quorate.lib.admin.ndb_schema.rules import RULES, Finding, Severity
 from quorate.lib.admin.ndb_schema.schema import Schema
 
 Json = dict[str, object]
 
 
-def errors(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Return the findings that would make a statement fail on NDB."""
-    return tuple(finding for finding in findings if finding.rule.severity is Severity.ERROR)
+def verdict(findings: Iterable[Finding]) -> str:
+    """Return ``invalid`` if NDB would reject something, else ``unknown`` if something was not checked, or ``valid``."""
+    severities = {finding.rule.severity for finding in findings}
+    return "invalid" if Severity.ERROR in severities else "unknown" if Severity.UNKNOWN in severities else "valid"
+
+
+def summary(findings: Iterable[Finding]) -> str:
+    """Count the errors and the statements that were not checked. Return "" if there are none."""
+    counts = Counter(finding.rule.severity for finding in findings)
+    errors, unknown = counts[Severity.ERROR], counts[Severity.UNKNOWN]
+    parts = (errors and format_count(errors, "error"), unknown and f"{format_count(unknown, 'statement')} not checked")
+    return ", ".join(part for part in parts if part)
 
 
 def format_count(count: int, noun: str) -> str:
@@ -23,42 +35,48 @@ def format_count(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
-def as_text(name: str, schema: Schema, findings: Sequence[Finding]) -> str:
-    """Render one line per finding, a summary, and the list of runtime differences from InnoDB."""
-    error_count = len(errors(findings))
-    verdict = format_count(error_count, "error") if error_count else "compatible with NDB"
-    summary = f"{name}: {format_count(len(schema.tables), 'table')}: {verdict}"
-    lines = [*(_format_finding(name, finding) for finding in findings), summary, "", "Runtime differences from InnoDB:"]
-    for difference in DIFFERENCES:
-        error = f" ({difference.error})" if difference.error else ""
-        lines += [f"  {difference.id}{error}: {difference.description};", f"    {difference.workaround}"]
+def as_text(name: str, schema: Schema, findings: Sequence[Finding], *, differences: bool = False) -> str:
+    """Render one line per finding and a summary. With *differences*, add the runtime differences from InnoDB."""
+    lines = [format_finding(name, finding) for finding in findings]
+    lines.append(f"{name}: {format_count(len(schema.tables), 'table')}: {summary(findings) or 'compatible with NDB'}")
+    if differences:
+        lines += ["", "Runtime differences from InnoDB:"]
+        for difference in DIFFERENCES:
+            error = f" ({difference.error})" if difference.error else ""
+            lines += [f"  {difference.id}{error}: {difference.description};", f"    {difference.workaround}"]
     return "\n".join(lines) + "\n"
 
 
-def as_json(name: str, schema: Schema, findings: Sequence[Finding]) -> Json:
-    """Return the contents of :func:`as_text` as data."""
-    return {
+def as_json(name: str, schema: Schema, findings: Sequence[Finding], *, differences: bool = False) -> Json:
+    """Return the contents of :func:`as_text` as data. ``compatible`` is None if the verdict is unknown."""
+    data: Json = {
         "file": name,
         "tables": len(schema.tables),
-        "compatible": not errors(findings),
+        "compatible": {"valid": True, "invalid": False}.get(verdict(findings)),
         "findings": [_finding_json(finding) for finding in findings],
-        "differences": [
-            {
-                "id": difference.id,
-                "error": difference.error or None,
-                "evidence": str(difference.evidence),
-                "description": difference.description,
-                "workaround": difference.workaround,
-            }
-            for difference in DIFFERENCES
-        ],
     }
+    if differences:
+        data["differences"] = [{**asdict(each), "error": each.error or None} for each in DIFFERENCES]
+    return data
+
+
+def notes(name: str, conversion: Conversion) -> Iterator[str]:
+    """Yield one line for each warning, and for each other change to a column, key or option."""
+    narrowed = {(each.table.label, each.column.name) for each in conversion.narrowings}
+    fixed = {rule.id for rule in RULES}
+    lines = [(finding.line, format_finding(name, finding)) for finding in conversion.warnings]
+    lines += [
+        (change.line, f"{_place(name, change)}changed: {change.reason} [{change.kind}]")
+        for change in conversion.changes
+        if change.kind in fixed and (change.table, change.column) not in narrowed
+    ]
+    return (text for _, text in sorted(lines))
 
 
 def refusals(name: str, refused: Iterable[Refusal]) -> Iterator[str]:
     """Yield one line for each error that cannot be fixed automatically."""
     for refusal in refused:
-        yield f"{_format_finding(name, refusal.finding)}; not converted: {refusal.reason}"
+        yield f"{format_finding(name, refusal.finding)}; not converted: {refusal.reason}"
 
 
 def changes_json(name: str, conversion: Conversion) -> Json:
@@ -68,22 +86,27 @@ def changes_json(name: str, conversion: Conversion) -> Json:
         "changes": [
             {
                 "kind": change.kind,
-                "table": change.table,
+                "table": change.table or None,
                 "column": change.column or None,
                 "line": change.line,
                 "reason": change.reason,
             }
             for change in conversion.changes
         ],
+        "warnings": [_finding_json(finding) for finding in conversion.warnings],
     }
 
 
-def _format_finding(name: str, finding: Finding) -> str:
-    subject = f"{finding.table}.{finding.column}" if finding.column else finding.table
+def format_finding(name: str, finding: Finding) -> str:
+    """Return the line for *finding* in the file *name*."""
     rule = finding.rule
     error = f", MySQL error {rule.error}" if rule.error else ""
-    location = f"{name}:{finding.line}: {subject}: " if subject else f"{name}:{finding.line}: "
-    return f"{location}{rule.severity}: {finding.reason} [{rule.id}{error}]"
+    return f"{_place(name, finding)}{rule.severity}: {finding.reason} [{rule.id}{error}]"
+
+
+def _place(name: str, item: Finding | Change) -> str:
+    subject = ".".join(filter(None, (item.table, item.column)))
+    return f"{name}:{item.line}: {subject}: " if subject else f"{name}:{item.line}: "
 
 
 def _finding_json(finding: Finding) -> Json:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from sqlglot import TokenType
-
 from quorate.lib.admin.ndb_schema.edits import Edit
 from quorate.lib.admin.ndb_schema.schema import Column, Table
 from quorate.lib.admin.ndb_schema.source import Span
@@ -29,17 +27,26 @@ def change_type(table: Table, column: Column, kind: str) -> tuple[Edit, ...]:
 def make_stored(table: Table, column: Column) -> tuple[Edit, ...]:
     """Change a VIRTUAL column to STORED."""
     span = column.stored_span
-    if span is None:
+    if span is None or column.element is None:
         return ()
     before = _text(table, span)
     return (Edit(span, _match_case(before, "STORED") if before else " STORED"),)
 
 
-def set_engine(table: Table, name: str) -> Edit:
-    """Replace the engine name, or add an ENGINE option if there is none."""
-    if table.engine_span is None:
-        return Edit(Span(table.options_at, table.options_at), f" ENGINE={name}")
-    return Edit(table.engine_span, name)
+def set_engine(table: Table, name: str) -> tuple[Edit, ...]:
+    """Replace the engine name wherever it is given, and add an ENGINE option if CREATE TABLE has none."""
+    edits = tuple(Edit(span, name) for span in table.engine_spans)
+    return edits if table.engine_span else (Edit(Span(table.options_at, table.options_at), f" ENGINE={name}"), *edits)
+
+
+def quoted(name: str) -> str:
+    """Return *name* as a quoted identifier."""
+    return "`" + name.replace("`", "``") + "`"
+
+
+def quoted_table(table: Table) -> str:
+    """Return the table's quoted name, qualified with the database if that is known."""
+    return f"{quoted(table.database)}.{quoted(table.name)}" if table.database else quoted(table.name)
 
 
 def remove_elements(table: Table, removed: Collection[int]) -> Mapping[int, tuple[Edit, ...]]:
@@ -75,8 +82,8 @@ def remove_elements(table: Table, removed: Collection[int]) -> Mapping[int, tupl
 
 def _comma_after(table: Table, index: int) -> Span:
     end = table.elements[index].end
-    token = next(token for token in table.create.tokens if token.start >= end and token.token_type == TokenType.COMMA)
-    return Span(token.start, token.end + 1)
+    token = next(token for token in table.create.tokens if token.start >= end and token.keyword == ",")
+    return Span(token.start, token.end)
 
 
 def _text(table: Table, span: Span) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from quorate.lib.admin.ndb_schema.rules import Finding
 from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
 from quorate.lib.compat import StrEnum
 
@@ -51,7 +52,7 @@ class Column:
     generated: Generated | None
     line: int
     element: Element | None
-    """None if the column was defined by ALTER TABLE."""
+    """None if the column was defined or changed by ALTER TABLE."""
     type_span: Span | None = None
     """The span of the type name and its arguments, such as ``varchar(255)``."""
     stored_span: Span | None = None
@@ -79,6 +80,8 @@ class Key:
     line: int
     element: Element | None
     inline: bool = False
+    statement: Span | None = None
+    """The CREATE INDEX statement with its delimiter, if that defines the key."""
 
     @property
     def unique(self) -> bool:
@@ -127,27 +130,28 @@ class Table:
 
     database: str
     name: str
-    engine: str
-    columns: tuple[Column, ...]
-    keys: tuple[Key, ...]
-    foreign_keys: tuple[ForeignKey, ...]
-    checks: tuple[Check, ...]
-    temporary: bool
-    partitions: str
-    """The partitioning type, such as ``HASH`` or ``LINEAR KEY``. Empty if there is no PARTITION BY clause."""
     line: int
     create: Statement
-    elements: tuple[Span, ...]
-    """The spans of the definitions in CREATE TABLE, in order."""
-    engine_span: Span | None
-    """The span of the engine name. If None, an ENGINE option can be inserted at offset *options_at*."""
     options_at: int
+    """The offset at which a table option can be inserted into CREATE TABLE."""
+    engine: str = ""
+    columns: tuple[Column, ...] = ()
+    keys: tuple[Key, ...] = ()
+    foreign_keys: tuple[ForeignKey, ...] = ()
+    checks: tuple[Check, ...] = ()
+    temporary: bool = False
+    partitions: str = ""
+    """The partitioning type, such as ``HASH`` or ``LINEAR KEY``. Empty if there is no PARTITION BY clause."""
+    elements: tuple[Span, ...] = ()
+    """The spans of the definitions in CREATE TABLE, in order."""
+    engine_span: Span | None = None
+    """The span of the engine name in CREATE TABLE."""
+    engine_spans: tuple[Span, ...] = ()
+    """The spans of all engine names, including those in ALTER TABLE."""
     comment_span: Span | None = None
     """The span of the table comment, including its quotes."""
     charset: str = "utf8mb4"
     """The default character set for columns."""
-    altered: bool = False
-    """Whether a later statement changed it."""
 
     @property
     def label(self) -> str:
@@ -158,6 +162,10 @@ class Table:
         """Look up a column by name, ignoring case."""
         return next((column for column in self.columns if column.name.lower() == name.lower()), None)
 
+    def key(self, name: str) -> Key | None:
+        """Look up a key by name, ignoring case."""
+        return next((key for key in self.keys if key.name.lower() == name.lower()), None)
+
     @property
     def primary(self) -> Key | None:
         """The primary key."""
@@ -165,33 +173,32 @@ class Table:
 
 
 @dataclass(frozen=True)
-class DroppedIndex:
-    """An index that is dropped while a foreign key depends on it."""
+class EarlierTable:
+    """A table and its *parents* as they were before the statement at line *until* changed it."""
 
-    table: str
-    index: str
-    foreign_key: str
-    alternative: str
-    """Another index on the same columns, which InnoDB would use instead. Empty if there is none."""
-    line: int
+    table: Table
+    parents: tuple[Table, ...]
+    until: int
 
 
 @dataclass(frozen=True)
-class Savepoint:
-    """A SAVEPOINT, ROLLBACK TO or RELEASE SAVEPOINT statement."""
+class Write:
+    """A statement that stores values in *table*. *position* is the index of the token after the table's name."""
 
-    sql: str
-    line: int
+    statement: Statement
+    table: Table
+    position: int
 
 
 @dataclass(frozen=True)
 class Schema:
-    """The tables that an SQL file defines, and the statements in it that would fail on NDB."""
+    """The tables that an SQL file defines, and the *findings* about its statements."""
 
     source: Source
     tables: tuple[Table, ...]
-    dropped: tuple[DroppedIndex, ...]
-    savepoints: tuple[Savepoint, ...]
+    findings: tuple[Finding, ...] = ()
+    earlier: tuple[EarlierTable, ...] = ()
+    writes: tuple[Write, ...] = ()
 
     def table(self, database: str, name: str) -> Table | None:
         """Look up a table by database and name."""

@@ -40,6 +40,8 @@ BYTES_PER_CHARACTER = {
 
 TEXTS = frozenset({"TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT"})
 BLOBS = frozenset({"TINYBLOB", "BLOB", "MEDIUMBLOB", "LONGBLOB"})
+BLOB_CAPACITY = {"TINY": 2**8 - 1, "": 2**16 - 1, "MEDIUM": 2**24 - 1}
+"""The bytes that a TEXT or BLOB type holds, by its prefix."""
 SPATIAL_TYPES = frozenset({"GEOMETRY"})
 BLOB_TYPES = TEXTS | BLOBS | SPATIAL_TYPES | {"JSON"}
 """The types that NDB stores in a separate blob table, except for an inline prefix."""
@@ -51,7 +53,7 @@ VARIABLE_WIDTH_TYPES = BLOB_TYPES | {"VARCHAR", "VARBINARY", "BIT"}
 _BLOB_INLINE_BYTES = 264
 _JSON_INLINE_BYTES = 4008
 _BYTES = {
-    **dict.fromkeys(("BOOLEAN", "TINYINT", "YEAR"), 1),
+    **dict.fromkeys(("TINYINT", "YEAR"), 1),
     "SMALLINT": 2,
     "MEDIUMINT": 3,
     **dict.fromkeys(("INT", "FLOAT"), 4),
@@ -67,6 +69,11 @@ KINDS = frozenset(_BYTES) | frozenset(_TIMES) | STRING_TYPES | BLOB_TYPES | {"DE
 def declared_length(column: Column) -> int:
     """Return the type's length argument, which is in characters, bytes or bits. It defaults to 1."""
     return column.arguments[0] if column.arguments else 1
+
+
+def smallest_blob(family: str, size: int) -> str:
+    """Return the smallest type of *family*, TEXT or BLOB, that holds *size* bytes."""
+    return next((prefix for prefix, capacity in BLOB_CAPACITY.items() if size <= capacity), "LONG") + family
 
 
 def width(column: Column) -> int:

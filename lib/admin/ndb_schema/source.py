@@ -1,30 +1,40 @@
-"""Split an SQL file into tokenized statements that keep their source positions.
+"""Split an SQL file into statements as the ``mysql`` client does, and each statement into tokens as the server does.
 
-MySQL executes versioned comments (``/*!40101 ... */``) if its version is at least the given number. Their delimiters
-are replaced with spaces before tokenizing, which exposes the contents and preserves all offsets.
+No word is reserved here: its position in the statement decides whether it is a name. The contents of a versioned
+comment (``/*!40101 ... */``) are tokens, unless only MariaDB executes it (``/*M! ... */``, or a six-digit version).
+See "Comments" and "mysql Client Commands" in the MySQL reference manual.
 """
 
 from __future__ import annotations
 
-import logging
+import re
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass
-from functools import lru_cache
-from pathlib import Path
-from typing import NoReturn
-
-from sqlglot import Token, TokenType, exp
-from sqlglot.dialects.dialect import Dialect
-from sqlglot.errors import ParseError, SqlglotError
+from dataclasses import dataclass, field
+from functools import cached_property, lru_cache
+from itertools import islice
+from typing import NamedTuple
 
 from quorate.lib.errors import Problem
 
-SERVER_VERSION = 90700
-"""MySQL 9.7, on which the limits were measured. Comments for MariaDB 10.1 (100100) and later are not executed."""
-
-_OPEN, _CLOSE = TokenType.L_PAREN, TokenType.R_PAREN
+_EXECUTED = r"!(?:(?!99)\d{5})?(?!\d)"
+_COMMENT = rf"#[^\n]*|--(?!\S)[^\n]*|/\*(?!{_EXECUTED}).*?\*/"
+_STRING = "|".join(rf"{quote}[^{quote}\\]*(?:(?:\\.|{quote}{quote})[^{quote}\\]*)*{quote}" for quote in "'\"")
+_NAME = r"`[^`]*(?:``[^`]*)*`"
+_LETTER = r"[\w$\x80-\uffff]"
+_TOKEN = re.compile(
+    rf"\s+|(?P<comment>{_COMMENT})|(?P<open>/\*{_EXECUTED})|(?P<close>\*/(?!\*))|(?P<string>{_STRING})|(?P<name>{_NAME})"
+    rf"|(?P<word>(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?(?!{_LETTER})|{_LETTER}+)|(?P<symbol>.)",
+    re.DOTALL,
+)
+# Between statements, the client does not require a space after "--".
+_GAP = re.compile(rf"[\s\ufeff]+|--[^\n]*|{_COMMENT}", re.DOTALL)
+_DELIMITER_COMMAND = re.compile(r"""delimiter[ \t]+(['"`]?)(\S+?)\1(?!\S)[^\n]*""", re.IGNORECASE)
+_LINE_COMMAND = re.compile(r"(?:use|source|\\[.u])[ \t]+[^\s;]+(?=[ \t\r]*$)", re.IGNORECASE | re.MULTILINE)
+"""Client commands that need no delimiter."""
+_MARIADB_COMMENT = re.compile(r"/\*(?:M!\d*|!1\d{5})(?!\d|\\-|\s*SET\b)", re.IGNORECASE)
+_PROGRAM_WORDS = frozenset(("OR", "DEFINER", "AGGREGATE", "EVENT", "FUNCTION", "PROCEDURE", "TRIGGER"))
+"""The words that can follow CREATE in a statement with semicolons in its body."""
 
 
 @dataclass(frozen=True)
@@ -35,181 +45,132 @@ class Span:
     end: int
 
 
-@dataclass(frozen=True)
+class Token(NamedTuple):
+    """A ``word`` (including numbers), backquoted ``name``, ``string`` or ``symbol``.
+
+    *text* has no enclosing quotes. *comment* is the offset of the enclosing versioned comment, or -1.
+    """
+
+    kind: str
+    text: str
+    start: int
+    end: int
+    comment: int = -1
+
+    @property
+    def keyword(self) -> str:
+        """The text in upper case, or "" if it is quoted."""
+        return self.text.upper() if self.kind in ("word", "symbol") else ""
+
+
+@dataclass(frozen=True, eq=False)
 class Statement:
-    """One statement: its tokens without the semicolon."""
+    """One statement. *span* excludes the delimiter, which ends at offset *end*."""
 
     source: Source
-    tokens: tuple[Token, ...]
+    span: Span
+    end: int
 
     @property
     def line(self) -> int:
-        """The 1-based line number of the first token."""
-        return self.source.line(self.tokens[0].start)
+        """The 1-based number of its first line."""
+        return self.source.line(self.span.start)
+
+    @cached_property
+    def tokens(self) -> tuple[Token, ...]:
+        """All tokens. For a statement that may hold many rows, use :meth:`scan`, which does not keep them."""
+        return tuple(self.scan())
+
+    def scan(self) -> Iterator[Token]:
+        """Yield the tokens."""
+        comment = -1
+        for match in _TOKEN.finditer(self.source.text, self.span.start, self.span.end):
+            kind, text = match.lastgroup, match.group()
+            if kind in ("open", "close"):
+                comment = match.start() if kind == "open" else -1
+            elif kind and kind != "comment":
+                if kind in ("name", "string"):
+                    text = text[1:-1].replace("``", "`") if kind == "name" else text[1:-1]
+                yield Token(kind, text, match.start(), match.end(), comment)
 
     def keywords(self, count: int) -> tuple[str, ...]:
-        """Return the first *count* tokens, normalized by :func:`keyword`."""
-        return tuple(keyword(token) for token in self.tokens[:count])
-
-    def fail(self, message: str, token: Token | None = None) -> NoReturn:
-        """Raise Problem with *message*, prefixed by the file, the line and the start of this statement."""
-        line = self.line if token is None else self.source.line(token.start)
-        excerpt = " ".join(token.text for token in self.tokens[:3])
-        raise Problem(f"{self.source.name}:{line}: in the statement `{excerpt} …`: {message}")
-
-    def parse(self, tokens: Sequence[Token] | None = None) -> exp.Expression:
-        """Parse this statement, or *tokens* if given. Raises Problem if sqlglot does not support the syntax."""
-        selected = list(self.tokens if tokens is None else tokens)
-        try:
-            with _suppress_sqlglot_logging():
-                trees = _dialect().parser().parse(selected, self.source.executable_text)
-        except ParseError as error:
-            first = error.errors[0] if error.errors else {}
-            near = f" near {first['highlight']!r}" if first.get("highlight") else ""
-            line = first.get("line") or self.line
-            self.fail(f"unsupported syntax at line {line}{near}; use the form printed by SHOW CREATE TABLE")
-        tree = trees[0] if trees else None
-        if not isinstance(tree, exp.Expression) or isinstance(tree, exp.Command):
-            self.fail("unsupported syntax; use the form printed by SHOW CREATE TABLE")
-        return tree
+        """Return the keywords of the first *count* tokens, padded with empty strings."""
+        found = tuple(token.keyword for token in islice(self.scan(), count))
+        return found + ("",) * (count - len(found))
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False)
 class Source:
-    """An SQL file. *text* is unmodified. In *executable_text*, versioned comment delimiters are blanked out."""
+    """An SQL file. *mariadb_comments* has the offsets of the comments that only MariaDB executes, except SET."""
 
     name: str
-    text: str
-    executable_text: str
-    line_starts: tuple[int, ...]
-    statements: tuple[Statement, ...]
+    text: str = field(repr=False)
+    statements: list[Statement] = field(default_factory=list, repr=False)
+    mariadb_comments: list[int] = field(default_factory=list)
+
+    @cached_property
+    def _line_starts(self) -> list[int]:
+        return [0, *(match.end() for match in re.finditer("\n", self.text))]
 
     def line(self, offset: int) -> int:
         """Return the 1-based line number of a character offset."""
-        return bisect_right(self.line_starts, offset)
-
-
-def keyword(token: Token) -> str:
-    """Return the token's text in upper case, or "" for a quoted identifier or string."""
-    quoted = token.token_type in (TokenType.IDENTIFIER, TokenType.STRING)
-    # "PRIMARY KEY" is a single token and may contain any whitespace.
-    return "" if quoted else " ".join(token.text.upper().split())
-
-
-def split(tokens: Sequence[Token]) -> list[list[Token]]:
-    """Split *tokens* at the commas outside parentheses."""
-    parts: list[list[Token]] = [[]]
-    depth = 0
-    for token in tokens:
-        depth += (token.token_type == _OPEN) - (token.token_type == _CLOSE)
-        if depth == 0 and token.token_type == TokenType.COMMA:
-            parts.append([])
-        else:
-            parts[-1].append(token)
-    return parts
-
-
-def matching_paren(tokens: Sequence[Token], opening: int) -> int | None:
-    """Return the index of the parenthesis that closes the one at *opening*, or None."""
-    depth = 0
-    for index in range(opening, len(tokens)):
-        depth += (tokens[index].token_type == _OPEN) - (tokens[index].token_type == _CLOSE)
-        if depth == 0:
-            return index
-    return None
+        return bisect_right(self._line_starts, offset)
 
 
 def span(tokens: Sequence[Token]) -> Span:
     """Return the span from the first token to the last."""
-    return Span(tokens[0].start, tokens[-1].end + 1)
-
-
-def load_source(path: str) -> Source:
-    """Read and tokenize a UTF-8 SQL file. Raises Problem if either step fails."""
-    try:
-        text = Path(path).read_bytes().decode("utf-8")
-    except OSError as error:
-        raise Problem(f"{path}: cannot be read: {error.strerror or error}") from None
-    except UnicodeDecodeError as error:
-        raise Problem(f"{path}: invalid UTF-8 at byte {error.start}") from None
-    return read_source(text, path)
+    return Span(tokens[0].start, tokens[-1].end)
 
 
 def read_source(text: str, name: str) -> Source:
-    """Split *text* into statements. *name* is the file name to use in error messages."""
-    line_starts = (0, *(offset + 1 for offset, char in enumerate(text) if char == "\n"))
-    executable_text = text
-    tokens = _tokenize(executable_text, name)
-    while delimiters := list(_comment_delimiters(executable_text, tokens)):
-        chars = list(executable_text)
-        for delimiter in delimiters:
-            chars[delimiter.start : delimiter.end] = " " * (delimiter.end - delimiter.start)
-        executable_text = "".join(chars)
-        tokens = _tokenize(executable_text, name)
-    statements: list[Statement] = []
-    source = Source(name, text, executable_text, line_starts, ())
-    current: list[Token] = []
-    for token in tokens:
-        if token.token_type != TokenType.SEMICOLON:
-            current.append(token)
-        elif current:
-            statements.append(Statement(source, tuple(current)))
-            current = []
-    if current:
-        statements.append(Statement(source, tuple(current)))
-    return Source(name, text, executable_text, line_starts, tuple(statements))
-
-
-def _tokenize(text: str, name: str) -> list[Token]:
-    try:
-        return list(_dialect().tokenize(text))
-    except SqlglotError as error:
-        detail = str(error).splitlines()[0]
-        raise Problem(
-            f"{name}: cannot tokenize the SQL; check for an unterminated quote or comment: {detail}"
-        ) from None
-
-
-def _comment_delimiters(text: str, tokens: Sequence[Token]) -> Iterator[Span]:
-    """Yield the spans of ``/*!40101`` and ``*/`` for each comment that the server would execute."""
-    end = 0
-    for begin, after in [*((token.start, token.end + 1) for token in tokens), (len(text), len(text))]:
-        yield from _comment_delimiters_between(text, end, begin)
-        end = after
-
-
-def _comment_delimiters_between(text: str, start: int, end: int) -> Iterator[Span]:
-    # The text between two tokens contains only whitespace and comments.
-    offset = start
-    while offset < end:
-        if text.startswith("/*", offset):
-            close = text.find("*/", offset + 2, end)
-            if text.startswith("/*!", offset) and close >= 0:
-                digits = offset + 3
-                while digits < close and text[digits].isdigit():
-                    digits += 1
-                if int(text[offset + 3 : digits] or "0") <= SERVER_VERSION:
-                    yield Span(offset, digits)
-                    yield Span(close, close + 2)
-            offset = end if close < 0 else close + 2
-        elif text.startswith(("--", "#"), offset):
-            newline = text.find("\n", offset, end)
-            offset = end if newline < 0 else newline
+    """Split *text* into statements. Raises Problem, naming the file *name*, for an unterminated quote or comment."""
+    source = Source(name, text)
+    delimiter, offset = ";", 0
+    while offset < len(text):
+        if gap := _GAP.match(text, offset):
+            _note_comment(source, offset)
+            offset = gap.end()
+        elif command := _DELIMITER_COMMAND.match(text, offset):
+            delimiter, offset = command[2], command.end()
         else:
-            offset += 1
+            statement = _next_statement(source, offset, delimiter)
+            if statement.keywords(1) != ("",) or statement.tokens:
+                source.statements.append(statement)
+            offset = statement.end
+    return source
 
 
-@lru_cache(maxsize=1)
-def _dialect() -> Dialect:
-    return Dialect.get_or_raise("mysql")
+def _next_statement(source: Source, start: int, delimiter: str) -> Statement:
+    text = source.text
+    command = _LINE_COMMAND.match(text, start)
+    if command and delimiter not in command[0]:
+        return Statement(source, Span(start, command.end()), command.end())
+    rest = Statement(source, Span(start, len(text)), len(text))
+    delimiters = {delimiter}
+    if delimiter != ";":
+        # The server splits what the client sends at semicolons, except in the body of a stored program.
+        verb, following = rest.keywords(2)
+        if verb not in ("CREATE", "ALTER") or following not in _PROGRAM_WORDS:
+            delimiters.add(";")
+    for match in _boundaries(frozenset(delimiters)).finditer(text, start):
+        if match.lastgroup == "end":
+            return Statement(source, Span(start, match.start()), match.end())
+        if match.lastgroup == "comment":
+            _note_comment(source, match.start())
+        elif match.lastgroup == "unterminated":
+            raise Problem(f"{source.name}:{source.line(match.start())}: unterminated quote or comment")
+    return rest
 
 
-@contextmanager
-def _suppress_sqlglot_logging() -> Iterator[None]:
-    """Hide sqlglot's warning about unsupported syntax, which is reported as a Problem instead."""
-    logger = logging.getLogger("sqlglot")
-    was_disabled, logger.disabled = logger.disabled, True
-    try:
-        yield
-    finally:
-        logger.disabled = was_disabled
+@lru_cache(maxsize=8)
+def _boundaries(delimiters: frozenset[str]) -> re.Pattern[str]:
+    ends = "|".join(map(re.escape, sorted(delimiters, key=len, reverse=True)))
+    return re.compile(
+        rf"(?P<end>{ends}|\\[gG])|{_STRING}|{_NAME}|(?P<comment>{_COMMENT})|(?P<unterminated>['\"`]|/\*(?!{_EXECUTED}))",
+        re.DOTALL,
+    )
+
+
+def _note_comment(source: Source, offset: int) -> None:
+    if _MARIADB_COMMENT.match(source.text, offset):
+        source.mariadb_comments.append(offset)

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from sqlglot import exp
-
-from quorate.lib.admin.ndb_schema.schema import DroppedIndex, ForeignKey, Key, Savepoint, Table
-from quorate.lib.admin.ndb_schema.source import Statement
+from quorate.lib.admin.ndb_schema import rules
+from quorate.lib.admin.ndb_schema.cursor import Cursor
+from quorate.lib.admin.ndb_schema.edits import Edit
+from quorate.lib.admin.ndb_schema.rules import Finding
+from quorate.lib.admin.ndb_schema.schema import EarlierTable, ForeignKey, Key, Table, Write
 
 
 @dataclass
@@ -19,38 +20,55 @@ class State:
     database: str = ""
     charsets: dict[str, str] = field(default_factory=dict)
     tables: dict[tuple[str, str], Table] = field(default_factory=dict)
-    dropped: list[DroppedIndex] = field(default_factory=list)
-    savepoints: list[Savepoint] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+    earlier: list[EarlierTable] = field(default_factory=list)
+    writes: list[Write] = field(default_factory=list)
+    stored_objects: set[tuple[str, str, str]] = field(default_factory=set)
+    """The type, database and lower-case name of each view and stored program."""
 
-    def name(self, table: exp.Expression) -> tuple[str, str]:
-        """Resolve a table reference to (database, name), defaulting to the current database."""
-        return table.text("db") or self.database, table.name
-
-    def require_table(self, statement: Statement, table: exp.Expression) -> Table:
-        """Look up a table reference. Raises Problem if the table has not been defined."""
-        name = self.name(table)
-        if name not in self.tables:
-            statement.fail(f"table {name[1]!r} is not defined in this file")
-        return self.tables[name]
+    def require_table(self, cursor: Cursor) -> Table:
+        """Consume a table's name and return the table. Raises Unreadable if it has not been defined."""
+        name = cursor.qualified_name(self.database)
+        return self.tables.get(name) or cursor.fail(f"table {name[1]!r} is not defined in this file")
 
     def put(self, table: Table) -> None:
         """Add or replace *table*."""
         self.tables[table.database, table.name] = table
 
-    def drop_index(self, statement: Statement, table: Table, name: str) -> Table:
-        """Return *table* without the index *name*. Record in *dropped* each foreign key that depends on the index."""
-        key = next((key for key in table.keys if key.name.lower() == name.lower()), None)
-        if key is None:
-            statement.fail(f"table {table.name!r} has no index {name!r}")
+    def supersede(self, table: Table, line: int) -> None:
+        """Record that *table* exists in this form until the statement at *line*."""
+        parents = (self.tables.get((key.parent_database, key.parent)) for key in table.foreign_keys)
+        self.earlier.append(EarlierTable(table, tuple(parent for parent in parents if parent), line))
+
+    def mariadb_only(self, cursor: Cursor, since: int, what: str, replacement: str | None = None) -> None:
+        """Report the tokens consumed since a position. *replacement* is MySQL's equivalent, if there is one."""
+        span = cursor.span(since)
+        edit = None if replacement is None else Edit(span, replacement)
+        line = cursor.statement.source.line(span.start)
+        self.findings.append(Finding(rules.MARIADB_SYNTAX, "", "", line, f"MySQL does not support {what}", edit))
+
+    def conditional(self, cursor: Cursor, phrase: str) -> bool:
+        """Consume MariaDB's ``IF EXISTS`` or ``IF NOT EXISTS`` for a column or key, and return whether it was there."""
+        since = cursor.position
+        if found := cursor.accept(phrase):
+            self.mariadb_only(cursor, since, f"{phrase} for columns and keys")
+        return bool(found)
+
+    def drop_index(self, cursor: Cursor, table: Table, name: str) -> Table:
+        """Return *table* without the index *name*. Report each foreign key that depends on the index."""
+        key = table.key(name) or cursor.fail(f"table {table.name!r} has no index {name!r}")
         remaining = tuple(other for other in table.keys if other is not key)
         for child in self.tables.values():
             for foreign_key in child.foreign_keys:
                 for columns in _required_indexes(table, child, foreign_key):
                     if covers_columns(key, columns):
-                        alternative = next((other.name for other in remaining if covers_columns(other, columns)), "")
                         label = foreign_key.name or f"of {child.name}"
-                        self.dropped.append(DroppedIndex(table.label, name, label, alternative, statement.line))
-        return replace(table, keys=remaining, altered=True)
+                        reason = f"cannot drop this index, because foreign key {label!r} uses it"
+                        if other := next((other.name for other in remaining if covers_columns(other, columns)), ""):
+                            reason += f"; unlike InnoDB, NDB does not switch to the equivalent index {other!r}"
+                        line = cursor.statement.line
+                        self.findings.append(Finding(rules.FK_INDEX_DROPPED, table.label, name, line, reason))
+        return replace(table, keys=remaining)
 
 
 def covers_columns(key: Key, columns: Sequence[str]) -> bool:

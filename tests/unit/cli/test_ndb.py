@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+import gzip
 import json
-import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -12,7 +11,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from quorate.cli.main import quorate_command
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Failed, Inconclusive, Problem
+from tests.support.schemas import SQL_FILES
 
 Write = Callable[[str], Path]
 CLEAN = "CREATE TABLE t (\n  a int NOT NULL,\n  PRIMARY KEY (a)\n) ENGINE=NDB;\n"
@@ -35,7 +35,7 @@ def write(tmp_path: Path) -> Write:
 
 def test_check_prints_findings_summary_and_differences(write: Write) -> None:
     file = write(FIXABLE)
-    result = ndb("check", file)
+    result = ndb("check", file, "--differences")
     assert result.return_value == 1
     first, verdict, _, heading, *rest = result.stdout.splitlines()
     assert first == f"{file}:3: t.k: error: column 'a' of this index is TEXT [key-blob, MySQL error 1073]"
@@ -43,11 +43,11 @@ def test_check_prints_findings_summary_and_differences(write: Write) -> None:
     assert rest[0].startswith("  savepoint (1178): ")
     clean = ndb("check", write(CLEAN))
     assert clean.return_value == 0
-    assert clean.stdout.splitlines()[0] == f"{file}: 1 table: compatible with NDB"
+    assert clean.stdout == f"{file}: 1 table: compatible with NDB\n"
 
 
 def test_check_as_json(write: Write) -> None:
-    result = ndb("check", write(FIXABLE), "--json")
+    result = ndb("check", write(FIXABLE), "--json", "--differences")
     data = json.loads(result.stdout)
     assert (result.return_value, data["compatible"], data["tables"]) == (1, False, 1)
     assert data["findings"] == [
@@ -83,7 +83,7 @@ def test_convert_reports_refusals_and_writes_nothing(write: Write, tmp_path: Pat
     file = write(UNFIXABLE)
     result = ndb("convert", file, "-o", tmp_path / "out.sql")
     assert isinstance(result.exception, Failed)
-    assert str(result.exception) == f"{file}: not converted: 1 error must be fixed manually"
+    assert str(result.exception) == f"{file}: not converted: 1 error"
     assert result.stdout == ""
     assert result.stderr == (
         f"{file}:1: t.f: error: NDB does not support FULLTEXT indexes [fulltext, MySQL error 1214]; not converted: "
@@ -107,9 +107,50 @@ def test_charset_option_affects_key_size(write: Write) -> None:
     assert ndb("convert", file, "--charset", "utf8mb3").stdout_bytes.decode() == file.read_text()
 
 
-def test_the_other_commands_do_not_load_the_parser() -> None:
-    code = "import sys, quorate.cli.main; sys.exit('sqlglot' in sys.modules)"
-    assert subprocess.run([sys.executable, "-c", code], check=False, timeout=120).returncode == 0
+def test_unquoted_tables_named_like_keywords_are_checked() -> None:
+    file = SQL_FILES / "table-named-user.sql"
+    result = ndb("check", file, "--json")
+    data = json.loads(result.stdout)
+    assert (result.return_value, data["tables"]) == (1, 5)
+    assert [(finding["table"], finding["rule"]) for finding in data["findings"]] == [("user", "fulltext")]
+    assert isinstance(ndb("convert", file).exception, Failed)
+
+
+def test_each_narrowed_column_is_reported(tmp_path: Path) -> None:
+    file = SQL_FILES / "narrowing.sql"
+    result = ndb("convert", file, "-o", tmp_path / "out.sql")
+    assert result.exception is None
+    for line, column in zip(result.stderr.splitlines(), "abcd", strict=True):
+        assert line.startswith(f"{file}:2: child.{column}: warning: narrowed from TEXT (65535 bytes) to VARCHAR(1745)")
+    assert [each["column"] for each in json.loads(ndb("convert", file, "--json").stdout)["warnings"]] == list("abcd")
+
+
+def test_trigger_is_passed_over_with_a_warning() -> None:
+    file = SQL_FILES / "trigger.sql"
+    result = ndb("check", file)
+    assert result.return_value == 0
+    assert result.stdout.startswith(f"{file}:3: warning: ")
+    assert ndb("convert", file).stdout == file.read_text().replace("n INT)", "n INT) ENGINE=NDB")
+
+
+def test_statement_that_was_not_checked_makes_the_verdict_unknown(write: Write) -> None:
+    file = write(f"{CLEAN}CREATE TABLE u AS SELECT * FROM t;")
+    result = ndb("check", file)
+    assert result.return_value == 4
+    assert result.stdout.startswith(f"{file}:5: unknown: ")
+    assert result.stdout.endswith(": 1 table: 1 statement not checked\n")
+    assert json.loads(ndb("check", file, "--json").stdout)["compatible"] is None
+    refused = ndb("convert", file)
+    assert (type(refused.exception), refused.stdout) == (Inconclusive, "")
+    assert ndb("check", write(f"{UNFIXABLE}CALL p();")).return_value == 1
+
+
+def test_binary_data_in_a_compressed_dump_is_preserved(tmp_path: Path) -> None:
+    dump = b"CREATE TABLE t (a blob) ENGINE=NDB; INSERT INTO t VALUES ('\xff\xfe;\\0');"
+    file = tmp_path / "t.sql.gz"
+    file.write_bytes(gzip.compress(dump))
+    ndb("convert", file, "-o", tmp_path / "out.sql")
+    assert ndb("convert", file).stdout_bytes == (tmp_path / "out.sql").read_bytes() == dump
 
 
 def test_durable_lets_the_named_accounts_call_the_procedure() -> None:

@@ -24,6 +24,11 @@ PARENT = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDB;"
         ("CREATE TABLE t (a int) /*!50100 ENGINE=MyISAM */", "CREATE TABLE t (a int) /*!50100 ENGINE=NDB */"),
         ("CREATE TABLE t (a int) ENGINE=ndbcluster", "CREATE TABLE t (a int) ENGINE=ndbcluster"),
         ("CREATE TABLE t (a int) ENGINE=MEMORY", "CREATE TABLE t (a int) ENGINE=MEMORY"),
+        (
+            "CREATE TABLE t (a int); ALTER TABLE t ENGINE=InnoDB",
+            "CREATE TABLE t (a int) ENGINE=NDB; ALTER TABLE t ENGINE=NDB",
+        ),
+        ("CREATE TABLE t (a int); CREATE TABLE u LIKE t", "CREATE TABLE t (a int) ENGINE=NDB; CREATE TABLE u LIKE t"),
         ("CREATE TEMPORARY TABLE t (a int)", "CREATE TEMPORARY TABLE t (a int) ENGINE=InnoDB"),
         ("CREATE TEMPORARY TABLE t (a int) ENGINE=NDB", "CREATE TEMPORARY TABLE t (a int) ENGINE=InnoDB"),
         ("CREATE TEMPORARY TABLE t (a int) ENGINE=MyISAM", "CREATE TEMPORARY TABLE t (a int) ENGINE=MyISAM"),
@@ -125,6 +130,27 @@ def test_foreign_key_column_is_widened_to_match_its_parent(before: str, after: s
     assert converted(template.format(before)) == template.format(after)
 
 
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("CREATE INDEX k ON t (id, a(9));", "CREATE INDEX k ON t (id);"),
+        ("CREATE INDEX k ON t (a(9)); DO 1;", " DO 1;"),
+        ("CREATE UNIQUE INDEX k ON t (id DESC)", "CREATE UNIQUE INDEX k ON t (id)"),
+        ("SET sql_mode = 'A,NO_AUTO_CREATE_USER,B'", "SET sql_mode = 'A,B'"),
+        ("CREATE DATABASE d COLLATE utf8mb4_uca1400_ai_ci", "CREATE DATABASE d COLLATE utf8mb4_unicode_520_ci"),
+        (
+            "CREATE TABLE u (a date DEFAULT curdate()) ENGINE=NDB",
+            "CREATE TABLE u (a date DEFAULT (curdate())) ENGINE=NDB",
+        ),
+        ("CREATE TABLE u (a int) ENGINE=Aria PAGE_CHECKSUM=1", "CREATE TABLE u (a int) ENGINE=NDB "),
+        ("CREATE TABLE u (a text, KEY (a(1)) /*!80000 INVISIBLE */) ENGINE=NDB", "CREATE TABLE u (a text) ENGINE=NDB"),
+    ],
+)
+def test_other_statements_and_mariadb_syntax_are_converted(before: str, after: str) -> None:
+    first = "CREATE TABLE t (id int, a text) ENGINE=NDB;"
+    assert converted(first + before) == first + after
+
+
 def test_descending_keys_become_ascending() -> None:
     template = "CREATE TABLE t (a int, b int, UNIQUE u (a{0}), KEY k (a, b{1})) ENGINE=NDB"
     assert converted(template.format(" DESC", "  desc")) == template.format("", "")
@@ -210,11 +236,9 @@ def test_two_cascades_in_one_table_produce_one_change() -> None:
         ),
         # Definitions outside CREATE TABLE cannot be edited.
         ("CREATE TABLE t (a int); ALTER TABLE t ADD b text, ADD KEY k (b(9))", "key-blob", "mysqldump --no-data"),
-        (
-            "CREATE TABLE t (a int) ENGINE=InnoDB; ALTER TABLE t ENGINE=MEMORY",
-            "other-engine",
-            "remove that statement",
-        ),
+        ("CREATE TABLE t (a text, FULLTEXT f (a)); DROP INDEX f ON t", "fulltext", "mysqldump --no-data"),
+        ("CREATE TABLE t (a uuid)", "mariadb-syntax", "rewrite it"),
+        ("CREATE TABLE t (a int); CREATE TABLE u SELECT a FROM t", "not-checked", "scratch server"),
         # The fix would violate another rule.
         (
             "CREATE TABLE t (id int PRIMARY KEY, a varchar(5000) DEFAULT '', b varchar(4999) AS (a), KEY (id, b))",

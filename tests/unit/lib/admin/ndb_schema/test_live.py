@@ -30,7 +30,8 @@ def statements(sql: str) -> list[str]:
 
 
 def test_foreign_keys_are_dropped_first_and_restored_last() -> None:
-    first, *rest = statements(KEYSTONE)
+    guard, first, *rest = statements(KEYSTONE)
+    assert "FROM `role_option` WHERE CHAR_LENGTH(`option_value`) > 9247" in guard
     assert first.startswith("SET SESSION sql_mode = ")
     assert "STRICT_ALL_TABLES" in first
     assert rest == [

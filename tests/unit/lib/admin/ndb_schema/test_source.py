@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
+from quorate.lib.admin.ndb_schema import rules
 from quorate.lib.admin.ndb_schema.schema import Generated, KeyKind
-from quorate.lib.admin.ndb_schema.source import load_source, read_source
+from quorate.lib.admin.ndb_schema.source import read_source
 from quorate.lib.errors import Problem
-from tests.support.schemas import schema, table
+from tests.support.schemas import SQL_FILES, schema, table
 
 DUMP = """\
 /*M!999999\\- enable the sandbox mode */
@@ -69,7 +68,7 @@ def test_offsets_and_lines_match_the_original_file() -> None:
     assert [statement.line for statement in source.statements] == [1, 3, 5]
     assert source.text == sql
     first = source.statements[1].tokens[0]
-    assert sql[first.start : first.end + 1] == "SET"
+    assert sql[first.start : first.end] == "SET"
 
 
 def test_most_specific_character_set_applies() -> None:
@@ -93,7 +92,7 @@ def test_later_statements_change_the_table() -> None:
         "CREATE UNIQUE INDEX v ON t (`bb`(5), a DESC); CREATE FULLTEXT INDEX f ON t (d);"
         "ALTER TABLE t DROP COLUMN a; ALTER TABLE t RENAME TO r; ALTER TABLE r ALTER COLUMN c SET DEFAULT 3;"
     )
-    assert (parsed.name, parsed.engine, parsed.altered) == ("r", "MEMORY", True)
+    assert (parsed.name, parsed.engine) == ("r", "MEMORY")
     assert [(column.name, column.kind) for column in parsed.columns] == [
         ("bb", "VARCHAR"),
         ("c", "BIGINT"),
@@ -123,48 +122,98 @@ def test_unnamed_keys_are_named_as_mysql_does() -> None:
 @pytest.mark.parametrize(
     ("sql", "line", "message"),
     [
-        ("CREATE TABLE t (a int,\n b frobnicate(3))", 1, "line 2"),
-        ("SET a = 1;\nCREATE TABLE t (a geometry SRID 4326)", 2, "unsupported"),
-        ("CREATE TABLE t (a int);\n\nCREATE TABLE u LIKE t", 3, "explicit column list"),
-        ("CREATE TABLE u (a int) SELECT 1 AS a", 1, "SELECT is not supported"),
-        ("CREATE TABLE t (a uuid)", 1, "column 'a' has the unsupported type UUID"),
+        ("CREATE TABLE t (a int,\n b frobnicate(3))", 2, "column 'b' has the unsupported type 'FROBNICATE'"),
+        ("CREATE TABLE t (a int);\n\nCREATE TABLE u AS SELECT 1", 3, "explicit column list"),
+        ("CREATE TABLE u (a int) SELECT 1 AS a", 1, "depend on the query"),
+        ("CREATE TABLE t (a int)\nCREATE TABLE u (a int)", 2, "near 'CREATE'"),
+        ("SET a = 1\nCREATE TABLE u (a int)", 1, "contains CREATE TABLE"),
+        ("INSERT INTO t VALUES (1)\nDROP TABLE t", 1, "contains DROP TABLE"),
+        ("SET STATEMENT a = 1 FOR ALTER TABLE t ADD b int", 1, "contains ALTER TABLE"),
+        ("DELIMITER //\nCREATE PROCEDURE p() BEGIN DO 1; CREATE TABLE t (a int); END//", 2, "contains CREATE TABLE"),
+        ("PREPARE s FROM @ddl;\nEXECUTE s", 2, "prepared statement"),
+        ("source more.sql\nCREATE TABLE t (a int)", 1, "included files"),
+        ("\\. more.sql", 1, "included files"),
+        ("CREATE TABLE t (a int) 'secret'", 1, "near a string"),
+        ("CREATE TABLE t (a int,)", 1, "incomplete"),
         ("CREATE TABLE t (\n a varchar(3) CHARACTER SET klingon)", 2, "character set 'klingon'"),
         ("CREATE TABLE t (a int); CREATE TABLE t (b int)", 1, "already defined"),
         ("CREATE TABLE t (a int) CHARSET=klingon", 1, "character set 'klingon'"),
         ("ALTER TABLE t ADD a int", 1, "table 't' is not defined in this file"),
-        ("CREATE TABLE t (a int);\nALTER TABLE t ADD x int, ADD (y int, z int)", 2, "unsupported"),
-        ("CREATE TABLE t (a int);\nALTER TABLE t CONVERT TO CHARACTER SET utf8", 2, "unsupported"),
+        ("CREATE TABLE t (a int);\nALTER TABLE t DROP PARTITION p", 2, "no column"),
         ("CREATE TABLE t (a int);\nDROP INDEX k ON t", 2, "table 't' has no index 'k'"),
-        ("CREATE TABLE t (a int); DROP INDEX k", 1, "DROP INDEX … ON"),
+        ("CREATE TABLE t (a int); DROP INDEX k", 1, "incomplete"),
         ("CREATE TABLE t (a int, KEY k (b))", 1, "index 'k' of table 't' uses the unknown column 'b'"),
         (
             "CREATE TABLE t (a int, FOREIGN KEY f (b) REFERENCES t (a))",
             1,
             "foreign key 'f' of table 't' uses the unknown column 'b'",
         ),
-        ("CREATE TABLE t (a int, UNIQUE)", 1, "unsupported table element"),
-        ("RENAME TABLE a TO b", 1, "unsupported statement type"),
-        ("DELIMITER ;;", 1, "dump without triggers and routines"),
+        ("CREATE TABLE t (a int, UNIQUE)", 1, "incomplete"),
+        ("RENAME TABLE a TO b", 1, "table 'a' is not defined"),
         ("FROB THE TABLE", 1, "unsupported statement type"),
     ],
 )
 def test_unsupported_sql_is_reported_with_its_location(sql: str, line: int, message: str) -> None:
-    with pytest.raises(Problem) as caught:
-        schema(sql)
-    assert str(caught.value).startswith(f"t.sql:{line}: in the statement `")
-    assert message in str(caught.value)
-    assert "\n" not in str(caught.value)
-    assert "\x1b" not in str(caught.value)
+    (finding,) = (each for each in schema(sql).findings if each.rule is rules.NOT_CHECKED)
+    assert finding.line == line
+    assert message in finding.reason
 
 
-def test_files_that_cannot_be_read(tmp_path: Path) -> None:
-    with pytest.raises(Problem, match="cannot be read"):
-        load_source(str(tmp_path / "none.sql"))
-    (tmp_path / "latin.sql").write_bytes(b"SET a = '\xe9'")
-    with pytest.raises(Problem, match="invalid UTF-8 at byte 9"):
-        load_source(str(tmp_path / "latin.sql"))
-    with pytest.raises(Problem, match="unterminated quote"):
-        read_source("SET a = 'x", "t.sql")
+def test_statement_that_is_not_checked_has_no_partial_effect() -> None:
+    parsed = table("CREATE TABLE t (a int); ALTER TABLE t ADD b int, RENAME u, FROB")
+    assert (parsed.name, len(parsed.columns)) == ("t", 1)
+
+
+@pytest.mark.parametrize("rest", ["'x", '"x', "`x", "/* x"])
+def test_unterminated_quote_is_bad_input(rest: str) -> None:
+    with pytest.raises(Problem, match=r"t\.sql:2: unterminated quote"):
+        read_source(f"SET a =\n{rest};", "t.sql")
+
+
+@pytest.mark.parametrize(
+    "word",
+    [
+        *("user", "role", "event", "view", "function", "begin", "end", "charset", "comment", "engine", "temporary"),
+        *("first", "after", "modify", "text", "period", "delimiter", "source", "qualify", "2fa", "a$", "été"),
+    ],
+)
+def test_any_word_that_is_not_reserved_is_a_name(word: str) -> None:
+    parsed = schema(
+        f"CREATE DATABASE {word} CHARSET latin1; USE {word}\nCREATE TABLE {word}.{word} (\n{word} int, KEY {word} ({word}));"
+        f"ALTER TABLE {word} MODIFY {word} char(3), DROP KEY {word}; CREATE UNIQUE INDEX {word} ON {word} ({word});"
+        f"CREATE TABLE c (a char(3), CONSTRAINT {word} FOREIGN KEY (a) REFERENCES {word} ({word}))"
+    )
+    parent, child = parsed.tables
+    assert (parsed.findings, parent.label) == ((), f"{word}.{word}")
+    assert [(column.name, column.kind, column.charset) for column in parent.columns] == [(word, "CHAR", "latin1")]
+    assert [(key.name, key.kind) for key in parent.keys] == [(word, KeyKind.UNIQUE)]
+    assert parsed.parent(child.foreign_keys[0]) is parent
+
+
+def test_unusual_syntax_is_read() -> None:
+    """tests/lab/test_foreign_schemas.py compares the details with MariaDB."""
+    parsed = schema((SQL_FILES / "dialect.sql").read_text())
+    assert {entry.name for entry in parsed.tables} == {"user", "log", "copy", "session", "role", "event"}
+    assert {finding.rule for finding in parsed.findings} == {rules.MARIADB_SYNTAX, rules.STORED_OBJECT}
+
+
+def test_triggers_of_a_dump_are_reported_and_the_next_table_is_read() -> None:
+    parsed = schema(
+        "DELIMITER ;;\r\n/*!50003 CREATE*/ /*!50017 DEFINER=`root`@`%`*/ /*!50003 TRIGGER x BEFORE INSERT ON t\r\n"
+        "FOR EACH ROW BEGIN /* ;; */ SET NEW.a = '*/;;'; END */;;\r\nDELIMITER ;\r\nCREATE TABLE u (a int);"
+    )
+    assert [(finding.rule, finding.line) for finding in parsed.findings] == [(rules.STORED_OBJECT, 2)]
+    assert [(entry.name, entry.line) for entry in parsed.tables] == [("u", 5)]
+
+
+def test_renames_are_followed_by_keys_and_foreign_keys() -> None:
+    parsed = schema(
+        "CREATE TABLE p (a int PRIMARY KEY); CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (a));"
+        "ALTER TABLE p CHANGE a b int; RENAME TABLE p TO q; ALTER TABLE c RENAME COLUMN x TO y"
+    )
+    (key,) = parsed.table("", "c").foreign_keys
+    assert (key.columns, key.parent, key.parent_columns) == (("y",), "q", ("b",))
+    assert parsed.table("", "q").primary.parts[0].column == "b"
 
 
 def test_unrelated_statements_are_ignored() -> None:
@@ -174,4 +223,4 @@ def test_unrelated_statements_are_ignored() -> None:
         "START TRANSACTION; ROLLBACK; DROP VIEW v; TRUNCATE TABLE t; CREATE USER x; FLUSH TABLES; DROP USER x"
     )
     assert [entry.name for entry in parsed.tables] == ["t"]
-    assert parsed.savepoints == ()
+    assert [finding.rule.id for finding in parsed.findings] == ["stored-object"] * 2
