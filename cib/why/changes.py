@@ -241,7 +241,8 @@ def _set_nvpair(parent: etree._Element, tag: str, name: str, value: str) -> None
     if not existing:
         nvset = parent.find(tag)
         if nvset is None:
-            nvset = etree.Element(tag, id=f"{parent.get('id', 'cluster')}-{tag}")
+            # A node's id is usually a number, which cannot start an XML id.
+            nvset = etree.Element(tag, id=f"{tag}-{parent.get('id', 'cluster')}")
             parent.insert(0, nvset)
         etree.SubElement(nvset, "nvpair", id=f"{nvset.get('id')}-{name}", name=name, value=value)
 

@@ -171,19 +171,18 @@ def utilization(situation: Situation, resource: Resource, node: str) -> Iterator
         _amounts(situation.cib.node_by_name[node].utilization),
     )
     for name, needed in required.items():
-        if name not in capacity:
-            continue
+        available = capacity.get(name, 0)  # As in the scheduler, a node without the attribute has none.
         others = [
             each
             for each in situation.planned.active
             if each.node == node and each.resource != resource.id and each.resource in situation.cib.by_id
         ]
         used = sum(_amounts(situation.cib.by_id[each.resource].utilization).get(name, 0) for each in others)
-        if used + needed > capacity[name]:
+        if used + needed > available:
             taken = f", of which other resources use {used}" if used else ""
             yield Cause(
                 "utilization",
-                f"{resource.id} needs {name}={needed}, and {node} has {capacity[name]}{taken} "
+                f"{resource.id} needs {name}={needed}, and {node} has {available}{taken} "
                 f"(placement-strategy={strategy.value}, {strategy.id})",
                 (strategy.id, resource.id, node),
                 node,

@@ -81,6 +81,12 @@ def test_node_shutting_down() -> None:
         ),
         ("clone c q;location l c -inf: n1;clone e p meta interleave=true;order o c e", "p n1", "location", []),
         ("clone c q meta clone-min=3;location l c -inf: n1;order o c p", "p", "location", []),
+        (
+            "primitive big Dummy utilization cpu=4;order o big p;property placement-strategy=balanced",
+            "p",
+            "utilization",
+            ["crm node utilization n1 set cpu 4"],
+        ),
         ("clone c q;colocation k -inf: p c", "p", "anti-colocation", []),
         (DB + "ms db d meta target-role=Stopped", "p", "target-role", ["crm resource start db"]),
         (DB + "ms db d meta target-role=Slave", "p", "target-role", ["crm resource meta db set target-role Started"]),
