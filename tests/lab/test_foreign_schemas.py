@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 import subprocess
+import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -106,17 +108,16 @@ class Server:
         return grouped
 
 
-@pytest.fixture(scope="module")
-def sources(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    """The text of each schema. The packages come from the host's apt sources, and are not installed."""
-    directory = tmp_path_factory.mktemp("packages")
-    subprocess.run(["apt-get", "download", *PACKAGES], cwd=directory, check=True, capture_output=True)
-    texts = {"dialect": (SQL_FILES / "dialect.sql").read_text()}
-    for package, path in PACKAGES.items():
-        extract = f"dpkg-deb --fsys-tarfile {package}_*.deb | tar -x {path}"
-        subprocess.run(["sh", "-c", extract], cwd=directory, check=True)
-        texts[package] = decode(Path(directory, path).read_bytes(), path)
-    return texts
+@cache
+def shipped(name: str) -> str:
+    """Return the text of a schema. A package is downloaded from the host's apt sources, but not installed."""
+    if name not in PACKAGES:
+        return (SQL_FILES / f"{name}.sql").read_text()
+    path = PACKAGES[name]
+    with tempfile.TemporaryDirectory() as directory:
+        script = f"apt-get download {name} && dpkg-deb --fsys-tarfile *.deb | tar -x --occurrence {path}"
+        subprocess.run(["sh", "-c", script], cwd=directory, check=True)
+        return decode(Path(directory, path).read_bytes(), path)
 
 
 @pytest.fixture(scope="module")
@@ -163,10 +164,10 @@ def convert_after_manual_fixes(sql: str) -> Conversion:
 
 
 @pytest.mark.parametrize("name", SCHEMAS)
-def test_tables_equal_those_that_mariadb_creates(mariadb: Server, sources: dict[str, str], name: str) -> None:
+def test_tables_equal_those_that_mariadb_creates(mariadb: Server, name: str) -> None:
     mariadb.use_new_database(name)
-    mariadb.rows(sources[name])
-    mariadb.assert_has_the_tables_of(schema(sources[name]))
+    mariadb.rows(shipped(name))
+    mariadb.assert_has_the_tables_of(schema(shipped(name)))
     mariadb.assert_has_the_tables_of(schema(mariadb.dump()))
 
 
@@ -185,10 +186,8 @@ def test_every_keyword_that_mariadb_allows_is_read_as_a_name(mariadb: Server) ->
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("dumped", [False, True], ids=["shipped", "dumped"])
 @pytest.mark.parametrize("name", SCHEMAS)
-def test_what_convert_accepts_loads_into_ndb(
-    mariadb: Server, ndb: Server, sources: dict[str, str], name: str, dumped: bool
-) -> None:
-    sql = sources[name]
+def test_what_convert_accepts_loads_into_ndb(mariadb: Server, ndb: Server, name: str, dumped: bool) -> None:
+    sql = shipped(name)
     if dumped:
         mariadb.use_new_database(f"{name}_to_dump")
         mariadb.rows(sql)

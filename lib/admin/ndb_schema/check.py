@@ -8,7 +8,7 @@ from dataclasses import replace
 from quorate.lib.admin.ndb_schema import rules
 from quorate.lib.admin.ndb_schema.collations import closest_collation, unsupported_collations
 from quorate.lib.admin.ndb_schema.edits import Edit
-from quorate.lib.admin.ndb_schema.engines import has_special_engine, is_excluded, is_ndb
+from quorate.lib.admin.ndb_schema.engines import NDB, has_special_engine, is_excluded, is_ndb
 from quorate.lib.admin.ndb_schema.rules import Finding, Rule
 from quorate.lib.admin.ndb_schema.schema import Column, ForeignKey, Generated, Key, KeyKind, KeyPart, Schema, Table
 from quorate.lib.admin.ndb_schema.sizes import (
@@ -61,7 +61,11 @@ def _check_earlier_tables(schema: Schema, final: list[Finding]) -> list[Finding]
     """Return the errors that a later ALTER TABLE corrects. Loading the file would stop before it gets there."""
     seen = {(finding.rule, finding.line) for finding in final}
     findings = []
+    engines = {table.create: table.engine for table in schema.tables}
     for earlier in schema.earlier:
+        # The earlier form keeps its engine if the table is dropped, or if the file itself moves it to NDB later.
+        if not is_ndb(earlier.table.engine) and is_ndb(engines.get(earlier.table.create, NDB)):
+            continue
         for finding in _check_table(Schema(schema.source, earlier.parents), earlier.table):
             if finding.rule.severity is rules.Severity.ERROR and (finding.rule, finding.line) not in seen:
                 seen.add((finding.rule, finding.line))

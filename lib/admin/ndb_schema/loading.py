@@ -7,6 +7,8 @@ from collections.abc import Collection, Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 
 from quorate.lib.admin.ndb_schema.convert import Conversion
+from quorate.lib.admin.ndb_schema.reading import read_schema
+from quorate.lib.admin.ndb_schema.source import read_source
 from quorate.lib.compat import zip_strict
 
 _DATABASE = re.compile(r"^(?=USE |--\r?\n-- Current Database: )", re.MULTILINE)
@@ -19,16 +21,24 @@ _END = re.compile(
 
 def loadable(conversion: Conversion) -> str:
     """Return the converted dump, reordering the tables within each database only where necessary."""
-    parts = []
-    for part in _DATABASE.split(portable(conversion.text)):
+    text, parts = portable(conversion.text), []
+    for part in _DATABASE.split(text):
         database = part.split("`", 2)[1] if part.startswith("USE `") else ""
         parents = {
-            table.name: {key.parent for key in table.foreign_keys if key.parent_database == database}
+            table.name: {key.parent for key in table.foreign_keys if key.element and key.parent_database == database}
             for table in conversion.schema.tables
             if table.database == database
         }
         parts.append(parents_first(part, parents))
-    return "".join(parts)
+    reordered = "".join(parts)
+    # A file that only resembles a dump may drop, alter or fill a table in the section of another.
+    return reordered if reordered != text and _effect(reordered) == _effect(text) else text
+
+
+def _effect(text: str) -> tuple[object, ...]:
+    """Summarise what loading *text* does, in a form that changes if a statement precedes its table."""
+    schema = read_schema(read_source(text, ""))
+    return {table.label for table in schema.tables}, len(schema.findings), len(schema.writes)
 
 
 def parents_first(dump: str, parents: Mapping[str, Collection[str]]) -> str:

@@ -76,4 +76,6 @@ def known_charset(cursor: Cursor, name: str, default: str) -> str:
     charset = name.lower().partition("_")[0]
     if charset in ("default", "uca1400"):
         return default
+    if charset == "utf8":
+        return "utf8mb3"
     return charset if charset in BYTES_PER_CHARACTER else cursor.fail(f"unknown character set {charset!r}")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from quorate.cib.generate.xml import render_cib
@@ -9,6 +11,7 @@ from quorate.cib.scheduler.runner import node_fail, node_up, op_failed, settle, 
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
+from tests.support.cib.commands import CASES, run_cib
 
 BASE = """\
 nodes: [{name: a, address: 192.0.2.11}, {name: b, address: 192.0.2.12}, {name: c, address: 192.0.2.13}]
@@ -48,6 +51,21 @@ def test_units_get_the_timeouts_that_pacemaker_advises_and_no_warning() -> None:
     topology = parse_topology(BASE + "resources: {glance: {agent: 'systemd:glance-api', clone: true}}")
     assert {operation.timeout for operation in topology.resources[0].primitives[0].operations} == {"100s"}
     assert topology.warnings == ()
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("round-robin.yaml", "keystone-clone:start alias-a:start"),
+        ("systemd-unit.yaml", r"systemd:glance-api [^\n]*(\n\t.*)*?op stop [^\n]*timeout=100s"),
+        ("two-networks.yaml", r"(?s)cidr_netmask=28.*cidr_netmask=24|cidr_netmask=24.*cidr_netmask=28"),
+    ],
+)
+def test_reported_topology_is_generated_without_a_warning(name: str, expected: str) -> None:
+    code, output = run_cib("generate", CASES / name, "--format", "crm")
+    assert code == 0
+    assert re.search(expected, output), output
+    assert "warning" not in output
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from quorate.lib.admin.ndb_schema.loading import loadable, parents_first, portable
 from tests.support.schemas import conversion
 
@@ -41,6 +43,22 @@ def test_tables_stay_in_their_database() -> None:
     one, two = "CREATE DATABASE `one`;\n\nUSE `one`;\n", "CREATE DATABASE `two`;\n\nUSE `two`;\n"
     dump = HEAD + one + key + child("c", "b") + two + child("a", "b") + key + TAIL
     assert loadable(conversion(dump)) == HEAD + one + key + child("c", "b") + two + key + child("a", "b") + TAIL
+
+
+@pytest.mark.parametrize(
+    "layout",
+    [
+        "DROP TABLE IF EXISTS `a`;\nDROP TABLE IF EXISTS `b`;\n{b}\n{a}\n",
+        "DROP TABLE IF EXISTS `a`;\n{a}\nDROP TABLE IF EXISTS `b`;\n{b}\nALTER TABLE a ADD c int;\n",
+        "DROP TABLE IF EXISTS `a`;\n{a}\nDROP TABLE IF EXISTS `b`;\n{b}\nINSERT INTO a VALUES (1);\n",
+    ],
+)
+def test_file_that_only_resembles_a_dump_keeps_its_order(layout: str) -> None:
+    sql = layout.format(
+        a="CREATE TABLE a (x int, FOREIGN KEY (x) REFERENCES b (id)) ENGINE=NDB;",
+        b="CREATE TABLE b (id int PRIMARY KEY) ENGINE=NDB;",
+    )
+    assert loadable(conversion(sql)) == sql
 
 
 def test_views_come_after_their_tables() -> None:

@@ -108,6 +108,11 @@ CASES = [
         "CREATE TABLE t (a int); CREATE UNIQUE INDEX u ON t (a)",
     ),
     ("fulltext", "CREATE TABLE t (a text, FULLTEXT KEY f (a))", "CREATE TABLE t (a text)"),
+    (
+        "fulltext",
+        "CREATE TABLE t (a text, FULLTEXT KEY f (a)); ALTER TABLE t DROP KEY f",
+        "CREATE TABLE t (a text, FULLTEXT KEY f (a)); ALTER TABLE t DROP KEY f, ENGINE=NDB",
+    ),
     ("spatial", "CREATE TABLE t (a geometry NOT NULL, SPATIAL KEY s (a))", "CREATE TABLE t (a geometry NOT NULL)"),
     (
         "virtual-key",

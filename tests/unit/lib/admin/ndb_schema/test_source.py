@@ -179,7 +179,8 @@ def test_unterminated_quote_is_bad_input(rest: str) -> None:
 )
 def test_any_word_that_is_not_reserved_is_a_name(word: str) -> None:
     parsed = schema(
-        f"CREATE DATABASE {word} CHARSET latin1; USE {word}\nCREATE TABLE {word}.{word} (\n{word} int, KEY {word} ({word}));"
+        f"CREATE DATABASE {word} CHARSET latin1; USE {word}\n"
+        f"CREATE TABLE {word}.{word} (\n{word} int, KEY {word} ({word}));"
         f"ALTER TABLE {word} MODIFY {word} char(3), DROP KEY {word}; CREATE UNIQUE INDEX {word} ON {word} ({word});"
         f"CREATE TABLE c (a char(3), CONSTRAINT {word} FOREIGN KEY (a) REFERENCES {word} ({word}))"
     )
