@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 
 import click
 
@@ -144,7 +145,7 @@ def durable_command(accounts: tuple[str, ...]) -> None:
 
 
 def _load_schema(file: str, charset: str) -> Schema:
-    data = click.get_binary_stream("stdin").read() if file == "-" else read_bytes(file)
+    data = sys.stdin.buffer.read() if file == "-" else read_bytes(file)
     if is_compressed(data):
         data = decompress(data, file)
     # Without --hex-blob, a dump contains binary data, which must pass through unchanged.
