@@ -85,7 +85,7 @@ def test_node_shutting_down() -> None:
             "primitive big Dummy utilization cpu=4;order o big p;property placement-strategy=balanced",
             "p",
             "utilization",
-            ["crm node utilization n1 set cpu 4"],
+            ["crm node utilization n1 set cpu 4", "crm node utilization n2 set cpu 4"],
         ),
         ("clone c q;colocation k -inf: p c", "p", "anti-colocation", []),
         (DB + "ms db d meta target-role=Stopped", "p", "target-role", ["crm resource start db"]),
