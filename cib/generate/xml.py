@@ -116,7 +116,7 @@ class _XmlRenderer:
         _append_nvset(element, "utilization", f"{primitive.id}-utilization", primitive.utilization)
         operations = etree.SubElement(element, "operations")
         for operation in primitive.operations:
-            operations.append(_operation(primitive.id, operation))
+            _append_operation(operations, primitive.id, operation)
         return element
 
     def group(self, group: Group) -> etree._Element:
@@ -217,19 +217,22 @@ class _XmlRenderer:
 
 def _append_nvset(parent: etree._Element, tag: str, identifier: str, pairs: Pairs) -> None:
     if pairs:
-        parent.append(_nvset(tag, identifier, pairs))
+        _nvset(tag, identifier, pairs, parent)
 
 
-def _nvset(tag: str, identifier: str, pairs: Pairs) -> etree._Element:
-    element = etree.Element(tag, {"id": identifier})
+def _nvset(tag: str, identifier: str, pairs: Pairs, parent: etree._Element | None = None) -> etree._Element:
+    # etree.Element() creates a document, out of which append() would have to move the element.
+    attributes = {"id": identifier}
+    element = etree.Element(tag, attributes) if parent is None else etree.SubElement(parent, tag, attributes)
     for name, value in pairs:
         etree.SubElement(element, "nvpair", {"id": f"{identifier}-{name}", "name": name, "value": value})
     return element
 
 
-def _operation(owner: str, operation: Operation) -> etree._Element:
+def _append_operation(parent: etree._Element, owner: str, operation: Operation) -> None:
     identifier = f"{owner}-{operation.name}-{operation.interval}"
-    element = etree.Element(
+    element = etree.SubElement(
+        parent,
         "op",
         {
             "id": identifier,
@@ -240,7 +243,6 @@ def _operation(owner: str, operation: Operation) -> etree._Element:
         },
     )
     _append_nvset(element, "instance_attributes", f"{identifier}-instance_attributes", operation.parameters)
-    return element
 
 
 def _rule(identifier: str, rule: Rule) -> etree._Element:
