@@ -31,6 +31,16 @@ MAX_PARTS = 16
 MAX_NAME = 64
 MAX_BITS = 4096
 MAX_JSON = 3
+_RESERVED = frozenset(
+    (
+        *("CUME_DIST", "DATABASE", "DENSE_RANK", "EMPTY", "FIRST_VALUE", "FUNCTION", "GENERATED", "GET", "GROUPING"),
+        *("GROUPS", "IO_AFTER_GTIDS", "IO_BEFORE_GTIDS", "JSON_TABLE", "LAG", "LAST_VALUE", "LATERAL", "LEAD"),
+        *("LIBRARY", "NTH_VALUE", "NTILE", "OF", "OPTIMIZER_COSTS", "OPTION", "PERCENT_RANK", "RANK", "ROW"),
+        *("SCHEMA", "STORED", "SYSTEM", "VIRTUAL", "WINDOW"),
+    )
+)
+"""Words that MySQL reserves (``information_schema.KEYWORDS`` of 9.6), but that MariaDB or MySQL 5 allow as names."""
+_BEFORE_NAME = ("(", ",", "TABLE", "EXISTS", "KEY", "INDEX", "UNIQUE", "CONSTRAINT", "REFERENCES")
 
 
 def check(schema: Schema) -> tuple[Finding, ...]:
@@ -40,6 +50,7 @@ def check(schema: Schema) -> tuple[Finding, ...]:
     findings += schema.findings
     findings += _check_constraint_names(schema)
     findings += _check_collations(schema)
+    findings += [finding for table in schema.tables for finding in _check_reserved_words(table)]
     return tuple(sorted(findings, key=lambda finding: finding.line))
 
 
@@ -116,6 +127,16 @@ def _check_collations(schema: Schema) -> Iterator[Finding]:
                 replacement = closest_collation(token.text)
                 edit = Edit(span([token]), replacement) if replacement else None
                 yield Finding(rules.COLLATION, label, token.text, line, "MySQL does not support this collation", edit)
+
+
+def _check_reserved_words(table: Table) -> Iterator[Finding]:
+    names = {table.name, *(column.name for column in table.columns), *(key.name for key in table.keys)}
+    tokens = table.create.tokens
+    for before, token in zip(tokens, tokens[1:]):
+        if token.keyword in _RESERVED and token.text in names and before.keyword in _BEFORE_NAME:
+            names.remove(token.text)
+            reason = "MySQL reserves this word, so the file and the application must quote it"
+            yield Finding(rules.MARIADB_SYNTAX, table.label, token.text, table.create.source.line(token.start), reason)
 
 
 def _check_constraint_names(schema: Schema) -> Iterator[Finding]:

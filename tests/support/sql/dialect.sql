@@ -3,15 +3,16 @@
 SET sql_mode = 'STRICT_TRANS_TABLES,NO_AUTO_CREATE_USER';
 create table if not exists user (
   id SERIAL, role national varchar(20) not null default _utf8'it''s; \'', event int8 unsigned zerofill,
-  function double precision default -1.5e-3, view dec(8,2) default .5, 2fa bool default true, größe middleint,
+  procedures double precision default -1.5e-3, view dec(8,2) default .5, 2fa bool default true, größe middleint,
   a$b character varying(9) binary, comment long varchar, engine char(2) ascii, charset bit(3) default b'101',
   timestamp timestamp(3) null default current_timestamp(3) on update current_timestamp(3), date date default curdate(),
   text text(70000), period float(30), vector set('a','b)c') charset latin1, first point, `odd``name; --` blob(10),
-  end int as (event + 1) persistent, constraint primary key using btree (id), unique user (role),
+  end int, constraint primary key using btree (id), unique user (role),
   index date (date asc, timestamp desc) comment 'x', constraint begin check (view > 0)
 ) engine InnoDB, default character set = utf8mb4, comment 'ENGINE=MyISAM';
 CREATE TABLE IF NOT EXISTS user (ignored INT);
-CREATE TABLE log (id INT KEY, line VARCHAR(900), old TEXT) ENGINE=Aria PAGE_CHECKSUM=1 TRANSACTIONAL=1 ROW_FORMAT=PAGE;
+CREATE TABLE log (id INT KEY, line VARCHAR(900), old TEXT, twice INT AS (id * 2) PERSISTENT)
+  ENGINE=Aria PAGE_CHECKSUM=1 TRANSACTIONAL=1 ROW_FORMAT=PAGE;
 CREATE INDEX long_line ON log (id, line(10));
 CREATE INDEX only_text USING BTREE ON log (old(10));
 CREATE TABLE copy LIKE log;

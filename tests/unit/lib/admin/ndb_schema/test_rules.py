@@ -193,6 +193,7 @@ CASES = [
     ("savepoint", "ROLLBACK TO SAVEPOINT a", "ROLLBACK"),
     ("savepoint", "RELEASE SAVEPOINT a", "START TRANSACTION"),
     ("mariadb-syntax", "CREATE TABLE t (a inet6)", "CREATE TABLE t (inet6 int)"),
+    ("mariadb-syntax", "CREATE TABLE t (rank int, KEY (rank))", "CREATE TABLE t (`stored` int AS (1) STORED)"),
     ("mariadb-syntax", "CREATE SEQUENCE s", "CREATE TABLE sequence (a int)"),
     ("mariadb-syntax", "CREATE TABLE t (a int) WITH SYSTEM VERSIONING", "CREATE TABLE t (a int)"),
     ("mariadb-comment", "/*M!100100 CREATE TABLE t (a int) */;", "/*M!100616 SET NOTE_VERBOSITY=0 */;"),
