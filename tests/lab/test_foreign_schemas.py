@@ -130,9 +130,9 @@ def mariadb(node_image: str) -> Iterator[Server]:
 @pytest.fixture(scope="module")
 def ndb(ndb_image: str) -> Iterator[Server]:
     """One management node, one data node and one SQL node."""
-    with open_sandbox(engine.connect(), ndb_image) as sandbox:
+    with open_sandbox(engine.connect(), ndb_image, systemd=True) as sandbox:
         for agent, parameters in (
-            ("ndb-mgmd", {"heartbeat_interval": "20s"}),
+            ("ndb-mgmd", {"heartbeat_interval": "10s"}),
             ("ndb-data", {}),
             ("ndb-sql", {"options": "--plugin-dir=/opt/mysql-cluster/plugin"}),
         ):
