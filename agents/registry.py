@@ -1,13 +1,13 @@
 """The list of agents, and of the commands that are installed with them.
 
-Importing this module imports no agent, so an OCF action pays only for the one that it loads. ``AGENTS`` (every class,
-in start order) and ``BY_NAME`` import all of them when accessed.
+Importing this module imports no agent, so an OCF action pays only for the one that it loads. ``AGENTS`` (every class),
+``SERVICE_AGENTS`` (those of a topology's ``services``, in start order) and ``BY_NAME`` import them when accessed.
 """
 
 from __future__ import annotations
 
 # Agent name -> (module, class). Generated configurations list the services in this order.
-CLASSES = {
+SERVICE_CLASSES = {
     "galera": ("quorate.agents.galera.agent", "Galera"),
     "ndb-mgmd": ("quorate.agents.ndb.mgmd", "NdbMgmd"),
     "ndb-data": ("quorate.agents.ndb.data", "NdbData"),
@@ -17,6 +17,11 @@ CLASSES = {
     "nova-api": ("quorate.agents.openstack.nova_api", "NovaApi"),
     "dashboard": ("quorate.agents.openstack.dashboard", "Dashboard"),
     "sentinel": ("quorate.agents.sentinel", "Sentinel"),
+}
+# All agents. The additional ones are configured by other keys of a topology.
+CLASSES = {
+    **SERVICE_CLASSES,
+    "dns-alias": ("quorate.agents.network.dns_alias", "DnsAlias"),
 }
 
 # Command in /usr/sbin -> (module, summary for the manual page).
@@ -34,12 +39,15 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.agent import Agent
 
     AGENTS: tuple[type[Agent], ...]
+    SERVICE_AGENTS: tuple[type[Agent], ...]
     BY_NAME: dict[str, type[Agent]]
 else:
 
     def __getattr__(attribute: str) -> object:
         if attribute == "AGENTS":
             return tuple(map(load, CLASSES))
+        if attribute == "SERVICE_AGENTS":
+            return tuple(map(load, SERVICE_CLASSES))
         if attribute == "BY_NAME":
             return {name: load(name) for name in CLASSES}
         raise AttributeError(f"module {__name__!r} has no attribute {attribute!r}")

@@ -67,7 +67,7 @@ class Translation:
 def translate(resource: Primitive) -> Translation | None:
     """Return the equivalent of *resource*, or None if no agent can take it over."""
     steps: Callable[[Translation, Primitive], None]
-    if resource.provider == QUORATE_PROVIDER and resource.type in registry.CLASSES:
+    if resource.provider == QUORATE_PROVIDER and resource.type in registry.SERVICE_CLASSES:
         service, steps = resource.type, _quorate
     elif resource.standard in ("systemd", "service"):
         service, steps = _UNITS.get(_unit_name(resource).removeprefix("openstack-"), ""), _unit

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from quorate.cib.nodeconfig import corosync, database, haproxy, openstack, rabbitmq
+from quorate.cib.nodeconfig import corosync, database, dns, haproxy, openstack, rabbitmq
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
@@ -40,6 +40,7 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
         host.name: [
             *corosync.files(site, host, secrets),
             *haproxy.files(site, host),
+            *dns.files(site, host, secrets),
             *database.files(site, host, secrets),
             *rabbitmq.files(site, host, secrets),
             *openstack.files(site, host, secrets),

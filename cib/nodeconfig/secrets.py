@@ -7,6 +7,7 @@ import re
 import secrets
 from collections.abc import Mapping
 
+from quorate.agents.network.nsupdate import parse_key
 from quorate.lib.errors import Problem
 
 _COROSYNC_KEY_SIZES = range(128, 4097)
@@ -40,6 +41,15 @@ class Secrets:
         if len(value) not in _COROSYNC_KEY_SIZES:
             raise self._problem(name, f"must have 128 to 4096 bytes, not {len(value)}")
         return value
+
+    def tsig_key(self, name: str, key_name: str) -> tuple[str, bytes]:
+        """Return a TSIG key's name, and its key statement for BIND. A new key is called *key_name*."""
+        secret = base64.b64encode(secrets.token_bytes(32)).decode()
+        value = self._get(name, f'key "{key_name}" {{\n\talgorithm hmac-sha256;\n\tsecret "{secret}";\n}};\n'.encode())
+        try:
+            return parse_key(value).name, value
+        except ValueError as error:
+            raise self._problem(name, str(error)) from None
 
     def key_repository(self, name: str) -> dict[str, bytes]:
         """Return the keys in a Keystone key repository by index. A new one has a staged and a primary key."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorate.agents.registry import AGENTS
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.topology.model import Node, Placement, Remote, Topology
 from quorate.cib.topology.placement import allowed_nodes
 from quorate.lib.errors import Problem
@@ -16,11 +16,6 @@ Host = Node | Remote
 
 LOOPBACK = "127.0.0.1"
 DATABASES = ("galera", "ndb-sql")
-PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
-"""HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
-
-_PROXY_PORT_OFFSET = 10_000
-"""Added to the port of a service that is not in :data:`PROXY_PORTS`."""
 
 
 @dataclass(frozen=True)
@@ -117,7 +112,7 @@ class Site:
     def _deploy(self) -> dict[str, Deployed]:
         managed = {service.name: service for service in self.topology.services}
         services = {}
-        for agent in AGENTS:
+        for agent in SERVICE_AGENTS:
             service = managed.get(agent.name)
             if service or agent.name in self.config.other_services:
                 parameters = {each.name: each.default or "" for each in agent.parameters}
@@ -136,12 +131,11 @@ class Site:
         return hosts
 
     def _proxy_ports(self) -> dict[str, int]:
-        chosen = PROXY_PORTS | dict(self.frontend.ports)
         ports: dict[str, int] = {}
         for name, service in self.services.items():
             # No service is a client of the dashboard, so it needs a proxy only on client-facing addresses.
             if service is self.database or (service.is_http and (service.project or self.frontend.addresses)):
-                port = chosen.get(name, service.port + _PROXY_PORT_OFFSET)
+                port = self.frontend.proxy_port(name, service.port)
                 users = [other for other, taken in ports.items() if taken == port]
                 users += [
                     other.name

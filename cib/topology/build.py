@@ -101,6 +101,8 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
         else:
             actions = ("promote", "start") if role else ("", "")
             yield Order(identifier, kind, top_ids[name], top, *actions)
+    for name in resource.waits_for:
+        yield Order(f"{name}-then-{resource.name}", "Optional", top_ids[name], top, "start", "start", symmetrical=False)
     for name in resource.before:
         yield Order(f"{resource.name}-then-{name}", kind, top, top_ids[name])
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from collections.abc import Iterator
 
 from quorate.agents.registry import BY_NAME
 from quorate.cib import options
@@ -71,6 +72,8 @@ def _check_keys(entry: Entry, kind: str, *, proxied: bool) -> None:
     for key, item in entry.items.items():
         if kind == "local" and key in ("addresses", "prefix", "interface", "certificate"):
             raise item.place.problem("requires the kind virtual-ip or round-robin")
+        if (key, kind) == ("dns", "virtual-ip"):
+            raise item.place.problem("requires the kind round-robin or local; a virtual IP needs only a static record")
         if not proxied and (key in ("ports", "certificate") or (key, kind) == ("kind", "local")):
             raise item.place.problem("requires HAProxy; remove 'haproxy: false'")
 
@@ -93,23 +96,23 @@ def _read_ports(entry: Entry) -> tuple[tuple[str, int], ...]:
 def _address_resources(
     items: dict[str, Entry], kind: str, nodes: Nodes, placement: Placement, needs: Pairs
 ) -> dict[str, Resource]:
-    """Return a resource for each key of ``addresses``, colocated with and ordered after the clones in *needs*."""
+    """Return a resource for each of ``addresses``, colocated with and ordered after the clones in *needs*."""
     given = items["addresses"].mapping()
     if not given:
         raise items["addresses"].place.problem("must list at least one address")
     members = {node.name: node for node in nodes if isinstance(node, Node)}
     used_addresses = {node.address for node in nodes} | {node.ring1_address for node in members.values()}
     resources = {}
-    for name, item in sorted(given.items()):
+    for key, name, item in _numbered(given):
         parameters = _address_parameters(item, items)
         if parameters["ip"] in used_addresses:
             raise item.place.problem(f"{parameters['ip']} is already used by a node or another front end address")
         used_addresses.add(parameters["ip"])
         home: Pairs = ()
         if kind == "round-robin":
-            if name not in members:
-                raise item.place.problem(f"unknown node {name!r}{suggest(name, members)}")
-            home = ((name, _HOME_NODE_SCORE),)
+            if key not in members:
+                raise item.place.problem(f"unknown node {key!r}{suggest(key, members)}")
+            home = ((key, _HOME_NODE_SCORE),)
         identifier = f"{'alias' if home else 'vip'}-{name}"
         if not valid_id(identifier):
             raise item.place.problem(f"{name!r} may contain only letters, digits, '_', '-' and '.'")
@@ -127,6 +130,16 @@ def _address_resources(
             identifier, (primitive,), False, (), None, preferred, needs, "Optional", needs, fails_back=bool(home)
         )
     return resources
+
+
+def _numbered(given: dict[str, Entry]) -> Iterator[tuple[str, str, Entry]]:
+    """Yield (key, name, address). The addresses in a list are named KEY, KEY-2 and so on."""
+    for key, entry in sorted(given.items()):
+        for number, item in enumerate(entry.elements or (entry,), start=1):
+            name = key if number == 1 else f"{key}-{number}"
+            if number > 1 and name in given:
+                raise item.place.problem(f"this address would be named {name!r}, like another one")
+            yield key, name, item
 
 
 def _address_parameters(entry: Entry, defaults: dict[str, Entry]) -> dict[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.agents.registry import AGENTS
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib import options
 from quorate.cib.options import Kind
 from quorate.cib.topology.shape import TEXT, VALUE, Either, Key, Record, Scalar, Sequence, Shape, Table
@@ -155,10 +155,27 @@ ADDRESS = Record(
 PORTS = Record(
     {
         agent.name: Key(_COUNT)
-        for agent in AGENTS
+        for agent in SERVICE_AGENTS
         if agent.name in ("galera", "ndb-sql") or any(each.name == "probe_path" for each in agent.parameters)
     },
     "proxied service",
+)
+ALIAS = Record(
+    {
+        "service": Key(TEXT, "The service or cloned resource that the name leads to.", required=True),
+        "port": Key(_COUNT, "TCP port that a published address must accept, or 0. Default: the HTTP port."),
+    }
+)
+DNS = Record(
+    {
+        "server": Key(TEXT, "IP address of the zone's primary server.", required=True),
+        "port": Key(_COUNT, "The server's port. Default: 53."),
+        "zone": Key(TEXT, "The zone to update.", required=True),
+        "ttl": Key(options.TIME, "TTL of the records. Default: 5s."),
+        "key_file": Key(TEXT, "The TSIG key on the nodes. Default: /etc/quorate/dns-alias.key."),
+        "check_timeout": Key(options.TIME, "How long to wait for the server or a service. Default: 3s."),
+        "aliases": Key(Table(Either((TEXT, ALIAS))), "NAME: SERVICE. Names are relative to the zone.", required=True),
+    }
 )
 FRONTEND = Record(
     {
@@ -167,11 +184,15 @@ FRONTEND = Record(
             "HAProxy on the loopback address only, floating addresses, or one address per node for round-robin DNS.",
             required=True,
         ),
-        "addresses": Key(Table(Either((TEXT, ADDRESS))), "virtual-ip: NAME: ADDRESS; round-robin: NODE: ADDRESS."),
+        "addresses": Key(
+            Table(Either((TEXT, ADDRESS, Sequence(Either((TEXT, ADDRESS)), min_items=1)))),
+            "virtual-ip: NAME: ADDRESS; round-robin: NODE: ADDRESS. A list gives several, such as IPv4 and IPv6.",
+        ),
         "prefix": Key(_COUNT, "Default network prefix length."),
         "interface": Key(TEXT, "Default network interface."),
         "ports": Key(PORTS, "The ports that HAProxy listens on, by service."),
         "names": Key(_NAMES, "DNS names that clients use, for Horizon's ALLOWED_HOSTS."),
+        "dns": Key(DNS, "Round-robin DNS names that lead to the nodes where a service is usable."),
         "certificate": Key(Scalar(pattern="/.+"), "PEM file on the nodes, with which HAProxy serves HTTPS."),
         "haproxy": Key(
             Either((_FLAG, PROXY)),
@@ -262,7 +283,7 @@ def _service_record(agent: type[Agent]) -> Record:
     return Record({**SERVICE.keys, "parameters": Key(Record(parameters, f"parameter of {agent.name}"))})
 
 
-SERVICES = Record({agent.name: Key(_service_record(agent), agent.shortdesc) for agent in AGENTS}, "service")
+SERVICES = Record({agent.name: Key(_service_record(agent), agent.shortdesc) for agent in SERVICE_AGENTS}, "service")
 
 TOPOLOGY = Record(
     {

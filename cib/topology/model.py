@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from quorate.agents.registry import AGENTS
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel import Sentinel
 from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
 from quorate.cib.topology.extra import Fragment
@@ -13,8 +13,13 @@ from quorate.cib.topology.order import nearest_predecessors
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
-SERVICE_NAMES = tuple(agent.name for agent in AGENTS)
+SERVICE_NAMES = tuple(agent.name for agent in SERVICE_AGENTS)
 SENTINEL = Sentinel.name
+PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
+"""HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
+
+_PROXY_PORT_OFFSET = 10_000
+"""Added to the port of a service that is not in :data:`PROXY_PORTS`."""
 
 
 def in_registry_order(names: Iterable[str]) -> tuple[str, ...]:
@@ -83,6 +88,9 @@ class Resource:
     *before* names services that start after this resource. *ordering* is the ``kind`` of these order constraints.
     *fails_back* marks an address that returns to its preferred node. It keeps running on its current node until the
     services in *after* have started.
+
+    Those in *waits_for* start first if they start in the same transition. *alias_of* is the service or resource to
+    which this DNS alias leads.
     """
 
     name: str
@@ -96,11 +104,22 @@ class Resource:
     colocated_with: tuple[tuple[str, str], ...]
     before: tuple[str, ...] = ()
     fails_back: bool = False
+    waits_for: tuple[str, ...] = ()
+    alias_of: str = ""
 
     @property
     def top_id(self) -> str:
         """The id that constraints refer to."""
         return self.name if self.clone is None else f"{self.name}-clone"
+
+
+@dataclass(frozen=True)
+class Dns:
+    """The part of ``frontend.dns`` that configuration files depend on. *names* are fully qualified."""
+
+    zone: str
+    key_file: str
+    names: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -116,6 +135,11 @@ class Frontend:
     ports: tuple[tuple[str, int], ...] = ()
     names: tuple[str, ...] = ()
     certificate: str = ""
+    dns: Dns | None = None
+
+    def proxy_port(self, service: str, own_port: int) -> int:
+        """Return the port on which HAProxy offers *service*, which itself listens on *own_port*."""
+        return (PROXY_PORTS | dict(self.ports)).get(service, own_port + _PROXY_PORT_OFFSET)
 
 
 @dataclass(frozen=True)
@@ -218,7 +242,8 @@ class Topology:
         """Return a copy that contains only the services in *names*.
 
         Indirect start order is preserved: removing B from "A, then B, then C" leaves "A, then C". Constraints, tag
-        members and invariants that refer to a removed service are dropped. Raises :class:`Problem` for an unknown name.
+        members, DNS aliases and invariants that refer to a removed service are dropped. Raises :class:`Problem` for an
+        unknown name.
         """
         selected = tuple(names)
         present = [service.name for service in self.services]
@@ -237,6 +262,9 @@ class Topology:
             if service.name not in selected
             for identifier in (service.id, service.clone_id)
         }
+        orphans = [each for each in self.resources if each.alias_of in present and each.alias_of not in selected]
+        removed_ids.update(identifier for each in orphans for identifier in (each.name, each.top_id))
+        present += [each.name for each in orphans]
         resources = tuple(
             replace(
                 each,
@@ -247,6 +275,7 @@ class Topology:
                 ),
             )
             for each in self.resources
+            if each not in orphans
         )
         tags = tuple(
             replace(tag, resources=tuple(each for each in tag.resources if each not in removed_ids))

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from graphlib import CycleError, TopologicalSorter
 
-from quorate.agents.registry import AGENTS
+from quorate.agents.registry import SERVICE_AGENTS
 
 Edges = Mapping[str, tuple[str, ...]]
 
-DEFAULT: Edges = {agent.name: agent.starts_after for agent in AGENTS if agent.starts_after}
+DEFAULT: Edges = {agent.name: agent.starts_after for agent in SERVICE_AGENTS if agent.starts_after}
 """The start order declared by the agents, used for services without an ``after`` key."""
 
 

@@ -11,6 +11,7 @@ from quorate.cib.topology import keys, overlay
 from quorate.cib.topology.alerts import read_alerts, read_tags
 from quorate.cib.topology.config import read_config
 from quorate.cib.topology.defaults import read_defaults
+from quorate.cib.topology.dns import read_dns
 from quorate.cib.topology.extra import Fragment, read_extra
 from quorate.cib.topology.fencing import NO_FENCING_WARNING, Fencing, read_fencing
 from quorate.cib.topology.fencing_levels import read_levels
@@ -63,6 +64,9 @@ def _read_root(root: Entry) -> Topology:
     defaults = options.read_options(cluster.get("resource-defaults"), options.RESOURCE_META)
     services = read_services(items["services"], nodes, ordering, dict(defaults))
     frontend, resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
+    if "frontend" in items and "dns" in items["frontend"].items:
+        frontend, aliases = read_dns(items["frontend"].items["dns"], frontend, nodes, services, resources)
+        resources += aliases
     check_interleaved_orders(items, nodes, services, resources)
     extra = read_extra(items["extra"]) if "extra" in items else ()
     _check_resource_ids(items, fencing, services, resources)

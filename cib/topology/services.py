@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
-from quorate.agents.registry import AGENTS
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib import duration, options, secret
 from quorate.cib.generate.model import Operation, Pairs
 from quorate.cib.topology import keys, order
@@ -37,7 +37,7 @@ def read_services(entry: Entry, nodes: Nodes, ordering: str, defaults: Collectio
     after = _start_order(items)
     return tuple(
         _read_service(agent, items[agent.name], nodes, ordering, after[agent.name], defaults)
-        for agent in AGENTS
+        for agent in SERVICE_AGENTS
         if agent.name in items
     )
 
@@ -67,8 +67,8 @@ def _read_service(
         id=primitive_id,
         clone_id=identifier(items["clone_id"]) if "clone_id" in items else f"{primitive_id}-clone",
         parameters=_read_parameters(agent, entry, items.get("parameters"), allowed_nodes(placement, nodes)),
-        operations=_read_operations(agent, items.get("operations"), with_sentinel=False),
-        sentinel_operations=_read_operations(agent, items.get("operations"), with_sentinel=True),
+        operations=read_operations(agent, items.get("operations"), with_sentinel=False),
+        sentinel_operations=read_operations(agent, items.get("operations"), with_sentinel=True),
         meta=_read_meta(agent, items.get("meta"), defaults),
         after=after,
         ordering=read_ordering(items["ordering"]) if "ordering" in items else ordering,
@@ -90,7 +90,7 @@ def _read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, no
     pairs = []
     for parameter in agent.parameters:
         if parameter.name in given:
-            pairs.append((parameter.name, _read_value(parameter, given[parameter.name])))
+            pairs.append((parameter.name, read_value(parameter, given[parameter.name])))
         elif parameter.fill == "peers":
             pairs.append((parameter.name, " ".join(f"{node.name}={node.address}" for node in nodes)))
         elif parameter.required:
@@ -99,7 +99,8 @@ def _read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, no
     return tuple(pairs)
 
 
-def _read_value(parameter: Parameter, entry: Entry) -> str:
+def read_value(parameter: Parameter, entry: Entry) -> str:
+    """Return *entry* as a value of *parameter*. Raises Problem if it has the wrong type or is out of range."""
     text = plain_value(entry)
     if parameter.type == "boolean":
         return options.FLAG.check(entry)
@@ -140,7 +141,8 @@ def _operation_key(action: Action) -> str:
     return f"{action.name}-{action.depth}" if action.depth else action.name
 
 
-def _read_operations(agent: type[Agent], entry: Entry | None, *, with_sentinel: bool) -> tuple[Operation, ...]:
+def read_operations(agent: type[Agent], entry: Entry | None, *, with_sentinel: bool) -> tuple[Operation, ...]:
+    """Return the operations that *agent* declares, with the overrides in *entry*. Raises Problem."""
     actions = {_operation_key(action): action for action in agent.actions if action.name not in _NOT_OPERATIONS}
     given = entry.mapping(actions, f"{agent.name} operation") if entry else {}
     intervals = {key: _read_interval(action, given.get(key)) for key, action in actions.items()}

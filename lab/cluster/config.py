@@ -9,9 +9,9 @@ from pathlib import Path
 from quorate.cib import yaml_source
 from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets as NodeSecrets
-from quorate.cib.nodeconfig.site import LOOPBACK, PROXY_PORTS
+from quorate.cib.nodeconfig.site import LOOPBACK
 from quorate.cib.topology.config import read_config
-from quorate.cib.topology.model import Config, Node, Placement, Topology
+from quorate.cib.topology.model import PROXY_PORTS, Config, Node, Placement, Topology
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.docker.archive import File
 from quorate.lab.docker.containers import GATEWAY_PROGRAM, GATEWAY_SECRET

@@ -20,7 +20,7 @@ import pytest
 
 from quorate import __version__
 from quorate.agents.openstack.http_service import HttpService
-from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, COMMANDS, load
+from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, COMMANDS, SERVICE_CLASSES, load
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
 from quorate.lib.system.host import RealHost
@@ -389,7 +389,14 @@ def pong(peer: socket.socket) -> None:
         peer.sendall(b"pong\n")
 
 
+def dns(peer: socket.socket) -> None:
+    while query := peer.recv(4096):
+        # An authoritative answer without records.
+        peer.sendall(query[:4] + b"\x84" + query[5:])
+
+
 HANDLERS = {
+    "dns-alias": dns,
     "galera": mysql,
     "ndb-data": management,
     "ndb-mgmd": management,
@@ -433,7 +440,7 @@ class Listener:
         return {"OCF_RESKEY_port": port, "OCF_RESKEY_management_port": port, "OCF_RESKEY_bind": "127.0.0.1"}
 
 
-@pytest.fixture(params=NAMES)
+@pytest.fixture(params=SERVICE_CLASSES)
 def service(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[str, Listener]]:
     listener = Listener(request.param, tmp_path)
     yield request.param, listener
@@ -486,6 +493,21 @@ def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
     assert rc == 0
     assert_light(tree, dict(loaded))
     assert listener.connections == 2
+
+
+def test_an_alias_monitor_that_finds_no_change_loads_nothing_heavy(tree: Path, tmp_path: Path) -> None:
+    listener, resource = Listener("dns-alias", tmp_path), instance()
+    (tmp_path / f"run/{resource}.alias").write_text("(5, [], ['192.0.2.1'])")
+    given = {"name": "api.test", "zone": "test", "server": "127.0.0.1", "addresses": "n1=192.0.2.1"}
+    given["CRM_meta_on_node"] = "n1"
+    environ = {f"OCF_RESKEY_{key}": value for key, value in given.items()} | listener.parameters() | RECURRING
+    with listener.socket:
+        rc, loaded = spy(
+            tree, tmp_path, "dns-alias", "monitor", str(tmp_path / "run"), OCF_RESOURCE_INSTANCE=resource, **environ
+        )
+        listener.socket.shutdown(socket.SHUT_RDWR)
+    assert (rc, listener.connections) == (0, 1)
+    assert_light(tree, dict(loaded))
 
 
 def recorded(run: Path) -> str:

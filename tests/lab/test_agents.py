@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.registry import AGENTS, BY_NAME
+from quorate.agents.registry import BY_NAME, SERVICE_CLASSES
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.lab.agent_actions import (
@@ -28,9 +28,9 @@ from tests.support.lab.release import needs_mirrors
 
 pytestmark = pytest.mark.usefixtures("polling")
 
-NAMES = tuple(agent.name for agent in AGENTS)
+NAMES = tuple(BY_NAME)
 # The NDB agents are tested in their own lab.
-INSTALLED = tuple(name for name in NAMES if not name.startswith("ndb-"))
+INSTALLED = tuple(name for name in SERVICE_CLASSES if not name.startswith("ndb-"))
 # The agents that are configured in the polling CIB.
 SERVICES = tuple(name for name in INSTALLED if name != "sentinel")
 

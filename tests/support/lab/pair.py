@@ -55,8 +55,8 @@ class Pair:
     def __init__(self, sandbox: Sandbox, addresses: tuple[str, str]) -> None:
         self.addresses = addresses
         self.peers = " ".join(map("=".join, zip(NAMES, addresses, strict=True)))
-        sandbox.sh(f"{COOKIE}; mkdir /tmp/attributes; echo {' '.join(NAMES)} >/tmp/attributes/members")
-        sandbox.sh(f"tee /usr/sbin/{{crm_node,attrd_updater,cibadmin}} <<'END'\n{_PACEMAKER}END")
+        sandbox.sh(COOKIE)
+        replace_pacemaker(sandbox, NAMES)
         sandbox.sh(r"printf '127.0.0.1 localhost\n::1 localhost\n' >/etc/hosts")
         self.nodes = (sandbox, _NestedNode(sandbox))
         for node, name, address in zip(self.nodes, NAMES, addresses, strict=True):
@@ -82,6 +82,12 @@ class Pair:
             outcomes = list(pool.map(lambda index: self.agent(index, name, action, **options), (0, 1)))
         logs = f"tail -n 30 {AGENT_LOG} {{,/srv/n2}}/var/log/{{mysql,rabbitmq,quorate}}/* || true"
         assert [outcome.rc for outcome in outcomes] == [0, 0], f"{outcomes}\n{self.nodes[0].sh(logs)}"
+
+
+def replace_pacemaker(sandbox: Sandbox, members: tuple[str, ...]) -> None:
+    """Install the stand-ins for Pacemaker's commands. They take the node name from ``uname -n``."""
+    sandbox.sh(f"mkdir /tmp/attributes; echo {' '.join(members)} >/tmp/attributes/members")
+    sandbox.sh(f"tee /usr/sbin/{{crm_node,attrd_updater,cibadmin}} <<'END'\n{_PACEMAKER}END")
 
 
 def enable_ipv6(sandbox: Sandbox) -> None:

@@ -79,8 +79,10 @@ def configure_galera(container: Container) -> None:
 
 
 @contextmanager
-def open_sandbox(client: DockerClient, image: str, *, systemd: bool = False) -> Iterator[Sandbox]:
-    """Start a container of *image* with only a loopback interface, and remove it afterwards.
+def open_sandbox(
+    client: DockerClient, image: str, *, systemd: bool = False, name: str = NODE, network: str = "none"
+) -> Iterator[Sandbox]:
+    """Start a container of *image* with the host name *name*, by default without a network, and remove it afterwards.
 
     With *systemd*, it boots as far as ``basic.target``, so no service starts even if its unit is enabled.
     """
@@ -90,9 +92,9 @@ def open_sandbox(client: DockerClient, image: str, *, systemd: bool = False) -> 
         list(BASIC_BOOT) if systemd else ["sleep", "infinity"],
         entrypoint=[],
         detach=True,
-        hostname=NODE,
-        extra_hosts={NODE: "127.0.0.1"},
-        network_mode="none",
+        hostname=name,
+        extra_hosts={name: "127.0.0.1"},
+        network_mode=network,
         sysctls={"net.ipv6.conf.all.disable_ipv6": "0"},
         labels={IMAGE_LABEL: "sandbox"},
         **(container_options() if systemd else plain),

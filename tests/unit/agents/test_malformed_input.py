@@ -18,6 +18,13 @@ from tests.support.fake_host import FakeHost
 VALUES = (" ", "9" * 5000, "$(true);\n`true`", "/etc/passwd/x", "\udcff\u00e9", "-1")
 INSTANCE, TIMEOUT = "OCF_RESOURCE_INSTANCE", "OCF_RESKEY_CRM_meta_timeout"
 VARIABLES = (INSTANCE, TIMEOUT, "OCF_CHECK_LEVEL", "OCF_RESKEY_CRM_meta_on_node")
+REQUIRED = {
+    "OCF_RESKEY_peers": "n1=127.0.0.1",
+    "OCF_RESKEY_addresses": "n1=127.0.0.1",
+    "OCF_RESKEY_name": "api.test",
+    "OCF_RESKEY_zone": "test",
+    "OCF_RESKEY_server": "127.0.0.1",
+}
 
 
 def installed_host(name: str) -> FakeHost:
@@ -44,10 +51,12 @@ def test_every_action_handles_malformed_values(name: str, monkeypatch: pytest.Mo
     steps += [("probe", False), ("monitor", True), ("stop", True)]
     for key, value, (action, running) in itertools.product(keys, VALUES, steps):
         host = installed_host(name)
-        if running:
+        if running and name == "dns-alias":
+            host.files.put(f"{RUN_DIR}/{name}.alias")
+        elif running:
             main = host.add("main")
             host.files.put(f"{RUN_DIR}/{name}.pid", f"{main.pid} {main.start}")
-        environ = {"OCF_RESKEY_peers": "n1=127.0.0.1", TIMEOUT: "10000", key: value}
+        environ = {**REQUIRED, TIMEOUT: "10000", key: value}
         environ["OCF_RESKEY_CRM_meta_interval"] = "0" if action == "probe" else "10000"
         began = host.clock.now
 

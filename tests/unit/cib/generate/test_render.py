@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from quorate.agents.registry import AGENTS, BY_NAME
+from quorate.agents.registry import BY_NAME, SERVICE_AGENTS
 from quorate.cib import duration
 from quorate.cib.canonical.exact import difference
 from quorate.cib.crmsh.render import render_crm
@@ -73,7 +73,7 @@ def test_output_passes_schema_and_crm_verify(text: str) -> None:
 @pytest.mark.parametrize("text", [LAB, EVERY_AGENT], ids=["polling", "sentinel"])
 def test_every_service_is_an_interleaved_clone_with_all_its_operations(text: str) -> None:
     root = xml_of(text)
-    for agent in (each for each in AGENTS if text == EVERY_AGENT or each.name in SERVICES):
+    for agent in (each for each in SERVICE_AGENTS if text == EVERY_AGENT or each.name in SERVICES):
         clone = root.find(f".//clone[@id='{agent.name}-clone']")
         assert clone is not None
         assert clone.xpath("meta_attributes/nvpair[@name='interleave']/@value") == ["true"]
@@ -108,7 +108,7 @@ def test_ndb_starts_before_keystone() -> None:
 
 def test_no_timeout_is_shorter_than_the_agent_advises() -> None:
     root = xml_of(EVERY_AGENT)
-    for agent in AGENTS:
+    for agent in SERVICE_AGENTS:
         for action in agent.actions:
             if action.name in ("meta-data", "validate-all"):
                 continue
@@ -160,7 +160,7 @@ def test_failures_never_ban_an_instance_permanently(text: str) -> None:
     assert int(found["migration-threshold"] or 0) > 1
     seconds = (duration.milliseconds(found["failure-timeout"] or "") or 0) // 1000
     # Depth 20 fails only when depth 10 does. It reports any other problem as degraded.
-    failing = [action for agent in AGENTS for action in agent.actions if (action.depth or 0) < 20]
+    failing = [action for agent in SERVICE_AGENTS for action in agent.actions if (action.depth or 0) < 20]
     slowest = max(interval(action, text) for action in failing)
     assert seconds > slowest, "failures detected only by the slowest monitor would expire before they accumulate"
     recheck = duration.milliseconds(properties(xml_of(text))["cluster-recheck-interval"]) or 0

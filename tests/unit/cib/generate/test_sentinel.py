@@ -9,7 +9,7 @@ import yaml
 from click.testing import CliRunner
 from lxml import etree
 
-from quorate.agents.registry import AGENTS, BY_NAME
+from quorate.agents.registry import BY_NAME, SERVICE_AGENTS
 from quorate.cib import options
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
@@ -136,7 +136,7 @@ def test_sentinel_never_shortens_an_interval() -> None:
     assert Action("monitor", 20, interval=45, depth=0).watched_interval == 45
     assert Action("monitor", 20, interval=300, depth=10).watched_interval == 300
     assert Action("start", 20).watched_interval is None
-    for agent in AGENTS:
+    for agent in SERVICE_AGENTS:
         for action in agent.actions:
             assert (action.watched_interval or 0) >= (action.interval or 0)
 
@@ -219,7 +219,7 @@ def test_an_agent_advises_meta_attributes_for_its_clone(monkeypatch: pytest.Monk
     assert "migration-threshold" not in meta(xml_of(with_defaults), "dashboard"), "resource-defaults take precedence"
 
 
-@pytest.mark.parametrize("agent", AGENTS, ids=lambda agent: agent.name)
+@pytest.mark.parametrize("agent", SERVICE_AGENTS, ids=lambda agent: agent.name)
 def test_declared_meta_attributes_are_valid_in_a_topology(agent: type) -> None:
     keys = ", ".join(f"{key}: {value}" for key, value in agent.meta)
     name = agent.name

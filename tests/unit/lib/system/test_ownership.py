@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.openstack.apache.program import LOCK_DIR
-from quorate.agents.registry import CLASSES, load
+from quorate.agents.registry import CLASSES, SERVICE_CLASSES, load
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
@@ -143,7 +143,7 @@ def test_only_our_stale_apache_pid_file_is_removed(host: FakeHost, holder: str, 
     assert host.files.exists("/run/ours.pid") == kept
 
 
-@pytest.mark.parametrize("name", CLASSES)
+@pytest.mark.parametrize("name", SERVICE_CLASSES)
 def test_bookkeeping_errors_do_not_fail_a_stop(host: FakeHost, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*args: object, **kwargs: object) -> None:
         raise RuntimeError

@@ -1,0 +1,1 @@
+"""Agents that direct clients to the nodes where a service is usable."""

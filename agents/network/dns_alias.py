@@ -1,0 +1,310 @@
+"""The ``dns-alias`` agent. It keeps a round-robin name equal to the nodes where a service is usable.
+
+Each instance publishes its usable addresses in the private node attribute ``quorate-ID``, which Pacemaker deletes when
+the node leaves. :mod:`quorate.agents.network.records` has the rules for changing the records.
+
+``/run/quorate/ID.alias`` exists while the instance is started. It holds the last observation that needed no change, so
+that a depth-0 monitor which sees the same again can finish without running a program.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.common.parameters import check_timeout_parameter
+from quorate.agents.network.records import Update, decide
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.probes.dns import address_records, parse_name
+from quorate.lib.probes.tcp import HealthCheckError, accepts
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError, Rc
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, numeric, parse_host, with_port
+from quorate.lib.system.deadline import Deadline
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+KEY_FILE = "/etc/quorate/dns-alias.key"
+
+
+def parse_address(text: str) -> str:
+    """Return the canonical form of an IP address that other hosts can connect to. Raises ValueError with the reason."""
+    if numeric(text) in ("", ANY_IPV4, ANY_IPV6):
+        raise ValueError(f"{text[:80]!r} is not the IP address of a host")
+    return parse_host(text)
+
+
+def parse_owners(text: str) -> dict[str, str]:
+    """Parse ``n1=192.0.2.1 n1=2001:db8::1 n2=...`` into ``{address: node}``. Raises ValueError with the reason."""
+    owners: dict[str, str] = {}
+    for pair in text.split():
+        node, equals, address = pair.partition("=")
+        if not (node and equals):
+            raise ValueError(f"{pair[:80]!r} is not NODE=ADDRESS")
+        if parse_address(address) in owners:
+            raise ValueError(f"{address} is listed twice")
+        owners[parse_address(address)] = node
+    return owners
+
+
+class Alias:
+    """The parsed parameters. *owners* is ``{address: node}``. Raises OcfError(ERR_CONFIGURED)."""
+
+    __slots__ = ("name", "owners", "server", "ttl", "zone")
+
+    def __init__(self, agent: Agent) -> None:
+        params, key = agent.params, ""
+        try:
+            self.name = parse_name(params.text(key := "name"))
+            self.zone = parse_name(params.text(key := "zone"))
+            self.server = parse_address(params.text(key := "server")), params.number("port")
+            self.owners = parse_owners(params.text(key := "addresses"))
+        except ValueError as error:
+            raise OcfError(ERR_CONFIGURED, f"Parameter {key} is invalid: {error}") from None
+        if not f".{self.name}".endswith(f".{self.zone}"):
+            raise OcfError(ERR_CONFIGURED, f"Parameter name must be in the zone {self.zone}, but is {self.name}")
+        self.ttl = round(params.seconds("ttl"))
+
+
+class DnsAlias(Agent):
+    name = "dns-alias"
+    shortdesc = "Keeps a round-robin DNS name equal to the nodes where a service is usable"
+    longdesc = (
+        "Adds this node's A and AAAA records to a name when it starts and withdraws them when it stops, using dynamic "
+        "updates (RFC 2136) signed with a TSIG key. It also withdraws the records of lost nodes and repairs drift. It "
+        "never removes the last record of a type or an address that is not in 'addresses', and changes nothing without "
+        "quorum. A DNS problem never fails a start or a stop: the monitors report it as OCF_DEGRADED. Run it as an "
+        "anonymous clone with interleave=true and notify=true, colocated with the service and ordered after it."
+    )
+    parameters = (
+        Parameter(
+            "name",
+            required=True,
+            unique_group="name",
+            shortdesc="DNS name",
+            longdesc="The fully qualified name that clients use, such as identity.cloud.example.org.",
+        ),
+        Parameter("zone", required=True, shortdesc="DNS zone", longdesc="The zone that contains the name."),
+        Parameter(
+            "addresses",
+            required=True,
+            shortdesc="Addresses of the nodes",
+            longdesc="The addresses to publish, as NODE=ADDRESS pairs separated by spaces. Repeat a node to give it "
+            "an IPv4 and an IPv6 address. The name's records with any other address are left alone.",
+        ),
+        Parameter(
+            "server",
+            required=True,
+            shortdesc="DNS server",
+            longdesc="The IP address of the zone's primary server. It must answer queries and updates over TCP.",
+            reloadable=True,
+        ),
+        Parameter("port", "integer", "53", shortdesc="DNS server's port", minimum=1, maximum=65535, reloadable=True),
+        Parameter(
+            "key_file",
+            default=KEY_FILE,
+            shortdesc="TSIG key file",
+            longdesc="The output of tsig-keygen, in a file of root with mode 0600.",
+            reloadable=True,
+        ),
+        Parameter(
+            "ttl",
+            "time",
+            "5s",
+            shortdesc="TTL of the records",
+            longdesc="How long resolvers may cache the records, and so keep returning a withdrawn address.",
+            minimum=0,
+            maximum=86400,
+            reloadable=True,
+        ),
+        Parameter(
+            "service_port",
+            "integer",
+            "0",
+            shortdesc="Service's port",
+            longdesc="An address is published only while it accepts connections on this TCP port. With 0, it is "
+            "published whenever this resource runs on its node.",
+            minimum=0,
+            maximum=65535,
+            reloadable=True,
+        ),
+        check_timeout_parameter("3s", "How long to wait for the DNS server, and for a connection to service_port."),
+    )
+    actions = (
+        Action("start", 20),
+        # A failed stop must neither fence the node nor block the service's stop. The peers withdraw the records.
+        Action("stop", 20, on_fail="ignore"),
+        Action("monitor", 20, interval=10, depth=0, watched_interval=10),
+        Action("monitor", 20, interval=30, depth=10, watched_interval=30),
+        Action("notify", 20),
+        Action("reload-agent", 20),
+        Action("validate-all", 10),
+        Action("meta-data", 5),
+    )
+    # Without critical=false, Pacemaker could move a service in order to keep its alias running.
+    meta = (("critical", "false"), ("notify", "true"))
+
+    @property
+    def _marker(self) -> str:
+        return f"{RUN_DIR}/{self.context.instance}.alias"
+
+    @property
+    def _attribute(self) -> str:
+        return f"quorate-{self.context.instance}"
+
+    def validate(self) -> None:
+        alias = Alias(self)
+        # A start succeeds without these, so that the instance recovers by itself once they are corrected.
+        if self.context.action == "validate-all":
+            from quorate.agents.network import nsupdate
+
+            nsupdate.require_installed(self.host)
+            nsupdate.read_key(self.host, self.params.text("key_file"))
+        if self.context.node and self.context.node not in alias.owners.values():
+            raise OcfError(ERR_ARGS, f"Parameter addresses has no address for this node, {self.context.node}")
+
+    # Pacemaker documents OCF_DEGRADED only as a result of monitors, and a failed start or stop would cause recovery.
+    # So these actions only log a problem. The next monitor meets it again, and reports it.
+
+    def start(self) -> None:
+        self.host.files.make_dir(RUN_DIR, 0o700)
+        self.host.files.write(self._marker, b"")
+        self._best_effort(lambda: self._synchronise(Alias(self), running=True))
+
+    def stop(self) -> None:
+        if self.host.files.exists(self._marker):
+            self._best_effort(lambda: self.host.files.remove(self._marker))
+            self._best_effort(lambda: self._synchronise(Alias(self), running=False))
+
+    def notify(self, event: str, nodes: tuple[str, ...]) -> None:
+        """Withdraw the records of fenced nodes without waiting for a monitor."""
+
+        def withdraw() -> None:
+            # A member withdraws its own records. Trying again here could only delay the recovery of its service.
+            if not self.host.attributes.members().issuperset(nodes):
+                self._synchronise(Alias(self), running=True)
+
+        if event == "post-stop" and self.host.files.exists(self._marker):
+            self._best_effort(withdraw)
+
+    def monitor(self, depth: int) -> Rc:
+        if not self.host.files.exists(self._marker):
+            return NOT_RUNNING
+        if self.context.probe:
+            # A restart of Pacemaker in maintenance mode loses the attribute, and peers would withdraw our records.
+            self._best_effort(lambda: self._publish(self._answering(Alias(self))))
+            return SUCCESS
+        alias = Alias(self)
+        try:
+            answering = self._answering(alias)
+            if depth or not self._is_unchanged(alias, answering):
+                self._within_deadline(lambda: self._repair(alias, answering))
+        except (OcfError, HealthCheckError, OSError) as error:
+            self._best_effort(lambda: self._remember(b""))
+            raise OcfError(DEGRADED, _describe(error)) from None
+        if silent := sorted(self._local(alias) - answering):
+            where = ", ".join(with_port(address, self.params.number("service_port")) for address in silent)
+            raise OcfError(DEGRADED, f"The service does not accept connections on {where}")
+        return SUCCESS
+
+    def _is_unchanged(self, alias: Alias, answering: set[str]) -> bool:
+        last = self.host.files.read(self._marker)
+        return bool(last) and last == _observation(alias, self._query(alias), answering)
+
+    def _repair(self, alias: Alias, answering: set[str]) -> None:
+        self._publish(answering)
+        records = self._converge(alias, answering)
+        # Report a bad key now, not when a node has failed.
+        self._send(alias, Update([], [], []))
+        self._remember(_observation(alias, records, answering))
+
+    def _synchronise(self, alias: Alias, *, running: bool) -> None:
+        answering = self._answering(alias) if running else set()
+        self._publish(answering)
+        self._converge(alias, answering)
+
+    def _converge(self, alias: Alias, answering: set[str]) -> dict[str, int]:
+        """Update the records until nothing is left to change, and return them. Raises OcfError, HealthCheckError."""
+        # An update is rejected only if another one has succeeded, and a node rarely sends more than one.
+        for _ in range(len(alias.owners) + 2):
+            # A peer publishes its attribute before it adds a record, so read them in the opposite order.
+            records = self._query(alias)
+            update = self._decide(alias, records, answering)
+            if not update:
+                return records
+            change = f"{update} for {alias.name}"
+            if not self.may_change(change):
+                raise OcfError(DEGRADED, f"Not managed, or in maintenance: will not {change}")
+            if not self.host.attributes.quorate():
+                raise OcfError(DEGRADED, f"No quorum: will not {change}")
+            self.log.info(f"{self.context.action}: sending an update to {change}")
+            self._send(alias, update)
+        raise OcfError(DEGRADED, f"Updates have no effect: cannot {change}; check for DNS views and other writers")
+
+    def _decide(self, alias: Alias, records: dict[str, int], answering: set[str]) -> Update:
+        attributes, node = self.host.attributes, self.node()
+        published = attributes.all(self._attribute)
+        usable = answering | {
+            address
+            for address, owner in alias.owners.items()
+            if owner != node and address in published.get(owner, "").split(",")
+        }
+        # Pacemaker may be stopped on a node in maintenance while its services keep running.
+        absent = {alias.owners[address] for address in records.keys() & alias.owners.keys() - usable} - {node}
+        exempt = {peer for peer in absent if attributes.unmanaged_reason(self.context.instance, peer)}
+        ours = {address for address, owner in alias.owners.items() if owner not in exempt}
+        return decide(records, ours=ours, local=self._local(alias), usable=usable, ttl=alias.ttl)
+
+    def _local(self, alias: Alias) -> set[str]:
+        return {address for address, owner in alias.owners.items() if owner == self.node()}
+
+    def _answering(self, alias: Alias) -> set[str]:
+        port = self.params.number("service_port")
+        return {each for each in self._local(alias) if not port or accepts(self.host, (each, port), self._timeout())}
+
+    def _publish(self, answering: set[str]) -> None:
+        if answering:
+            self.host.attributes.set(self._attribute, ",".join(sorted(answering)))
+        else:
+            self.host.attributes.clear(self._attribute)
+
+    def _remember(self, observation: bytes) -> None:
+        if self.host.files.read(self._marker) != observation:
+            self.host.files.write(self._marker, observation)
+
+    def _query(self, alias: Alias) -> dict[str, int]:
+        return address_records(self.host, alias.server, alias.name, Deadline(self.host.clock, self._timeout()))
+
+    def _send(self, alias: Alias, update: Update) -> None:
+        from quorate.agents.network import nsupdate
+
+        nsupdate.send(
+            self.host,
+            update,
+            server=alias.server,
+            zone=alias.zone,
+            name=alias.name,
+            ttl=alias.ttl,
+            key=nsupdate.read_key(self.host, self.params.text("key_file")),
+            timeout=self._timeout(),
+        )
+
+    def _timeout(self) -> float:
+        return self.deadline.at_most(self.params.seconds("check_timeout"))
+
+    def _within_deadline(self, step: Callable[[], object]) -> None:
+        self.host.call_with_timeout(step, max(0.05, self.deadline.remaining()))
+
+    def _best_effort(self, step: Callable[[], object]) -> None:
+        try:
+            self._within_deadline(step)
+        except Exception as error:
+            self.log.warning(f"{self.context.action}: continuing after an error: {_describe(error)}")
+
+
+def _observation(alias: Alias, records: dict[str, int], answering: set[str]) -> bytes:
+    return repr((alias.ttl, sorted(records.items()), sorted(answering))).encode()
+
+
+def _describe(error: Exception) -> str:
+    return f"DNS server {error}" if isinstance(error, HealthCheckError) else str(error)

@@ -1,0 +1,63 @@
+"""Decide which address records of a round-robin name one node changes. There is no I/O here.
+
+The nodes decide independently, on observations that may be out of date. These invariants hold for any interleaving:
+
+1. A record whose address is not one of ours is never removed.
+2. An RRset (the name's A records, or its AAAA records) never becomes empty. The server applies an update only if each
+   RRset that loses a record is still exactly as observed (RFC 2136, section 2.4.2), so that nodes which withdraw at
+   the same time cannot each rely on the record of another.
+3. A node adds only its own usable addresses, so a late peer cannot undo a withdrawal.
+4. Once every running node has applied a current decision, each RRset holds the usable addresses and the foreign
+   records. If that would be nothing, it keeps one record, because resolvers would cache the negative answer.
+"""
+
+from __future__ import annotations
+
+from quorate.lib.system.addresses import is_ipv6
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Set
+
+
+class Update:
+    """One atomic update, as sorted addresses. *expected* are the complete RRsets that it requires to be unchanged."""
+
+    __slots__ = ("add", "expected", "remove")
+
+    def __init__(self, add: list[str], remove: list[str], expected: list[str]) -> None:
+        self.add = add
+        self.remove = remove
+        self.expected = expected
+
+    def __bool__(self) -> bool:
+        return bool(self.add or self.remove)
+
+    def __str__(self) -> str:
+        parts = (("add", self.add), ("withdraw", self.remove))
+        return " and ".join(f"{verb} {', '.join(addresses)}" for verb, addresses in parts if addresses)
+
+
+def decide(records: Mapping[str, int], *, ours: Set[str], local: Set[str], usable: Set[str], ttl: int) -> Update:
+    """Return the update that this node should send. It is false if there is nothing to change.
+
+    Args:
+        records: The name's current addresses, with their TTLs. All addresses are in canonical form.
+        ours: The addresses of all nodes whose records may be changed.
+        local: The addresses of this node.
+        usable: The addresses at which the service answers, on all nodes.
+        ttl: The TTL that records should have.
+    """
+    add = sorted(address for address in local & usable if records.get(address) != ttl)
+    remove: list[str] = []
+    expected: list[str] = []
+    for ipv6 in (False, True):
+        present = sorted(address for address in records if is_ipv6(address) == ipv6)
+        stale = [address for address in present if address in ours and address not in usable]
+        if stale and stale == present and not any(is_ipv6(address) == ipv6 for address in add):
+            # Prefer our own: this host is alive, so clients get a refusal instead of a timeout.
+            stale.remove(next((address for address in stale if address in local), stale[0]))
+        if stale:
+            remove += stale
+            expected += present
+    return Update(add, remove, expected)

@@ -1,0 +1,23 @@
+"""The TSIG key of the DNS aliases, and the part of named.conf that accepts it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Host, Site
+from quorate.cib.nodeconfig.templating import render_template
+from quorate.cib.topology.placement import allowed_nodes
+
+KEY_SECRET = "dns-alias.key"
+NAMED_CONF = "/etc/quorate/dns-alias.named.conf"
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*, if it runs an alias. Raises Problem if an existing key is unusable."""
+    dns, aliases = site.frontend.dns, (each for each in site.topology.resources if each.alias_of)
+    if dns and any(allowed_nodes(each.placement, (host,)) for each in aliases):
+        name, statement = secrets.tsig_key(KEY_SECRET, "quorate-dns-alias")
+        yield ConfigFile(dns.key_file, statement, mode=0o600)
+        yield ConfigFile(NAMED_CONF, render_template("named.conf", dns=dns, key=name, key_secret=KEY_SECRET))

@@ -1,0 +1,139 @@
+"""Read ``frontend.dns``: round-robin names, each maintained by a clone of ``ocf:quorate:dns-alias``.
+
+An alias is colocated with the clone that accepts its clients, and has a mandatory order after it. A failure of that
+clone's instance therefore withdraws the record before the restart. Nothing depends on an alias.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from quorate.agents.network.dns_alias import KEY_FILE, DnsAlias, parse_address
+from quorate.agents.registry import BY_NAME
+from quorate.cib import options
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.generate.model import Pairs, Primitive
+from quorate.cib.topology import keys
+from quorate.cib.topology.frontend import HAPROXY
+from quorate.cib.topology.model import SENTINEL, Dns, Frontend, Placement, Resource, Service
+from quorate.cib.topology.placement import Nodes, allowed_nodes
+from quorate.cib.topology.services import read_operations, read_value
+from quorate.cib.yaml_source import Entry, suggest
+from quorate.lib.probes.dns import parse_name
+
+_PARAMETERS = {parameter.name: parameter for parameter in DnsAlias.parameters}
+
+
+@dataclass(frozen=True)
+class _Target:
+    """A clone that an alias can name. *port* is its HTTP port, or 0.
+
+    Other ports are not checked by default: MariaDB blocks a host whose connections end without a login.
+    """
+
+    name: str
+    placement: Placement
+    port: int = 0
+
+
+def read_dns(
+    entry: Entry, frontend: Frontend, nodes: Nodes, services: tuple[Service, ...], resources: tuple[Resource, ...]
+) -> tuple[Frontend, tuple[Resource, ...]]:
+    """Return *frontend* with the DNS settings in *entry*, and a clone for each alias. Raises Problem."""
+    items = keys.DNS.read(entry)
+    common = {key: read_value(_PARAMETERS[key], item) for key, item in items.items() if key in _PARAMETERS}
+    common |= {"server": _parse(parse_address, items["server"]), "zone": _parse(parse_name, items["zone"])}
+    targets = {each.name: _Target(each.name, each.placement) for each in resources if each.clone is not None}
+    targets |= {each.name: _Target(each.name, each.placement, _http_port(each)) for each in services}
+    targets.pop(SENTINEL, None)
+    floating = tuple(each for each in resources if each.fails_back)
+    aliases: dict[str, Resource] = {}
+    for label, item in sorted(items["aliases"].mapping().items()):
+        name = _full_name(label, common["zone"], item)
+        if name in aliases:
+            raise item.place.problem(f"{name} is listed twice")
+        own = keys.ALIAS.read(item) if item.kind == "map" else {"service": item}
+        service = own["service"].string("the name of a service")
+        if service not in targets:
+            raise own["service"].place.problem(f"the topology has no clone {service!r}{suggest(service, targets)}")
+        server = _server(targets[service], own, frontend, floating)
+        port = read_value(_PARAMETERS["service_port"], own["port"]) if "port" in own else str(server.port)
+        addresses = _addresses(item, server, nodes, floating)
+        parameters = common | {"name": name, "addresses": addresses, "service_port": port}
+        first = [each.name for each in floating] + ([] if service == server.name else [service])
+        identifier = f"dns-{name.removesuffix('.' + common['zone'])}"
+        aliases[name] = _clone(identifier, tuple(sorted(parameters.items())), server, service, tuple(first))
+    if not aliases:
+        raise items["aliases"].place.problem("must list at least one alias")
+    dns = Dns(common["zone"], common.get("key_file", KEY_FILE), tuple(aliases))
+    names = tuple(dict.fromkeys((*frontend.names, *aliases)))
+    return replace(frontend, dns=dns, names=names), tuple(aliases.values())
+
+
+def _parse(parser: Callable[[str], str], entry: Entry) -> str:
+    try:
+        return parser(entry.scalar("a single value"))
+    except ValueError as error:
+        raise entry.place.problem(str(error)) from None
+
+
+def _full_name(label: str, zone: str, entry: Entry) -> str:
+    """Qualify *label* with *zone*, unless it is fully qualified already."""
+    name = _parse(parse_name, Entry(entry.place, "str", text=label))
+    if f".{name}".endswith(f".{zone}"):
+        return name
+    if label.endswith("."):
+        raise entry.place.problem(f"{label} is not in the zone {zone}")
+    return _parse(parse_name, Entry(entry.place, "str", text=f"{name}.{zone}"))
+
+
+def _http_port(service: Service) -> int:
+    parameters = {each.name: each.default for each in BY_NAME[service.name].parameters} | dict(service.parameters)
+    return int(parameters["port"] or 0) if "probe_path" in parameters else 0
+
+
+def _server(target: _Target, own: dict[str, Entry], frontend: Frontend, floating: tuple[Resource, ...]) -> _Target:
+    """Return the clone that accepts the connections for *target* on the published addresses."""
+    if not floating or target.name in dict(floating[0].colocated_with):
+        return target
+    place = own["service"].place
+    if frontend.proxy is None:
+        raise place.problem(f"the addresses can move to a node without {target.name}; add it to 'serves'")
+    if not target.port and "port" not in own:
+        raise place.problem(
+            f"the rendered HAProxy does not offer {target.name} on the addresses; if yours does, set 'port'"
+        )
+    return _Target(HAPROXY, frontend.proxy, frontend.proxy_port(target.name, target.port))
+
+
+def _addresses(entry: Entry, server: _Target, nodes: Nodes, floating: tuple[Resource, ...]) -> str:
+    """Return the parameter ``addresses``: each node's round-robin addresses if there are any, or else its own."""
+    homes = [(each.placement.prefers[0][0], dict(each.primitives[0].parameters)["ip"]) for each in floating]
+    pairs = []
+    for node in allowed_nodes(server.placement, nodes):
+        own = [address for home, address in homes if home == node.name] if floating else [node.address]
+        try:
+            pairs += [f"{node.name}={parse_address(address)}" for address in own or [""]]
+        except ValueError:
+            raise entry.place.problem(f"{server.name} runs on {node.name}, which has no address to publish") from None
+    return " ".join(pairs)
+
+
+def _clone(identifier: str, parameters: Pairs, server: _Target, service: str, first: tuple[str, ...]) -> Resource:
+    operations = read_operations(DnsAlias, None, with_sentinel=False)
+    primitive = Primitive(identifier, "ocf", QUORATE_PROVIDER, DnsAlias.name, parameters, operations=operations)
+    needs = ((server.name, ""),)
+    return Resource(
+        name=identifier,
+        primitives=(primitive,),
+        grouped=False,
+        meta=(),
+        clone=options.merge({"interleave": "true"}, DnsAlias.meta),
+        placement=Placement(server.placement.on),
+        after=needs,
+        ordering="Mandatory",
+        colocated_with=needs,
+        waits_for=first,
+        alias_of=service,
+    )

@@ -1,0 +1,65 @@
+"""Input that a real server does not produce. tests/lab/test_dns_alias.py runs the agent against BIND."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.agents.network.dns_alias import DnsAlias
+from quorate.agents.network.nsupdate import parse_key
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, SUCCESS
+from tests.support.calling import run_action
+from tests.support.fake_host import FakeHost
+
+GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses": "n1=192.0.2.1 n1=2001:db8::1"}
+KEY = 'key "k" { algorithm hmac-sha256; secret "c2Vj//V0"; };'
+QUESTION = b"\3api\4test\0\0\1\0\1"
+ANSWER = b"\0\0\x84\0\0\1\0\1\0\0\0\0" + QUESTION + b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4\xc0\0\2\1"
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("name", "api.test\nupdate delete test"),
+        ("name", "apitest"),
+        ("name", "a..test"),
+        ("name", "*.test"),
+        ("zone", "."),
+        ("server", "ns.test"),
+        ("addresses", "192.0.2.1"),
+        ("addresses", "n1=0.0.0.0"),
+        ("addresses", "n1=fe80::1"),
+        ("addresses", "n1=2001:db8::1 n2=2001:DB8:0::1"),
+    ],
+)
+def test_invalid_parameter_is_named_and_nothing_starts(key: str, value: str) -> None:
+    host = FakeHost()
+    rc, reason = run_action(DnsAlias, host, "start", GIVEN | {key: value})
+    assert (rc, reason.split()[1]) == (ERR_CONFIGURED, key)
+    assert not host.files.content
+
+
+def test_node_without_an_address_does_not_start() -> None:
+    assert run_action(DnsAlias, FakeHost("n2"), "start", GIVEN, node="n2")[0] == ERR_ARGS
+
+
+@pytest.mark.parametrize("response", [*(ANSWER[:length] for length in range(0, len(ANSWER), 3)), b"\xff" * 60, None])
+def test_broken_or_silent_server_only_degrades_the_monitor(response: bytes | None) -> None:
+    host = FakeHost()
+    host.serve(("192.0.2.53", 53), *([] if response is None else [len(response).to_bytes(2, "big") + response]))
+    assert run_action(DnsAlias, host, "start", GIVEN)[0] == SUCCESS
+    rc, reason = run_action(DnsAlias, host, "monitor", GIVEN)
+    assert (rc, reason.startswith("DNS server 192.0.2.53:53")) == (DEGRADED, True)
+    assert run_action(DnsAlias, host, "stop", GIVEN)[0] == SUCCESS
+    assert host.ran == []
+
+
+def test_key_file_may_have_comments() -> None:
+    key = parse_key(f'# key "old" {{\n// secret "b2xk";\n{KEY} // rotated'.encode())
+    assert (key.name, key.algorithm, key.secret) == ("k", "hmac-sha256", "c2Vj//V0")
+
+
+@pytest.mark.parametrize("text", ["", "c2Vj//V0", KEY * 2, KEY.replace("V0", "V"), KEY.replace("V0", "V0\nsend")])
+def test_malformed_key_is_not_quoted(text: str) -> None:
+    with pytest.raises(ValueError, match="one key statement") as error:
+        parse_key(text.encode())
+    assert "c2Vj" not in str(error.value)
