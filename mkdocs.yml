@@ -39,6 +39,7 @@ nav:
       - guides/rabbitmq.md
       - guides/rabbitmq-recovery.md
       - guides/openstack.md
+      - guides/dns.md
       - guides/chaos.md
       - guides/benchmarks.md
   - Reference:
