@@ -73,8 +73,8 @@ class DnsAlias(Agent):
         "Adds this node's A and AAAA records to a name when it starts and withdraws them when it stops, using dynamic "
         "updates (RFC 2136) signed with a TSIG key. It also withdraws the records of lost nodes and repairs drift. It "
         "never removes the last record of a type or an address that is not in 'addresses', and changes nothing without "
-        "quorum. A DNS problem never fails a start or a stop: the monitors report it as OCF_DEGRADED. Run it as an "
-        "anonymous clone with interleave=true and notify=true, colocated with the service and ordered after it."
+        "quorum. A DNS problem never fails a start or a stop: the depth-0 monitor reports it as OCF_DEGRADED. Run it "
+        "as an anonymous clone with interleave=true and notify=true, colocated with the service and ordered after it."
     )
     parameters = (
         Parameter(
@@ -163,8 +163,8 @@ class DnsAlias(Agent):
         if self.context.node and self.context.node not in alias.owners.values():
             raise OcfError(ERR_ARGS, f"Parameter addresses has no address for this node, {self.context.node}")
 
-    # Pacemaker documents OCF_DEGRADED only as a result of monitors, and a failed start or stop would cause recovery.
-    # So these actions only log a problem. The next monitor meets it again, and reports it.
+    # OCF_DEGRADED is meant for monitors, and a failed start or stop would cause recovery. So these actions only log a
+    # problem. The next monitor meets it again, and reports it.
 
     def start(self) -> None:
         self.host.files.make_dir(RUN_DIR, 0o700)
@@ -195,6 +195,16 @@ class DnsAlias(Agent):
             self._best_effort(lambda: self._publish(self._answering(Alias(self))))
             return SUCCESS
         alias = Alias(self)
+        if depth and self.context.recurring:
+            # Leave the report to depth 0. Pacemaker 2.1.5 records both monitors' warnings in one history entry, so if
+            # the first result of both is OCF_DEGRADED, one stays pending, and `crm_resource --wait` never returns.
+            self._best_effort(lambda: self._check(alias, depth))
+        else:
+            self._check(alias, depth)
+        return SUCCESS
+
+    def _check(self, alias: Alias, depth: int) -> None:
+        """Repair the records if necessary. Raises OcfError(DEGRADED), after which the next check is a full one."""
         try:
             answering = self._answering(alias)
             if depth or not self._is_unchanged(alias, answering):
@@ -205,7 +215,6 @@ class DnsAlias(Agent):
         if silent := sorted(self._local(alias) - answering):
             where = ", ".join(with_port(address, self.params.number("service_port")) for address in silent)
             raise OcfError(DEGRADED, f"The service does not accept connections on {where}")
-        return SUCCESS
 
     def _is_unchanged(self, alias: Alias, answering: set[str]) -> bool:
         last = self.host.files.read(self._marker)

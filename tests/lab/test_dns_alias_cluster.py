@@ -166,7 +166,7 @@ def test_node_in_maintenance_keeps_its_record_without_pacemaker(cluster: Cluster
 @pytest.mark.parametrize(
     ("cause", "fault", "repair"),
     [
-        ("did not answer", "pkill -STOP -x named", "pkill -CONT -x named"),
+        ("(DNS server", "pkill -STOP -x named", "pkill -CONT -x named"),
         ("BADSIG", "tsig-keygen quorate-dns-alias >$key", "cat /root/key >$key"),
     ],
     ids=["server-down", "bad-key"],

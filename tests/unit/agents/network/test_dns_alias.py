@@ -53,6 +53,13 @@ def test_broken_or_silent_server_only_degrades_the_monitor(response: bytes | Non
     assert host.ran == []
 
 
+def test_only_one_recurring_monitor_reports_a_problem() -> None:
+    host = FakeHost()
+    run_action(DnsAlias, host, "start", GIVEN)
+    codes = [run_action(DnsAlias, host, "monitor", GIVEN, depth=depth, recurring=True)[0] for depth in (10, 0)]
+    assert codes == [SUCCESS, DEGRADED]
+
+
 def test_key_file_may_have_comments() -> None:
     key = parse_key(f'# key "old" {{\n// secret "b2xk";\n{KEY} // rotated'.encode())
     assert (key.name, key.algorithm, key.secret) == ("k", "hmac-sha256", "c2Vj//V0")
