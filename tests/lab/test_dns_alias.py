@@ -44,7 +44,7 @@ class Node(Sandbox):
         return super().run("unshare", "--uts", "--mount", "sh", "-ec", enter, self.name, *argv, user=user)
 
     def __call__(self, action: str, **options: object) -> Outcome:
-        recurring = {"CRM_meta_interval": 10_000} if action == "monitor" else {}
+        recurring = {"CRM_meta_interval": 10_000} if action == "monitor" and "depth" not in options else {}
         given = {**PARAMETERS, "CRM_meta_on_node": self.name, "check_timeout": 30, **recurring, **options}
         return self.agent("dns-alias", action, **given)
 
