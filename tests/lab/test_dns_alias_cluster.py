@@ -186,7 +186,7 @@ def test_dns_problem_is_reported_and_blocks_nothing(cluster: Cluster, cause: str
         assert "fail-count-dns-api" not in cluster.sh("cibadmin --query")
     finally:
         on_all(repair)
-    cluster.sh("crm_resource --force-check=10 --resource dns-api")
+    cluster.sh("crm_resource --force-check=10 --resource dns-api; crm_resource --cleanup")
 
 
 def test_partitions_without_quorum_change_nothing(cluster: Cluster) -> None:
