@@ -22,6 +22,9 @@ SERVICE_CLASSES = {
 CLASSES = {
     **SERVICE_CLASSES,
     "dns-alias": ("quorate.agents.network.dns_alias", "DnsAlias"),
+    "metadata-redirect": ("quorate.agents.compute.metadata_redirect", "MetadataRedirect"),
+    "ovs-redirect": ("quorate.agents.compute.ovs_redirect", "OvsRedirect"),
+    "sriov-vfs": ("quorate.agents.compute.sriov_vfs", "SriovVfs"),
 }
 
 # Command in /usr/sbin -> (module, summary for the manual page).

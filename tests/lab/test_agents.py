@@ -45,7 +45,7 @@ def test_every_tool_reads_the_metadata(shared_lab: Lab, name: str) -> None:
     ):
         result = shared_lab.exec(NODE, argv, timeout=60)
         assert shortdesc in result.out, argv
-        assert "check_timeout" in result.out, argv
+        assert BY_NAME[name].parameters[-1].name in result.out, argv
         assert "rror" not in result.err, argv
 
 

@@ -7,7 +7,7 @@ import syslog
 
 import pytest
 
-from quorate.agents.registry import CLASSES, load
+from quorate.agents.registry import CLASSES, SERVICE_CLASSES, load
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.supervised import RUN_DIR
@@ -24,6 +24,11 @@ REQUIRED = {
     "OCF_RESKEY_name": "api.test",
     "OCF_RESKEY_zone": "test",
     "OCF_RESKEY_server": "127.0.0.1",
+    **{f"OCF_RESKEY_{name}": "br0" for name in ("bridges", "bridge", "fast_port")},
+    **{f"OCF_RESKEY_{name}": "52:54:00:00:00:01" for name in ("gateway_mac", "fast_mac")},
+    "OCF_RESKEY_destinations": "192.0.2.0/24",
+    "OCF_RESKEY_device": "03:00.0",
+    "OCF_RESKEY_count": "1",
 }
 
 
@@ -53,7 +58,7 @@ def test_every_action_handles_malformed_values(name: str, monkeypatch: pytest.Mo
         host = installed_host(name)
         if running and name == "dns-alias":
             host.files.put(f"{RUN_DIR}/{name}.alias")
-        elif running:
+        elif running and name in SERVICE_CLASSES:
             main = host.add("main")
             host.files.put(f"{RUN_DIR}/{name}.pid", f"{main.pid} {main.start}")
         environ = {**REQUIRED, TIMEOUT: "10000", key: value}

@@ -141,7 +141,7 @@ def test_every_default_is_a_good_value(agent: type) -> None:
     for parameter in agent.parameters:
         if parameter.default:
             assert problem_with(parameter, parameter.default) == ""
-        if parameter.type in ("integer", "time", "boolean", "select"):
+        if parameter.type in ("integer", "time", "boolean", "select") and not parameter.required:
             assert parameter.default, f"{parameter.name}: a typed parameter without default reads as nothing on a stop"
 
 

@@ -1,0 +1,1 @@
+"""Agents that keep a network or PCI setting in place on a hypervisor (docs/guides/compute.md)."""

@@ -1,0 +1,67 @@
+"""sriov-vfs on a copy of sysfs, for the cards that QEMU does not emulate. tests/lab/compute uses a real kernel."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.agents.compute import setting
+from quorate.agents.compute.sriov_vfs import SriovVfs
+from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, SUCCESS, Rc
+from quorate.lib.system import sriov
+from quorate.lib.system.host import RealHost
+from tests.support.calling import RecordingLog, run_action
+
+PF, VF = "0000:03:00.0", "0000:03:10.0"
+
+
+@pytest.fixture(autouse=True)
+def devices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A network card with one VF, whose interface is down."""
+    monkeypatch.setattr(sriov, "BUS", str(tmp_path))
+    monkeypatch.setattr(setting, "STATE_DIR", str(tmp_path / "run"))
+    root = tmp_path / "devices"
+    (root / PF).mkdir(parents=True)
+    (root / VF / "net/eth5").mkdir(parents=True)
+    for path, text in ((f"{PF}/sriov_numvfs", "1"), (f"{PF}/sriov_totalvfs", "7"), (f"{VF}/net/eth5/flags", "0x1002")):
+        (root / path).write_text(f"{text}\n")
+    for path, target in ((f"{PF}/virtfn0", f"../{VF}"), (f"{PF}/driver", "../igb"), (f"{VF}/driver", "../igbvf")):
+        (root / path).symlink_to(target)
+    return root
+
+
+def call(action: str, count: int = 1) -> tuple[Rc, str]:
+    return run_action(SriovVfs, RealHost(), action, {"device": PF, "count": str(count)}, log=RecordingLog())
+
+
+def enabled(devices: Path) -> int:
+    return int((devices / PF / "sriov_numvfs").read_text())
+
+
+def test_stop_removes_idle_vfs_only_after_a_start(devices: Path) -> None:
+    assert (call("stop")[0], enabled(devices)) == (SUCCESS, 1)
+    assert (call("start")[0], call("stop")[0], enabled(devices)) == (SUCCESS, SUCCESS, 0)
+
+
+@pytest.mark.parametrize("use", ["up", "enslaved", "namespace", "no interface"])
+def test_vf_in_use_survives_a_change_and_a_stop(devices: Path, use: str) -> None:
+    interface = devices / VF / "net/eth5"
+    if use == "up":
+        (interface / "flags").write_text("0x1003\n")
+    elif use == "enslaved":
+        (interface / "upper_macvtap0").touch()
+    else:
+        (interface if use == "namespace" else interface.parent).rename(devices / "gone")
+    rc, reason = call("start", 2)
+    assert (rc, VF in reason) == (ERR_GENERIC, True)
+    assert (call("stop")[0], enabled(devices)) == (SUCCESS, 1)
+
+
+def test_mlx4_vfs_are_only_verified(devices: Path) -> None:
+    (devices / PF / "driver").unlink()
+    (devices / PF / "driver").symlink_to("../mlx4_core")
+    rc, reason = call("start", 4)
+    assert (rc, "num_vfs=4" in reason) == (ERR_INSTALLED, True)
+    assert [call(action)[0] for action in ("start", "monitor", "stop")] == [SUCCESS] * 3
+    assert enabled(devices) == 1
