@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from quorate.cib.nodeconfig import corosync, database, dns, haproxy, openstack, rabbitmq
+from quorate.cib.nodeconfig import compute, corosync, database, dns, haproxy, openstack, rabbitmq
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
@@ -47,6 +47,8 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
         ]
         for host in site.hosts
     }
+    for name, own in compute.files(site).items():
+        files.setdefault(name, []).extend(own)
     for name, own in files.items():
         _check_paths(name, [file.path for file in own])
     return Rendered(files, tuple(sorted(site.warnings)))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
+from quorate.agents.compute.setting import HostSetting
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel import Sentinel
 from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
@@ -163,6 +164,43 @@ class Config:
 
 
 @dataclass(frozen=True)
+class Passthrough:
+    """How nova offers VFs. *flavors* holds (flavor name, number of VFs) pairs."""
+
+    alias: str
+    vendor_id: str
+    product_id: str
+    physical_network: str
+    flavors: tuple[tuple[str, int], ...]
+
+
+@dataclass(frozen=True)
+class ComputeSetting:
+    """One resource of a compute agent, on the *hosts* that *placement* selects.
+
+    *routers* holds (dnsmasq tag, gateway address) pairs, and *mlx4_ports* ``ib`` or ``eth`` for each port.
+    """
+
+    agent: type[HostSetting]
+    id: str
+    parameters: Pairs
+    placement: Placement
+    hosts: frozenset[str]
+    routers: Pairs
+    passthrough: Passthrough | None
+    mlx4_ports: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Compute:
+    """The ``compute`` section. With *pacemaker*, its clones are in :attr:`Topology.resources`. *interval* is in ms."""
+
+    settings: tuple[ComputeSetting, ...] = ()
+    pacemaker: bool = False
+    interval: int = 0
+
+
+@dataclass(frozen=True)
 class Invariants:
     """The properties that ``quorate cib prove`` checks after each fault. :data:`.keys.INVARIANTS` describes the flags.
 
@@ -229,6 +267,7 @@ class Topology:
     invariants: Invariants = Invariants()
     frontend: Frontend = Frontend()
     config: Config = Config()
+    compute: Compute = Compute()
     fencing_enabled: bool = True
     implied: frozenset[str] = field(default=frozenset(), compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)

@@ -169,8 +169,8 @@ def _remote_name(entry: Entry, name: str) -> str:
     return name
 
 
-def _read_node_properties(items: dict[str, Entry]) -> tuple[tuple[str, ...], Pairs, Pairs]:
-    """Return the roles, attributes and utilization of a node."""
+def read_roles(items: dict[str, Entry]) -> tuple[str, ...]:
+    """Return the sorted values of the key ``roles``."""
     roles: list[str] = []
     for item in items["roles"].sequence("a list of roles") if "roles" in items else ():
         role = item.string("a role")
@@ -182,11 +182,17 @@ def _read_node_properties(items: dict[str, Entry]) -> tuple[tuple[str, ...], Pai
         if role in roles:
             raise item.place.problem(f"{role!r} is listed twice")
         roles.append(role)
+    return tuple(sorted(roles))
+
+
+def _read_node_properties(items: dict[str, Entry]) -> tuple[tuple[str, ...], Pairs, Pairs]:
+    """Return the roles, attributes and utilization of a node."""
+    roles = read_roles(items)
     attributes = attribute_pairs(items.get("attributes"))
     for name, _ in attributes:
         if name.endswith("-role") and name.removesuffix("-role") in roles:
             raise items["attributes"].items[name].place.problem("is generated from 'roles'; remove it")
-    return tuple(sorted(roles)), attributes, utilization_pairs(items.get("utilization"))
+    return roles, attributes, utilization_pairs(items.get("utilization"))
 
 
 def attribute_pairs(entry: Entry | None) -> Pairs:

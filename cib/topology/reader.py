@@ -9,6 +9,7 @@ from quorate.cib import options, secret, yaml_source
 from quorate.cib.generate.model import Pairs
 from quorate.cib.topology import keys, overlay
 from quorate.cib.topology.alerts import read_alerts, read_tags
+from quorate.cib.topology.compute import read_compute
 from quorate.cib.topology.config import read_config
 from quorate.cib.topology.defaults import read_defaults
 from quorate.cib.topology.dns import read_dns
@@ -20,7 +21,7 @@ from quorate.cib.topology.frontend import read_frontend
 from quorate.cib.topology.ids import check_unique_ids
 from quorate.cib.topology.interleave import check_interleaved_orders
 from quorate.cib.topology.invariants import read_invariants
-from quorate.cib.topology.model import Config, Frontend, Invariants, Node, Resource, Service, Topology
+from quorate.cib.topology.model import Compute, Config, Frontend, Invariants, Node, Resource, Service, Topology
 from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -67,6 +68,8 @@ def _read_root(root: Entry) -> Topology:
     if "frontend" in items and "dns" in items["frontend"].items:
         frontend, aliases = read_dns(items["frontend"].items["dns"], frontend, nodes, services, resources)
         resources += aliases
+    compute, clones = read_compute(items["compute"], nodes) if "compute" in items else (Compute(), ())
+    resources = (*clones, *resources)
     check_interleaved_orders(items, nodes, services, resources)
     extra = read_extra(items["extra"]) if "extra" in items else ()
     _check_resource_ids(items, fencing, services, resources)
@@ -92,6 +95,7 @@ def _read_root(root: Entry) -> Topology:
         invariants=_invariants(items.get("invariants"), nodes, services, resources),
         frontend=frontend,
         config=read_config(items["config"]) if "config" in items else Config(),
+        compute=compute,
         fencing_enabled=fencing.enabled,
         implied=_implied_settings(cluster),
         warnings=(*_warnings(items, members, fencing, cluster.get("options")), *resource_warnings),
