@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.doctor import galera, keys
+from quorate.agents.doctor import galera, keys, sriov
 from quorate.lib.admin.doctor import client, clock, network, packages, units
 
 CHECKS = (
@@ -15,4 +15,5 @@ CHECKS = (
     clock.CLOCK,
     keys.KEYS,
     client.CLIENT,
+    sriov.SRIOV,
 )
