@@ -40,6 +40,7 @@ nav:
       - guides/rabbitmq-recovery.md
       - guides/openstack.md
       - guides/dns.md
+      - guides/compute.md
       - guides/chaos.md
       - guides/benchmarks.md
   - Reference:
