@@ -34,6 +34,7 @@ PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay
 """The layers that each lab profile inserts after ``system``."""
 
 _STOCK_LAYERS = LAYERS[: LAYERS.index("system") + 1]
+_COMPUTE_LAYERS = (*_STOCK_LAYERS, "compute", "node")
 
 TITLES = {
     "base": "package sources",
@@ -45,6 +46,7 @@ TITLES = {
     "cloud": "nova, placement, glance and neutron",
     "overlay": "cinder, heat and ceilometer",
     "clients": "Tempest and Chromium",
+    "compute": "Open vSwitch and QEMU",
     "config": "configuration",
     "ndb": "MySQL Cluster",
     "node": "agents",
@@ -74,6 +76,7 @@ def current_tags(release: int, sources: apt.Sources) -> set[str]:
     """Return the tags of all up-to-date layers, for every profile and database, whether they are built or not."""
     chains = [plan(release, sources, ndb=ndb, profile=profile) for profile in PROFILE_LAYERS for ndb in (False, True)]
     chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
+    chains.append(_chain(_COMPUTE_LAYERS, release, sources))
     return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
 
 
@@ -118,6 +121,12 @@ def ensure_clients(client: docker.DockerClient, release: int = apt.DEFAULT_RELEA
     """Like :func:`ensure`, for the image with the ``openstack`` command, Tempest and Chromium."""
     sources = apt.machine_sources(release)
     return _ensure_chain(client, _chain((*_STOCK_LAYERS, "clients"), release, sources), release, sources, Progress())
+
+
+def ensure_compute(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE) -> str:
+    """Like :func:`ensure`, for a hypervisor with the agents, Open vSwitch, Pacemaker Remote, QEMU and a kernel."""
+    sources = apt.machine_sources(release)
+    return _ensure_chain(client, _chain(_COMPUTE_LAYERS, release, sources), release, sources, Progress())
 
 
 def _ensure_chain(

@@ -118,4 +118,4 @@ def test_pruning_keeps_the_layers_of_other_profiles_but_not_outdated_ones(copied
     (copied / "agents" / "keystone.py").write_text("# changed")
     kept = layers.current_tags(12, SOURCES)
     assert [name for name, tag in built.items() if tag not in kept] == ["node"]
-    assert any(tag.startswith("quorate/clients-") for tag in kept)
+    assert all(any(tag.startswith(f"quorate/{name}-") for tag in kept) for name in ("clients", "compute"))
