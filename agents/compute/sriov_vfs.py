@@ -111,10 +111,14 @@ class SriovVfs(HostSetting):
     def _bind_idle(self) -> None:
         refused = ""
         for function in self._unbound():
+            # libvirt may give the VF to an instance at any time, so unbind only the driver seen before the check.
+            driver = function.linked("driver")
+            if "vfio" in driver:
+                continue
             if use := function.use():
                 refused = f"VF {function.address} {use}, so it cannot be bound to {VFIO_DRIVER}"
             else:
-                function.bind(VFIO_DRIVER)
+                function.bind(VFIO_DRIVER, driver)
         if refused:
             raise InUseError(ERR_GENERIC, refused)
 

@@ -47,11 +47,15 @@ class PciDevice:
         addresses = (self.linked(f"virtfn{index}") for index in range(self.count()))
         return [PciDevice(self._files, address) for address in addresses if address]
 
-    def bind(self, driver: str) -> None:
-        """Move the device to *driver*. The kernel reports no error if that driver rejects it. Raises OSError."""
+    def bind(self, driver: str, previous: str) -> None:
+        """Move the device from the driver *previous*, or "", to *driver*, which may reject it without an error.
+
+        Raises:
+            OSError: ENODEV if *previous* no longer has the device, which is then not taken from its new driver.
+        """
         self.write("driver_override", driver)
-        if self.linked("driver"):
-            self.write("driver/unbind", self.address)
+        if previous:
+            _write(f"{BUS}/drivers/{previous}/unbind", self.address)
         _write(f"{BUS}/drivers_probe", self.address)
 
     def use(self) -> str:
@@ -64,6 +68,10 @@ class PciDevice:
             return "" if self.read("enable") == "0" else "is open through VFIO"
         if not self._files.exists(f"{self.path}/net"):
             return f"is bound to {driver}"
+        # RDMA and vDPA work while the interface is down, and sysfs does not show whether they have users.
+        for child in self._files.listdir(self.path):
+            if child == "infiniband" or self.linked(f"{child}/subsystem") == "vdpa":
+                return f"has an RDMA or vDPA device (unbind it from {driver} if it is idle)"
         interfaces = self._files.listdir(f"{self.path}/net")
         if not interfaces:
             return "is in another network namespace"

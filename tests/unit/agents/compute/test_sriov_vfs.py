@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.compute import setting
+from quorate.agents.compute import setting, sriov_vfs
 from quorate.agents.compute.sriov_vfs import SriovVfs
 from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, SUCCESS, Rc
 from quorate.lib.system import sriov
@@ -19,7 +19,8 @@ PF, VF = "0000:03:00.0", "0000:03:10.0"
 @pytest.fixture(autouse=True)
 def devices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A network card with one VF, whose interface is down."""
-    monkeypatch.setattr(sriov, "BUS", str(tmp_path))
+    for module in (sriov, sriov_vfs):
+        monkeypatch.setattr(module, "BUS", str(tmp_path))
     monkeypatch.setattr(setting, "STATE_DIR", str(tmp_path / "run"))
     root = tmp_path / "devices"
     (root / PF).mkdir(parents=True)
@@ -44,18 +45,46 @@ def test_stop_removes_idle_vfs_only_after_a_start(devices: Path) -> None:
     assert (call("start")[0], call("stop")[0], enabled(devices)) == (SUCCESS, SUCCESS, 0)
 
 
-@pytest.mark.parametrize("use", ["up", "enslaved", "namespace", "no interface"])
+@pytest.mark.parametrize("use", ["up", "enslaved", "namespace", "no interface", "rdma", "vdpa"])
 def test_vf_in_use_survives_a_change_and_a_stop(devices: Path, use: str) -> None:
     interface = devices / VF / "net/eth5"
     if use == "up":
         (interface / "flags").write_text("0x1003\n")
     elif use == "enslaved":
         (interface / "upper_macvtap0").touch()
+    elif use == "rdma":
+        (devices / VF / "infiniband").mkdir()
+    elif use == "vdpa":
+        (devices / VF / "any-name").mkdir()
+        (devices / VF / "any-name/subsystem").symlink_to("../../bus/vdpa")
     else:
         (interface if use == "namespace" else interface.parent).rename(devices / "gone")
     rc, reason = call("start", 2)
     assert (rc, VF in reason) == (ERR_GENERIC, True)
     assert (call("stop")[0], enabled(devices)) == (SUCCESS, 1)
+
+
+def test_vf_that_an_instance_takes_after_the_check_is_not_unbound(
+    devices: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    drivers, link = devices.parent / "drivers", devices / VF / "driver"
+    for name in ("igbvf", "vfio-pci"):
+        (drivers / name).mkdir(parents=True)
+        (drivers / name / "unbind").touch()
+    for path in (devices.parent / "drivers_probe", devices / VF / "driver_override"):
+        path.touch()
+    (devices / PF / "iommu_group").symlink_to("../7")
+    check = sriov.PciDevice.use
+
+    def check_and_lose(function: sriov.PciDevice) -> str:
+        use = check(function)
+        link.unlink()
+        link.symlink_to(drivers / "vfio-pci")
+        return use
+
+    monkeypatch.setattr(sriov.PciDevice, "use", check_and_lose)
+    run_action(SriovVfs, RealHost(), "start", {"device": PF, "count": "1", "vfio": "true"}, log=RecordingLog())
+    assert [(drivers / name / "unbind").read_text() for name in ("igbvf", "vfio-pci")] == [VF, ""]
 
 
 def test_mlx4_vfs_are_only_verified(devices: Path) -> None:
