@@ -7,7 +7,7 @@ from binascii import crc32
 from quorate.agents.compute import values
 from quorate.agents.compute.setting import HostSetting
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, OcfError
+from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system.addresses import is_ipv6
 
 COOKIE_PREFIX = 0x71756F72 << 32
@@ -71,6 +71,9 @@ class OvsRedirect(HostSetting):
     _port: tuple[str, bool] | None = None
 
     def check_host(self) -> None:
+        if self.value("fast_port") == self.value("bridge"):
+            # Fast failover cannot watch the port LOCAL.
+            raise OcfError(ERR_CONFIGURED, "Parameter fast_port: give a port of the bridge, not the bridge itself")
         try:
             number, _ = self._fast_port()
             self._refuse_foreign_flows()

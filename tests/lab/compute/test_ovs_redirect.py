@@ -101,6 +101,7 @@ def test_bad_parameters_change_nothing(switch: Sandbox) -> None:
     for changed, rc, named in (
         ({"bridge": "absent"}, ERR_INSTALLED, "absent"),
         ({"fast_port": "fast"}, ERR_INSTALLED, "no port fast"),
+        ({"fast_port": "br-data"}, ERR_CONFIGURED, "fast_port"),
         ({"fast_mac": "ff:ff:ff:ff:ff:ff"}, ERR_CONFIGURED, "fast_mac"),
         ({"gateway_mac": "52:54:00:00:01"}, ERR_CONFIGURED, "gateway_mac"),
         ({"destinations": f"{OTHER} 198.51.100.1/24"}, ERR_CONFIGURED, "198.51.100.1/24"),
