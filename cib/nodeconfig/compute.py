@@ -17,6 +17,7 @@ UNIT = "/etc/systemd/system/quorate-compute"
 NOVA_OPTIONS = "/etc/nova/nova.conf.d/61-quorate-pci.conf"
 FLAVOR_SCRIPT = "/usr/local/sbin/quorate-set-flavors"
 _MLX4_PORT_TYPES = {"ib": "1", "eth": "2"}
+_MIN_MONITOR_TIMEOUT, _MAX_MONITOR_TIMEOUT = 5000, 60000
 
 
 def files(site: Site) -> dict[str, list[ConfigFile]]:
@@ -45,9 +46,13 @@ def files(site: Site) -> dict[str, list[ConfigFile]]:
 
 def _timer(compute: Compute, settings: Sequence[ComputeSetting]) -> Iterator[ConfigFile]:
     timeout = sum(each.agent.action_timeout(action, 0) for each in settings for action in ("monitor", "start"))
-    yield ConfigFile(TIMER_SCRIPT, render_template("compute.sh", settings=settings), mode=0o755)
+    # In milliseconds. The repair takes time too, and must be complete within the interval.
+    period = compute.interval - min(compute.interval // 4, 1000)
+    monitor_timeout = min(max(period, _MIN_MONITOR_TIMEOUT), _MAX_MONITOR_TIMEOUT)
+    script = render_template("compute.sh", settings=settings, monitor_timeout=monitor_timeout)
+    yield ConfigFile(TIMER_SCRIPT, script, mode=0o755)
     yield ConfigFile(f"{UNIT}.service", render_template("compute.service", script=TIMER_SCRIPT, timeout=int(timeout)))
-    yield ConfigFile(f"{UNIT}.timer", render_template("compute.timer", interval=compute.interval))
+    yield ConfigFile(f"{UNIT}.timer", render_template("compute.timer", period=period))
 
 
 def _options(settings: Sequence[ComputeSetting]) -> Iterator[ConfigFile]:

@@ -86,7 +86,13 @@ def test_timer_restores_flushed_rules_and_flows(hypervisor: Sandbox, tmp_path: P
         eventually(lambda: state(hypervisor) == started)
     assert "metadata-redirect: applied: The nftables tables" in hypervisor.sh("journalctl -u quorate-compute")
 
-    # The timer outlasts failed runs, and one setting does not hold up another.
+    # A hung switch is reported, and does not hold up another setting.
+    hypervisor.sh("systemctl kill --signal STOP test-vswitchd; nft flush ruleset; nft add table ip foreign")
+    eventually(lambda: "ovs-ofctl timed out after 4." in hypervisor.sh("journalctl -u quorate-compute"))
+    eventually(lambda: request_metadata(hypervisor))
+    hypervisor.sh("systemctl kill --signal CONT test-vswitchd")
+
+    # The timer outlasts failed runs.
     hypervisor.sh("systemctl stop test-vswitchd; nft flush ruleset; nft add table ip foreign")
     eventually(lambda: hypervisor.run("systemctl", "is-failed", "quorate-compute").rc == 0)
     eventually(lambda: request_metadata(hypervisor))

@@ -72,6 +72,13 @@ def test_pacemaker_gets_clones_instead_of_the_timer() -> None:
     assert TIMER_SCRIPT not in own
 
 
+@pytest.mark.parametrize(("interval", "period", "timeout"), [("2s", 1500, 5000), ("10s", 9000, 9000)])
+def test_timer_leaves_time_for_the_repair(interval: str, period: int, timeout: int) -> None:
+    own = files(EXAMPLE.replace(HOSTS, f"  hosts: [{{name: c1, roles: [infiniband]}}]\n  interval: {interval}\n"))["c1"]
+    assert f"OnUnitActiveSec={period}ms" in own[f"{compute.UNIT}.timer"]
+    assert f"CRM_meta_timeout={timeout};" in own[TIMER_SCRIPT]
+
+
 def test_timer_can_run_on_remote_and_cluster_nodes() -> None:
     rendered = files(REMOTES + EXAMPLE.replace(HOSTS, "  on: [members, infiniband]\n"))
     assert [host for host, own in rendered.items() if TIMER_SCRIPT in own] == ["n1", "ib001"]
