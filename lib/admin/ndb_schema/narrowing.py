@@ -91,7 +91,7 @@ def _written_lengths(write: Write, narrowed: Mapping[str, Narrowing]) -> Iterato
     names = [column.name.lower() for column in write.table.columns]
     try:
         if cursor.peek() == "(" and cursor.peek(1) != ")":
-            names = [item.name().lower() for item in cursor.group().items()]
+            names = [_column_name(item) for item in cursor.group().items()]
         for name, value in _values(cursor, names):
             if name in narrowed:
                 yield narrowed[name], value.line, _length(value, narrowed[name].column.charset == "binary")
@@ -114,9 +114,17 @@ def _values(cursor: Cursor, names: Sequence[str]) -> Iterator[tuple[str, Cursor]
             return
         cursor.expect("ON DUPLICATE KEY UPDATE")
     for item in cursor.items():
-        name = item.qualified_name("")[1].lower()
-        if item.accept("=") and not item.accept(f"VALUES ( {name.upper()} )"):
+        name = _column_name(item)
+        if item.accept("=", ": =") and not item.accept(f"VALUES ( {name.upper()} )"):
             yield name, item
+
+
+def _column_name(cursor: Cursor) -> str:
+    """Consume ``[[database.]table.]column``, and return the column in lower case."""
+    name = cursor.name()
+    while cursor.accept("."):
+        name = cursor.name()
+    return name.lower()
 
 
 def _length(value: Cursor, binary: bool) -> int | None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 
@@ -21,14 +22,14 @@ from quorate.lib.admin.ndb_schema.schema import Key, Schema, Table, Write
 from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
 from quorate.lib.admin.ndb_schema.state import State
 
-_WRITES = ("INSERT", "REPLACE", "UPDATE", "LOAD")
+_WRITES = ("INSERT", "REPLACE", "LOAD")
 _WRITE_MODIFIERS = ("LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE", "INTO")
 _WRITE_HEADER_TOKENS = 12
 """Enough to reach the table's name in the longest form of LOAD DATA."""
 _HARMLESS = (
     *("ANALYZE", "BEGIN", "CHANGE MASTER", "CHANGE REPLICATION", "CHECK", "CHECKSUM", "COMMIT", "DEALLOCATE", "DELETE"),
     *("DESC", "DESCRIBE", "DO", "EXPLAIN", "FLUSH", "GRANT", "LOCK", "OPTIMIZE", "PREPARE", "REPAIR", "RESET"),
-    *("REVOKE", "ROLLBACK", "SELECT", "SHOW", "START", "STOP", "TRUNCATE", "UNLOCK", "WITH", "RENAME USER"),
+    *("REVOKE", "ROLLBACK", "SELECT", "SHOW", "START", "STOP", "TRUNCATE", "UNLOCK", "RENAME USER"),
     *(f"{verb} {kind}" for verb in ("CREATE", "CREATE OR REPLACE", "ALTER", "DROP") for kind in ("USER", "ROLE")),
     *(f"{verb} {kind}" for verb in ("CREATE", "ALTER", "DROP") for kind in ("LOGFILE GROUP", "TABLESPACE", "SERVER")),
     *(f"DROP {kind}" for kind in ("EVENT", "FUNCTION", "PREPARE", "PROCEDURE", "TRIGGER", "VIEW")),
@@ -63,7 +64,11 @@ def read_schema(source: Source, charset: str = "utf8mb4") -> Schema:
 
 
 def _apply(state: State, statement: Statement) -> None:
-    if statement.keywords(1)[0] in _WRITES:
+    verb = statement.keywords(1)[0]
+    if verb in ("UPDATE", "WITH"):
+        _record_update(state, statement)
+        return
+    if verb in _WRITES:
         _record_write(state, statement)
         return
     cursor = Cursor(statement)
@@ -102,8 +107,36 @@ def _record_write(state: State, statement: Statement) -> None:
             cursor.value()
     while cursor.accept(*_WRITE_MODIFIERS):
         pass
-    if table := state.tables.get(cursor.qualified_name(state.database)):
+    for table in _possible_tables(state, cursor.qualified_name(state.database)):
         state.writes.append(Write(statement, table, cursor.position))
+
+
+def _record_update(state: State, statement: Statement) -> None:
+    """Record an UPDATE as a write to each table that it names before SET. Aliases are not resolved."""
+    _reject_embedded_definitions(statement)
+    cursor, names = Cursor(statement), []
+    while not cursor.done and cursor.peek() != "SET":
+        if cursor.peek() == "(" and cursor.peek(1) in ("SELECT", "WITH"):
+            cursor.group()
+        elif cursor.tokens[cursor.position].kind == "symbol":
+            cursor.position += 1
+        else:
+            with suppress(Unreadable):  # Such as `t.*`.
+                names.append(cursor.qualified_name(state.database))
+    for name in () if cursor.done else dict.fromkeys(names):
+        state.writes += [Write(statement, table, cursor.position) for table in _possible_tables(state, name)]
+
+
+def _possible_tables(state: State, name: tuple[str, str]) -> list[Table]:
+    """Return the tables that *name* may refer to. The client's default database and case folding are unknown."""
+    if name in state.tables:
+        return [state.tables[name]]
+    database, wanted = (part.lower() for part in name)
+    return [
+        table
+        for table in state.tables.values()
+        if table.name.lower() == wanted and (not database or table.database.lower() in ("", database))
+    ]
 
 
 def _stored_object(state: State, cursor: Cursor) -> None:

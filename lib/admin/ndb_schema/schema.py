@@ -183,7 +183,7 @@ class EarlierTable:
 
 @dataclass(frozen=True)
 class Write:
-    """A statement that stores values in *table*. *position* is the index of the token after the table's name."""
+    """A statement that stores values in *table*. *position* is the index of the token after the table references."""
 
     statement: Statement
     table: Table

@@ -19,6 +19,10 @@ LIMITS = {"t": 3491, "b": 13966}
         ("t", "INSERT IGNORE `c` (b, `T`) VALUE (1, _utf8mb4'{}')", "\\n"),
         ("t", "REPLACE INTO c SET x = now(), t = '{}'", "''"),
         ("t", "UPDATE c SET t = '{}' WHERE x IN (1, 2)", "a"),
+        ("t", "UPDATE p JOIN c ON p.id = c.x SET c.t = '{}'", "a"),
+        ("t", "WITH w AS (SELECT p.* FROM p) UPDATE w, c AS d SET d.t := '{}'", "a"),
+        ("t", "UPDATE db.c SET db.c.t = '{}'", "a"),
+        ("t", "INSERT db.C (C.t) VALUES ('{}')", "a"),
         ("t", "INSERT c (t) VALUES (0x{})", "c3a9"),
         ("t", "INSERT c (t) VALUES ('') ON DUPLICATE KEY UPDATE t = VALUES(t), t = '{}'", "a"),
         ("t", "CREATE TABLE d LIKE c; INSERT d (t) VALUES ('{}')", "a"),
@@ -40,6 +44,7 @@ def test_longest_value_fits_and_one_more_character_is_refused(column: str, state
         ("INSERT c (x, b) SELECT id, id FROM p", ["b"]),
         ("UPDATE c SET t = b", ["t"]),
         ("LOAD DATA LOCAL INFILE 'f' INTO TABLE c", ["t", "b"]),
+        ("UPDATE c d SET d.x = 1; WITH w AS (SELECT 1) SELECT c.* FROM c", []),
         ("UPDATE c SET x = x + 1; INSERT c (x) SELECT id FROM p; INSERT c () VALUES ()", []),
     ],
 )
