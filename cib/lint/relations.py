@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from itertools import takewhile
 
 from quorate.cib.lint.graph import reachable
 from quorate.cib.query.cluster import CibView
@@ -25,10 +26,11 @@ class Relations:
     """
 
     def __init__(self, cib: CibView) -> None:
-        self.orders = list(_top_level(cib, start_orders(cib)))
-        self.colocations = list(
-            _top_level(cib, resource_edges(cib, (edge for edge in cib.colocations if edge.score > 0)))
-        )
+        self._cib = cib
+        self._named_orders = list(start_orders(cib))
+        self._named_colocations = list(resource_edges(cib, (edge for edge in cib.colocations if edge.score > 0)))
+        self.orders = list(_top_level(cib, self._named_orders))
+        self.colocations = list(_top_level(cib, self._named_colocations))
         self._later: dict[Action, list[Action]] = defaultdict(list)
         for edge in self.orders:
             self._later[edge.first, edge.first_detail].append((edge.then, edge.then_detail))
@@ -46,6 +48,27 @@ class Relations:
     def is_ordered(self, first: Action, then: Action) -> bool:
         """Return whether a chain of orders puts *first* before *then*."""
         return then in reachable(self._later, first)
+
+    def early_members(self, first: Action, colocation: Edge) -> list[str]:
+        """Return the group members that *colocation* places, and that precede every member ordered after *first*."""
+        cib, group = self._cib, colocation.first
+        members = cib.primitive_ids(group)
+        if len(members) < 2:
+            return []
+        later = {first, *reachable(self._later, first)}
+        waiting = {
+            member
+            for edge in self._named_orders
+            if (earlier := cib.top_level_id(edge.first)) != group and (earlier, edge.first_detail) in later
+            for member in cib.primitive_ids(edge.then)
+        }
+        placed = {
+            member
+            for edge in self._named_colocations
+            if edge.element is colocation.element
+            for member in cib.primitive_ids(edge.first)
+        }
+        return [member for member in takewhile(lambda each: each not in waiting, members) if member in placed]
 
     def companions(self, resource: str) -> set[tuple[str, bool]]:
         """Return (id, whether in the promoted role) for everything that shares a node with the uncloned *resource*."""

@@ -33,7 +33,12 @@ def promoted_colocation_without_order(context: Context) -> Iterator[Violation]:
         promotion = edge.then, "promote"
         action = edge.first, "promote" if edge.first_detail in PROMOTED_ROLES else "start"
         # The opposite order is a decision: some services need their address before they are promoted.
-        if is_ordered(promotion, action) or is_ordered(action, promotion):
+        if is_ordered(action, promotion):
+            continue
+        if is_ordered(promotion, action):
+            if early := context.relations.early_members(promotion, edge):
+                text = f"{edge.first} runs with the promoted {edge.then} ({edge.id})"
+                yield Violation(edge.element, f"{text} but can start {', '.join(early)} before the promotion")
             continue
         after_start = is_ordered((edge.then, "start"), action)
         problem = "is ordered only after its start" if after_start else "is not ordered after its promotion"

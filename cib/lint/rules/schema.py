@@ -42,7 +42,7 @@ OLD_PROPERTIES = {
 _OLD_CLASSES = {
     "upstart": "no distribution that Pacemaker supports has upstart; use systemd",
     "nagios": "deprecated since Pacemaker 2.1.6 and removed in 3.0; use external monitoring",
-    "heartbeat": "removed in Pacemaker 2.0; use an OCF agent",
+    "heartbeat": "removed in Pacemaker 2.0",
 }
 _NEW_ROLES = {"Master": "Promoted", "Slave": "Unpromoted"}
 ROLE_SCHEMA = (3, 7)
