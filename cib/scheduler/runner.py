@@ -54,6 +54,7 @@ _MAX_ABORTS = 24
 
 _MEMBERSHIP_TIMESTAMP = re.compile(r'\b(in_ccm|crmd)="[1-9]\d+"')
 _FEATURE_SET_ATTRIBUTE = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_feature_set=")([\d.]+)')
+_UNSIMULATED_CLASS = re.compile(r"""(<(?:primitive|template|lrm_resource)\s[^>]*?\bclass=["'])(?:heartbeat|nagios)\b""")
 _LEGACY_MEMBERSHIP = {"in_ccm": "true", "crmd": "online"}
 _NODE_OPTIONS = {"--node-up": "online", "--node-down": "offline", "--node-fail": "failing"}
 _FAILURE = "--op-inject"
@@ -128,6 +129,7 @@ def simulate(
     scores: bool = False,
     run: bool = True,
     abort: bool = False,
+    partial: bool = False,
     timeout: float = TIMEOUT,
     now: str = DEFAULT_TIME,
 ) -> Simulation:
@@ -138,6 +140,7 @@ def simulate(
         run: Execute the transition instead of only planning it. Every action succeeds, except those named by
             :func:`op_will_fail`.
         abort: End the transition when a promotion score changes, as the controller does.
+        partial: If some actions of the transition can never run, return the result of the others instead of failing.
         now: The time (ISO 8601) used for rules and failure expiry.
 
     Raises:
@@ -151,7 +154,7 @@ def simulate(
     events = tuple(injections)
     _check_nodes(cib, events)
     text = _downgrade(cib if isinstance(cib, str) else etree.tostring(cib, encoding="unicode"))
-    tool = _CrmSimulate(program, now, timeout)
+    tool = _CrmSimulate(program, now, timeout, partial)
     errors: list[str] = []
     # Failures are injected in a separate run, so that their history entries can be completed before scheduling.
     separate = {_FAILURE}
@@ -179,7 +182,7 @@ def simulate(
             result = undo(result, before, skipped)
         elif failed <= skipped:
             # The transition ends before it reaches the start that would fail.
-            return simulate(text, succeeding, scores=scores, abort=True, timeout=timeout, now=now)
+            return simulate(text, succeeding, scores=scores, abort=True, partial=partial, timeout=timeout, now=now)
     if run:
         result = _correct_status(tool, result)
     return replace(result, errors="\n".join(filter(None, errors)))
@@ -232,6 +235,7 @@ class _CrmSimulate:
     program: str
     now: str
     timeout: float
+    partial: bool
 
     def run(self, cib: str, events: Iterable[Injection], save: str, *flags: str) -> tuple[_Output, str]:
         """Run crm_simulate. Return its output and the CIB written by the option *save*."""
@@ -261,7 +265,7 @@ class _CrmSimulate:
                 )
             except subprocess.TimeoutExpired:
                 raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
-            if done.returncode != 0:
+            if done.returncode != 0 and not (self.partial and "<revised_cluster_status" in done.stdout):
                 raise Failed(f"crm_simulate failed: {_schema_message(cib) or _failure_message(done, directory)}")
             saved = after.read_text(encoding="utf-8") if after.exists() else cib
             graph_file = Path(directory, _GRAPH_FILE)
@@ -278,19 +282,20 @@ def settle(
     timeout: float = TIMEOUT,
     limit: int = MAX_TRANSITIONS,
     abort: bool = False,
+    partial: bool = False,
 ) -> tuple[Simulation, ...]:
     """Simulate transitions until the cluster settles, and return them in order.
 
     *injections* apply to the first transition, *persistent* ones to all. Between transitions, :mod:`.agent_attributes`
     stands in for the agents. The simulation ends after *limit* transitions; check ``settled`` on the last one.
-    Transitions that end early because of *abort* (see :func:`simulate`) have a separate limit.
+    Transitions that end early because of *abort* (see :func:`simulate`) have a separate limit. *partial* is passed on.
     """
     always = tuple(persistent)
     events = (*injections, *always)
     done: list[Simulation] = []
     aborts = 0
     while len(done) - aborts < limit and aborts < _MAX_ABORTS:
-        last = simulate(cib, events, scores=scores, abort=abort, timeout=timeout)
+        last = simulate(cib, events, scores=scores, abort=abort, partial=partial, timeout=timeout)
         root = parse(last.after)
         if changed := set_promotion_scores(root, last) | set_agent_attributes(root, last):
             last = replace(last, after=etree.tostring(root, encoding="unicode"))
@@ -301,11 +306,13 @@ def settle(
     return tuple(done)
 
 
-def steady_state(cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT) -> Simulation:
+def steady_state(
+    cib: str | etree._Element, *, scores: bool = False, partial: bool = False, timeout: float = TIMEOUT
+) -> Simulation:
     """Return the state in which *cib* settles with every node online. Its status section is ignored."""
     root = parse(cib) if isinstance(cib, str) else copy.deepcopy(cib)
     set_running_status(root)
-    return settle(root, scores=scores, timeout=timeout)[-1]
+    return settle(root, scores=scores, partial=partial, timeout=timeout)[-1]
 
 
 def parse(cib: str) -> etree._Element:
@@ -320,12 +327,13 @@ def parse(cib: str) -> etree._Element:
 
 
 def _downgrade(cib: str) -> str:
-    """Make a CIB written by a newer Pacemaker usable by an older crm_simulate.
+    """Make a CIB written by another version of Pacemaker usable by this crm_simulate.
 
     Since 2.1.7, ``in_ccm`` and ``crmd`` are timestamps, which older versions read as "offline". crm_simulate also
-    refuses to modify a CIB whose feature set is newer than its own.
+    refuses to modify a CIB whose feature set is newer than its own. At the first action of a heartbeat or nagios
+    resource, it abandons the transition and still exits with 0. Those classes are scheduled like lsb.
     """
-    cib = translate_newer_syntax(cib)
+    cib = _UNSIMULATED_CLASS.sub(r"\1lsb", translate_newer_syntax(cib))
     cib = _MEMBERSHIP_TIMESTAMP.sub(lambda found: f'{found[1]}="{_LEGACY_MEMBERSHIP[found[1]]}"', cib)
     written = _FEATURE_SET_ATTRIBUTE.match(cib)
     if written is None or version_tuple(written[2]) <= version_tuple(FEATURE_SET):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -22,7 +21,6 @@ from quorate.cib.query.values import INFINITY
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.result import ActiveInstance, NodeState, Simulation
 from quorate.cib.scheduler.runner import DEFAULT_TIME, SimulationTimeout, simulate, steady_state
-from quorate.cib.scheduler.synthetic_status import set_running_status
 from quorate.cib.why.bundles import on_hosts
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Failed, Problem
@@ -37,7 +35,7 @@ class Situation:
         planned: The state after that transition.
         timestamp: The time for rules and failure expiry, as passed to crm_simulate. *time* is its parsed form.
         synthetic: The CIB had no status section, so its steady state was simulated.
-        stalled: The pending transition cannot be completed, so *planned* equals *current*.
+        stalled: The pending transition cannot be completed, so *planned* includes only the actions that can run.
     """
 
     cib: CibView
@@ -152,12 +150,11 @@ def read_situation(document: Document, at: str | None = None) -> Situation:
     except SimulationTimeout:
         raise
     except Failed:
-        # A transition with an ordering cycle can be planned but not executed. An invalid CIB fails again here.
+        # With an ordering cycle or a blocked clone, only part of a transition may run. An invalid CIB fails again here.
         if synthetic:
-            root = copy.deepcopy(root)
-            set_running_status(root)
+            root = parse_xml(steady_state(root, partial=True).after)
         current = simulate(root, scores=True, run=False, now=when)
-        planned, stalled = current, True
+        planned, stalled = simulate(root, partial=True, now=when), True
     time = parse_time(when) or datetime.now(UTC)
     cib = read_cib(root, time)
     return Situation(cib, on_hosts(cib, current), on_hosts(cib, planned), when, time, synthetic, stalled)

@@ -69,6 +69,13 @@ def test_node_shutting_down() -> None:
         ("colocation k inf: off q p", "p", "target-role", START),
         ("group g off q;order o g p", "p", "target-role", START),
         ("group g q off;colocation k inf: p g", "p", "target-role", START),
+        (
+            "primitive r Dummy;primitive s Dummy;group g q off;clone c r;group h s p;order o g c h",
+            "p",
+            "target-role",
+            START,
+        ),
+        ("primitive h heartbeat:drbddisk;order o h p;location l p -inf: n1", "p n1", "location", []),
         ("tag t q p;order o off t", "p", "target-role", START),
         ("order o p:stop off:stop;location l p -inf: n1", "p n1", "location", []),
         ("order o [ off q ] p;location l p -inf: n1", "p n1", "location", []),
