@@ -11,6 +11,7 @@ from quorate.cib.prove.simulator import NOW, Phase
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.placement import preferences
 from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.query.values import INFINITY
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
 from quorate.cib.scheduler.runner import parse
 
@@ -69,6 +70,11 @@ class Disruptions:
                 # A primary moves so that its dependent can run (Pacemaker Explained, "Colocation Influence").
                 if pair[::-1] in dependencies.colocated and self._destinations(item) & self._final_hosts(other):
                     return True
+                # An instance of a cloned group is placed and demoted as a whole, which includes its earlier members.
+                if self._in_one_clone(*pair) and (
+                    item.role in PROMOTED_ROLES or self._host(other) not in self._final_hosts(other)
+                ):
+                    return True
             elif pair in dependencies.ordered and self._is_singleton(name) and self._primary_is_down(pair, expected):
                 return True
         return False
@@ -82,7 +88,7 @@ class Disruptions:
         )
 
     def _fails_back(self, item: ActiveInstance) -> bool:
-        """Return whether healing moves *item* to a node that its constraints prefer."""
+        """Return whether healing moves *item* to a node that its constraints prefer, or that a dependent needs."""
         if not self._phase.healing:
             return False
         name, destinations = self._before[item], self._destinations(item)
@@ -93,7 +99,18 @@ class Disruptions:
         }
         if destinations & primaries and self._host(item) not in primaries:
             return True
-        return any(self._preference(name, node) > self._preference(name, self._host(item)) for node in destinations)
+        revived = {
+            self._host(other, final=True)
+            for other, dependent in self._after.items()
+            if dependent not in self._before.values()
+            and (dependent, name) in self._dependencies.colocated
+            and self._preference(dependent, self._host(item)) <= -INFINITY
+        }
+        if destinations & revived:
+            return True
+        promoted = item.role in PROMOTED_ROLES
+        current = self._preference(name, self._host(item), promoted=promoted)
+        return any(self._preference(name, node, promoted=promoted) > current for node in destinations)
 
     def _gives_way(self, item: ActiveInstance) -> bool:
         """Return whether *item* moves away from a resource with which it has a negative colocation."""
@@ -102,9 +119,11 @@ class Disruptions:
             for other, name in self._after.items()
         )
 
-    def _preference(self, name: str, node: str) -> int:
+    def _preference(self, name: str, node: str, *, promoted: bool = False) -> int:
         # A constraint that `crm resource move` left behind does not show that failback is intended.
-        found = preferences(self._final_cib, name, node, NOW)
+        found = [*preferences(self._final_cib, name, node, NOW)]
+        if promoted:
+            found += preferences(self._final_cib, name, node, NOW, promoted=True)
         return sum(each.score for each in found if not each.id.startswith("cli-prefer-"))
 
     @cached_property
@@ -126,6 +145,10 @@ class Disruptions:
         """Return the node to which constraints on *item* refer. For a bundle, that is the container's host."""
         state = self._phase.final if final else self._phase.before
         return item.node if item.node in self._cib.remotes else state.host(item.node)
+
+    def _in_one_clone(self, name: str, other: str) -> bool:
+        clone = self._cib.clone_of(name)
+        return name != other and clone is not None and clone.kind != "bundle" and clone == self._cib.clone_of(other)
 
     def _is_singleton(self, name: str) -> bool:
         return self._cib.clone_of(name) is None

@@ -88,6 +88,12 @@ CORRECT = {
         "failed start of vip*",
     ),
     "unique-clone": (VIP + WEB + "clone c web meta globally-unique=true clone-max=2\n", "fail* web*"),
+    "cloned-group": (VIP + WEB + WEB.replace("web", "fs") + "group g fs web\nclone c g\n", "failed start of web*"),
+    "promotable-group": (
+        PRIMARY.replace("clone db-clone db", WEB + "group g web db\nclone db-clone g"),
+        "failure of db*",
+    ),
+    "heartbeat-class": (VIP + "primitive disk heartbeat:drbddisk op monitor interval=10s\n", "loss of a"),
     "failback": (VIP + WEB + "colocation c inf: web vip\nlocation l web rule 500: #uname eq c\n", "loss of c"),
     "promoted-failback": (PRIMARY + "location l db-clone rule $role=Promoted 5000: #uname eq c\n", "loss of c"),
     "ping": (
@@ -117,6 +123,12 @@ CORRECT = {
 def test_correct_configuration(name: str) -> None:
     proof = proof_of(*CORRECT[name])
     assert proof.proven, ([(each.violation.message, each.trigger) for each in proof.counterexamples], proof.unknown)
+
+
+@pytest.mark.slow
+def test_return_to_the_only_node_of_a_dependent_is_expected() -> None:
+    proof = proof_of(VIP + WEB + "group g vip web\nlocation l web rule -inf: #uname ne b\n", "loss of b")
+    assert {each.violation.invariant for each in proof.counterexamples} == {"active"}
 
 
 FAULTY = {
