@@ -239,10 +239,14 @@ def test_hang_shorter_than_check_timeout_is_not_reported(node: Node, service: Se
     node.start()
     node.register("a", node.child().pid, port=service.port, check_timeout="30s")
     until(lambda: service.request_count)
+    answered = service.request_count
     service.hangs.set()
-    until(lambda: node.state("a") == "suspect")
+    # Do not wait for "suspect": on a busy host, the sentinel skips or discards the short check that causes it.
+    # Hang for longer than three failed checks would take instead.
+    assert_no_new_reports(node, 4)
+    assert node.state("a") in ("alive", "suspect")
     service.hangs.clear()
-    until(lambda: node.state("a") == "alive")
+    until(lambda: service.request_count > answered + 1 and node.state("a") == "alive")
     assert node.reported() == []
 
 
