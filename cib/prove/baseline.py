@@ -16,7 +16,7 @@ from quorate.cib.query.status import FAILURE_ATTRIBUTE, recorded_resources
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import settle, steady_state
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Inconclusive
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,8 @@ def find_baseline(cib: CibView, timeout: float) -> Baseline:
     """Return the recorded state if it shows a complete, healthy cluster, or else the result of starting all nodes.
 
     Stickiness and promotion make placement depend on history, so only the recorded state predicts a running cluster.
-    *timeout* is in seconds per crm_simulate run. Raises Failed if the scheduler rejects the CIB.
+    *timeout* is in seconds per crm_simulate run. Raises Failed if the scheduler rejects the CIB, and Inconclusive if a
+    demotion is pending in the recorded state.
     """
     transient = _transient_names(cib)
     if (
@@ -43,10 +44,23 @@ def find_baseline(cib: CibView, timeout: float) -> Baseline:
         and not transient & unmodelled_attributes(cib)
     ):
         with suppress(Failed):
-            state = settle(cib.root, timeout=timeout)[-1]
+            transitions = settle(cib.root, timeout=timeout)
+            state = transitions[-1]
             if state.settled and state.quorum and not state.offline and not any(item.failed for item in state.active):
+                _require_no_pending_demotion(transitions[0])
                 return Baseline(state, recorded=True)
     return Baseline(steady_state(cib.root, timeout=timeout), recorded=False)
+
+
+def _require_no_pending_demotion(first: Simulation) -> None:
+    # Even an idle cluster can have one, which the next event triggers. A fault then shares its transition, and the
+    # changing promotion scores can promote another node than the demotion alone would.
+    for step in first.steps:
+        if step.task == "demote":
+            raise Inconclusive(
+                f"cannot be checked: the scheduler is about to demote {step.resource} on {step.node}, so the result of "
+                "a fault depends on timing. Query the CIB again afterwards, or remove its status section"
+            )
 
 
 def rule_attributes(cib: CibView, location: Location) -> set[str]:

@@ -15,7 +15,7 @@ from quorate.cib.prove.proof import Proof
 from quorate.cib.scheduler.runner import node_fail, node_up, parse, settle, steady_state
 from quorate.cib.scheduler.synthetic_status import set_transient_attribute
 from quorate.cli.main import quorate_command
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Inconclusive, Problem
 
 CASES = Path(__file__).parents[3] / "support/cib/cases"
 VIP, PRIMARY, UNORDERED, BUNDLE, ROUND_ROBIN = (
@@ -241,3 +241,14 @@ def test_new_promotion_score_aborts_the_planned_promotion() -> None:
     assert (baseline.where("db"), baseline.where("vip")) == (("b", "c"), ("b",))
     assert settle(baseline.after, [node_fail("b")])[-1].where("vip") == ("c",)
     assert predict_event(root, [NodeLoss(("b",))]).promoted == {"db": ("a",)}
+
+
+def test_a_pending_demotion_in_the_recorded_state_gives_no_verdict() -> None:
+    text = VIP + "primitive db ocf:pacemaker:Stateful\nclone db-clone db meta promotable=true\n"
+    state = steady_state(document_of_text(text, "test").root)
+    root, options = parse(state.after), Options(only="loss of a", jobs=1)
+    assert prove(root, Invariants(), options).results
+    unpromoted = next(each.node for each in state.active if each.role == "Unpromoted")
+    set_transient_attribute(root, unpromoted, "master-db", "100000")
+    with pytest.raises(Inconclusive):
+        prove(root, Invariants(), options)
