@@ -65,7 +65,7 @@ def test_vfs_are_created_bound_and_never_taken_from_their_user(hypervisor: Sandb
         agent = partial(guest.agent, AGENT, device=PHYSICAL_FUNCTION, count=3, vfio=True)
         assert agent("start") == agent("monitor") == (SUCCESS, "")
         assert drivers(guest) == ["vfio-pci"] * 3
-        # A VF that is created anew has a new inode in sysfs.
+        # A recreated VF has a new inode in sysfs.
         identity = partial(guest.sh, f"stat -L -c %i {DEVICE}/virtfn*")
         created = identity()
 
