@@ -9,6 +9,7 @@ import io
 import tarfile
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -51,6 +52,9 @@ TITLES = {
     "ndb": "MySQL Cluster",
     "node": "agents",
 }
+
+_PRUNE_AGE = timedelta(hours=12)
+"""An outdated image is kept this long, because another checkout or a running test may still need it."""
 
 PACKAGE_FILE = "/var/cache/quorate-agents.deb"
 """Where the node image keeps the package that it installed."""
@@ -145,7 +149,7 @@ def _ensure_chain(
             mysql_cluster.ensure(client, prefix, layers[0].tag, progress)
         with progress.step(f"image: {TITLES[layer.name]}"):
             _build(client, layer, release, progress)
-    prune(client, release, keep=current_tags(release, sources))
+    prune(client, release, keep=current_tags(release, sources), min_age=_PRUNE_AGE)
     return layers[-1].tag
 
 
@@ -163,15 +167,20 @@ def package_of(client: docker.DockerClient, image: str) -> bytes:
         container.remove(v=True)
 
 
-def prune(client: docker.DockerClient, release: int | None = None, keep: Iterable[str] = ()) -> int:
-    """Remove unused Quorate images of *release* (default: all), except the tags in *keep*. Return their number."""
-    kept = set(keep)
+def prune(
+    client: docker.DockerClient, release: int | None = None, keep: Iterable[str] = (), min_age: timedelta = timedelta()
+) -> int:
+    """Remove unused Quorate images of *release* (default: all), and return their number.
+
+    The tags in *keep*, and images that are younger than *min_age*, are not removed.
+    """
+    kept, newest = set(keep), datetime.now(UTC) - min_age
     labels = [IMAGE_LABEL] + ([f"{RELEASE_LABEL}={release}"] if release is not None else [])
     removed = 0
     for _ in TITLES:  # a parent can be removed once its children are gone
         before = removed
         for image in client.images.list(filters={"label": labels}):
-            if kept.isdisjoint(image.tags):
+            if kept.isdisjoint(image.tags) and datetime.fromisoformat(image.attrs["Created"]) <= newest:
                 try:
                     client.images.remove(image.id or "", force=len(image.tags) > 1)
                     removed += 1

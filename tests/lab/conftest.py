@@ -10,11 +10,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import layout
+from quorate.lab import layout, paths
 from quorate.lab.cluster import bringup, health, sentinels
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
-from quorate.lab.images import layers
+from quorate.lab.images import apt, layers
 from tests.support.lab.agent_actions import maintenance_mode
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox
@@ -67,6 +67,18 @@ def maintenance(lab: Lab) -> Iterator[Lab]:
     """The lab in maintenance mode, with no monitor in progress."""
     with maintenance_mode(lab):
         yield lab
+
+
+@pytest.fixture(scope="session")
+def heartbeat_lab() -> Iterator[Lab]:
+    """A temporary lab with the ocf:heartbeat agents. A test that changes the agents must change them back."""
+    name, subnet = "heartbeat", "172.30.80.0/24"
+    opened = open_lab(name, engine.connect(), paths.HEARTBEAT_TOPOLOGY, subnet)
+    try:
+        bringup.up(opened, apt.DEFAULT_RELEASE, layout.topology_text(paths.HEARTBEAT_TOPOLOGY, subnet))
+        yield opened
+    finally:
+        bringup.down(name, opened.client)
 
 
 @pytest.fixture(scope="session")

@@ -2,37 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, UNKNOWN
-from quorate.lab.cluster import bringup, health
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
-from quorate.lab.images import apt
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.services import SERVICES
 
 pytestmark = pytest.mark.heartbeat
 
-NAME = "rival"
-SUBNET = "172.30.80.0/24"
 NAMES = [service.name for service in SERVICES if not service.name.startswith("ndb-")]
-TOPOLOGY = paths.LAB / "topologies" / "heartbeat.yaml"
-
-
-@pytest.fixture(scope="module")
-def heartbeat_lab() -> Iterator[Lab]:
-    """A temporary lab with the ocf:heartbeat topology."""
-    opened = open_lab(NAME, engine.connect(), TOPOLOGY, SUBNET)
-    try:
-        bringup.up(opened, apt.DEFAULT_RELEASE, layout.topology_text(TOPOLOGY, SUBNET))
-        yield opened
-    finally:
-        bringup.down(NAME, opened.client)
 
 
 @pytest.mark.timeout(1200)

@@ -15,16 +15,13 @@ import pytest
 
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.runner import parse
-from quorate.lab import layout, paths
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import bringup, health
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
+from quorate.lab.cluster import health
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.history import OK, Op
-from quorate.lab.images import apt
 from quorate.lab.services import service
 from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab import migration_guide as guide
@@ -32,22 +29,10 @@ from tests.support.lab.pacemaker_shell import PacemakerShell
 
 pytestmark = pytest.mark.heartbeat
 
-NAME = "migration"
-SUBNET = "172.30.81.0/24"
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
 PROFILES = dict.fromkeys(WORKLOADS, LoadProfile(rate=10))
 RESTART = "restart n1"
-
-
-@pytest.fixture
-def heartbeat_lab() -> Iterator[Lab]:
-    opened = open_lab(NAME, engine.connect(), paths.HEARTBEAT_TOPOLOGY, SUBNET)
-    try:
-        bringup.up(opened, apt.DEFAULT_RELEASE, layout.topology_text(paths.HEARTBEAT_TOPOLOGY, SUBNET))
-        yield opened
-    finally:
-        bringup.down(NAME, opened.client)
 
 
 class Migration:
