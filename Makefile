@@ -13,6 +13,8 @@ SUBNET ?=
 RELEASE ?= 12
 # The lab's database: galera, or ndb (MySQL Cluster, built from source on first use).
 DB ?= galera
+# Further services: cloud can boot servers, and full adds Cinder, Heat and Ceilometer.
+PROFILE ?= default
 # The scenarios for `make chaos`, and the report directory.
 SCENARIOS ?= all
 REPORT ?=
@@ -26,7 +28,7 @@ IDLE_SECONDS ?= 600
 RESULTS ?=
 RESULTS := $(or $(RESULTS),bench-$(shell date +%Y%m%d-%H%M%S))
 BENCH = $(QUORATE) lab bench
-UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) $(if $(SUBNET),--subnet $(SUBNET))
+UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $(PROFILE) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
 OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance
 ON_LAB = $(BIN)/pytest --verbose --durations 15 tests/lab
@@ -44,7 +46,7 @@ help: ## List the targets
 .PHONY: lab
 lab: engine $(VENV)/.installed ## Start the three-node lab, run the smoke scenarios and write an HTML report
 	$(UP)
-	$(QUORATE) chaos run smoke --name $(LAB) --release $(RELEASE) --report $(REPORT)
+	$(QUORATE) chaos run $(if $(filter default,$(PROFILE)),smoke,cloud) --name $(LAB) --release $(RELEASE) --report $(REPORT)
 
 .PHONY: lab-down
 lab-down: $(VENV)/.installed ## Remove the lab: containers, network, state (images stay)
@@ -66,7 +68,7 @@ else
 endif
 
 .PHONY: test-all
-test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy ## Run every test: the checks and the next five targets
+test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud ## Run every test: the checks and the next six targets
 
 .PHONY: test-offline
 test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
@@ -77,7 +79,7 @@ test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including
 test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
 	@lab/setup.sh packages libfaketime
 	$(UP)
-	$(ON_LAB) -m 'not (ndb or heartbeat or deploy)'
+	$(ON_LAB) -m 'not (ndb or heartbeat or deploy or cloud)'
 
 # These create their own labs. A second running lab would compete for the CPUs and cause timeouts.
 .PHONY: test-ndb
@@ -91,6 +93,10 @@ test-heartbeat: engine lab-down ## Remove the default lab and run the tests on t
 .PHONY: test-deploy
 test-deploy: engine lab-down ## Remove the default lab and execute the deployment guide on stock Debian containers
 	$(ON_LAB) -m deploy
+
+.PHONY: test-cloud
+test-cloud: engine lab-down ## Remove the default lab and run the tests on the complete control plane (DB)
+	QUORATE_DB=$(DB) $(ON_LAB) -m cloud
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation

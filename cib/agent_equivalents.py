@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from quorate.agents import registry
+from quorate.agents.openstack.oslo_service import OsloService
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
@@ -19,8 +20,7 @@ _UNITS = {
     **dict.fromkeys(("mariadb", "mysql", "mysqld"), "galera"),
     **dict.fromkeys(("apache2", "httpd"), _APACHE),
     "rabbitmq-server": "rabbitmq",
-    "keystone": "keystone",
-    "nova-api": "nova-api",
+    **{each.default_unit: each.name for each in registry.SERVICE_AGENTS if issubclass(each, OsloService)},
 }
 """Services by unit name, without the prefix ``openstack-`` of RPM distributions."""
 _APACHE_HINTS = {

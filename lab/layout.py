@@ -4,30 +4,39 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from quorate.cib.topology import reader
 from quorate.cib.topology.model import Node, Topology
-from quorate.lab import paths
+from quorate.lab import paths, profiles
 from quorate.lib.errors import Problem
 
 DEFAULT_NAME = "quorate"
 GATEWAY = "gateway"
+DNS = "dns"
+HYPERVISOR = "compute1"
+_HYPERVISOR_HOST = 100
 _NAME = re.compile(r"[a-z][a-z0-9-]{0,30}")
 _PREFIX = 24
+_PROFILE_NODE = Node("n1", "172.30.77.11")
+"""A node in the subnet for which the profiles are written."""
 
 
 @dataclass(frozen=True)
 class Layout:
-    """The names and addresses of a lab. *subnet* is in CIDR notation; *gateway* is the fencing gateway's address."""
+    """The names and addresses of a lab. *subnet* is in CIDR notation; *gateway* is the fencing gateway's address.
+
+    *servers* has the addresses of the DNS server and the hypervisor, if the topology needs them.
+    """
 
     name: str
     nodes: tuple[Node, ...]
     subnet: str
     bridge: str
     gateway: str
+    servers: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def network(self) -> str:
@@ -44,7 +53,9 @@ class Layout:
         return f"{self.name}-{node}"
 
     def address(self, node: str) -> str:
-        """Return the address of *node*. Raises Problem for an unknown node."""
+        """Return the address of *node*, or of one of the other servers. Raises Problem for an unknown name."""
+        if node in self.servers:
+            return self.servers[node]
         for known in self.nodes:
             if known.name == node:
                 return known.address
@@ -54,7 +65,7 @@ class Layout:
     @property
     def hosts(self) -> dict[str, str]:
         """The ``/etc/hosts`` entries of every container, as a mapping of name to address."""
-        return {node.name: node.address for node in self.nodes} | {GATEWAY: self.gateway}
+        return {node.name: node.address for node in self.nodes} | {GATEWAY: self.gateway, **self.servers}
 
 
 def check_name(name: str) -> None:
@@ -84,32 +95,54 @@ def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
     return Layout(name, tuple(nodes), str(subnet), str(subnet[1]), str(free))
 
 
-def topology_text(path: Path, subnet: str | None = None) -> str:
-    """Return the text of the topology file, with node addresses moved to *subnet* (a /24) if given.
+def layout_of(name: str, topology: Topology) -> Layout:
+    """Like :func:`make_layout`, with the other servers that *topology* needs.
+
+    The lab runs the DNS server of the aliases itself, so it must have an address in the nodes' subnet.
+    """
+    layout = make_layout(name, topology.nodes)
+    subnet = ipaddress.IPv4Network(layout.subnet)
+    servers = {DNS: topology.frontend.dns.server} if topology.frontend.dns else {}
+    if {"nova-conductor", "nova-scheduler", "glance-api", "neutron-rpc-server"} <= {s.name for s in topology.services}:
+        servers[HYPERVISOR] = str(subnet[_HYPERVISOR_HOST])
+    taken = {layout.bridge, *layout.hosts.values(), *dict(topology.frontend.addresses).values()}
+    for server, address in servers.items():
+        if address in taken or server in layout.hosts or ipaddress.ip_address(address) not in subnet:
+            raise Problem(f"the lab's server {server!r} needs that name and a free address in {subnet}, not {address}")
+        taken.add(address)
+    return replace(layout, servers=servers)
+
+
+def topology_text(path: Path, subnet: str | None = None, profile: str = "default") -> str:
+    """Return the text of the topology file with the additions of *profile*, moved to *subnet* (a /24) if given.
 
     The replacement is textual, so that addresses in parameters are moved too.
     """
     nodes = reader.read_topology(path).nodes
     text = path.read_text(encoding="utf-8")
+    own_subnet = str(ipaddress.IPv4Network((_address(nodes[0]), _PREFIX), strict=False))
+    additions = [readdress(each, [_PROFILE_NODE], own_subnet) for each in profiles.overlays(profile)]
+    text = profiles.merged(text, additions)
     return text if subnet is None else readdress(text, nodes, subnet)
 
 
-def read_topology(path: Path, subnet: str | None = None) -> Topology:
-    """Parse the topology file, with node addresses moved to *subnet* if given."""
-    return reader.parse_topology(topology_text(path, subnet), str(path))
+def read_topology(path: Path, subnet: str | None = None, profile: str = "default") -> Topology:
+    """Parse the result of :func:`topology_text`."""
+    source = str(path) if profile == "default" else f"{path} with the profile {profile}"
+    return reader.parse_topology(topology_text(path, subnet, profile), source)
 
 
 def readdress(text: str, nodes: Sequence[Node], subnet: str) -> str:
-    """Replace each node address in *text* with the address that has the same host part in *subnet*."""
+    """Replace each address of the nodes' /24 in *text* with the address that has the same host part in *subnet*."""
     try:
         target = ipaddress.IPv4Network(subnet if "/" in subnet else f"{subnet}/{_PREFIX}")
     except ValueError as error:
         raise Problem(f"--subnet {subnet}: {error}") from None
     if target.prefixlen != _PREFIX:
         raise Problem(f"--subnet {subnet}: the subnet must be a /{_PREFIX}")
-    moved = {node.address: str(target[int(_address(node)) & 0xFF]) for node in nodes}
-    pattern = "|".join(re.escape(address) for address in moved)
-    return re.sub(rf"(?<![\d.])({pattern})(?![\d.])", lambda match: moved[match[1]], text)
+    pattern = "|".join({re.escape(str(_address(node)).rpartition(".")[0]) for node in nodes})
+    network = str(target.network_address).rpartition(".")[0]
+    return re.sub(rf"(?<![\d.])(?:{pattern})(\.\d{{1,3}})(?![\d.])", rf"{network}\1", text)
 
 
 def overlapping(subnet: str, taken: Sequence[tuple[str, str]]) -> str | None:

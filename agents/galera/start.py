@@ -42,6 +42,9 @@ from quorate.lib.system.process import BASE_PATH, TAG, PidRecord, read_recorded_
 
 # All times are in seconds. Each poll runs several Pacemaker commands.
 POLL_INTERVAL = 0.5
+# Used for the first FAST_POLL_PERIOD of a start, by which time most have finished. Every node adds its polling delay
+# to the start of the next one.
+FAST_POLL_INTERVAL, FAST_POLL_PERIOD = 0.2, 10.0
 # Wait for peers that are not being started. The start then fails, so that Pacemaker can start all nodes together.
 PEER_START_TIMEOUT = 15.0
 # A joiner with no primary component left to join is stopped after this time, and the election is repeated.
@@ -153,7 +156,11 @@ class Start:
                 self._last_progress_at = clock.monotonic()
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
                 raise self._recovery.timeout_error(decision, self._deadline.length)
-            clock.sleep(POLL_INTERVAL)
+            self._wait_for_next_poll()
+
+    def _wait_for_next_poll(self) -> None:
+        early = self._deadline.length - self._deadline.remaining() < FAST_POLL_PERIOD
+        self._host.clock.sleep(FAST_POLL_INTERVAL if early else POLL_INTERVAL)
 
     def _fail_if_stalled(self, decision: Decision, states: dict[str, NodeState], obstacle: str) -> None:
         """Track progress, and raise OcfError if there has been none for too long."""
@@ -361,7 +368,7 @@ class Start:
                 raise OcfError(
                     ERR_GENERIC, f"Join timed out after {self._deadline.length:.0f} s: {problem}{server.log_tail()}"
                 )
-            clock.sleep(POLL_INTERVAL)
+            self._wait_for_next_poll()
 
     def _cluster_address(self) -> str:
         group_port = self._params.number("group_port")

@@ -131,7 +131,7 @@ class DnsAlias(Agent):
         check_timeout_parameter("3s", "How long to wait for the DNS server, and for a connection to service_port."),
     )
     actions = (
-        Action("start", 20),
+        Action("start", 20, on_fail="ignore"),
         # A failed stop must neither fence the node nor block the service's stop. The peers withdraw the records.
         Action("stop", 20, on_fail="ignore"),
         Action("monitor", 20, interval=10, depth=0, watched_interval=10),
@@ -142,7 +142,8 @@ class DnsAlias(Agent):
         Action("meta-data", 5),
     )
     # Without critical=false, Pacemaker could move a service in order to keep its alias running.
-    meta = (("critical", "false"), ("notify", "true"))
+    # No failure may ban an instance: if its node then lost quorum, Pacemaker 2.1.5 could not stop the service there.
+    meta = (("critical", "false"), ("migration-threshold", "0"), ("notify", "true"))
 
     @property
     def _marker(self) -> str:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.http_service import HttpService
-from quorate.lib.ocf.declare import Action, Command, Parameter
+from quorate.agents.openstack.oslo_service import OsloService
+from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
@@ -14,22 +15,22 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.openstack.server import Server
 
-BACKEND_TIMEOUT = 3.0
 APACHE_NAMES = ("apache", "httpd")
 
 
-class ApiService(HttpService):
+class ApiService(HttpService, OsloService):
     """An API that runs under uWSGI, under Apache or standalone. Parameters ``binary`` and ``unit`` select the server.
 
     Attributes:
-        project: The service's account, and its directory below ``/etc`` and ``/var/log``.
-        database_sections: Sections of the configuration that name a database the service cannot work without.
         listen_options: The options for the address and port of the standalone binary, if there is one.
+        listen_section: The section of the configuration that has those options.
+        runs_own_command: Whether the standalone binary replaces the command of the default unit.
     """
 
-    project: str
-    database_sections: tuple[str, ...] = ("database",)
+    default_binary = "/usr/bin/uwsgi_python3"
     listen_options: tuple[str, str] | None = None
+    listen_section = "DEFAULT"
+    runs_own_command = False
 
     health_text = b'"version'
     # A list of versions, a path that needs a token, and a rate limit.
@@ -40,7 +41,7 @@ class ApiService(HttpService):
 
     @classmethod
     def server_parameters(cls) -> tuple[Parameter, ...]:
-        return parameters.api(cls.default_unit, cls.project)
+        return parameters.api(cls.default_unit, cls.project, cls.default_binary, cls.project_parameters())
 
     def create_server(self) -> Server:
         if self._under_apache():
@@ -94,34 +95,15 @@ class ApiService(HttpService):
     def service_user(self) -> str:
         return "root" if self._under_apache() else super().service_user()
 
-    def service_command(self, argv: list[str]) -> Command:
-        """Return the command that runs *argv* under the service's account."""
-        return Command(argv, user=self.params.text("user"), log=self.params.text("log"), env={"HOME": "/"})
-
     def validate(self) -> None:
         from quorate.agents.openstack.apache.server import Apache
-        from quorate.lib.system.secret_file import require_private
 
         if not self._under_apache() and self.params.number("port") in Apache(self).application_ports():
             raise OcfError(
                 ERR_ARGS, f"Apache is configured to serve {self.name}: set unit=apache2, or disable that site"
             )
         super().validate()
-        self.require_files("config")
-        require_private(self.host, self.params.text("config"), "config")
-
-    def known_secrets(self) -> list[str]:
-        from urllib.parse import unquote
-
-        from quorate.agents.openstack import oslo_config
-        from quorate.lib.redact import find_secrets
-
-        try:
-            lines = oslo_config.read(self.host.files, self.params.text("config")).splitlines()
-        except OSError:
-            return []
-        secrets = [secret for line in lines if not line.lstrip().startswith("#") for _, secret in find_secrets(line)]
-        return secrets + [unquote(secret) for secret in secrets]
+        self.validate_config()
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # If the workers are blocked on a dead database, a restart would only prolong the outage.
@@ -135,15 +117,3 @@ class ApiService(HttpService):
         problem = self.backend_problem(deep=True)
         if problem:
             raise OcfError(DEGRADED, f"The API responds, but {problem}")
-
-    def backend_problem(self, *, deep: bool) -> str:
-        """Describe the first problem with the service's databases, or return "" if there is none."""
-        from quorate.agents.openstack.db_check import database_problem
-
-        return database_problem(
-            self.host,
-            self.params.text("config"),
-            self.database_sections,
-            self.deadline.at_most(BACKEND_TIMEOUT),
-            deep,
-        )

@@ -6,6 +6,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
 
+# Values by (section in lower case, option).
+Options = dict[tuple[str, str], str]
+
 
 def read(files: Files, path: str) -> str:
     """Return the text of *path* followed by that of ``PATH.d/*.conf``, in oslo.config's order. Raises OSError."""
@@ -14,8 +17,8 @@ def read(files: Files, path: str) -> str:
     return "\n".join(files.read(each).decode("utf-8", "replace") for each in paths)
 
 
-def parse(text: str) -> dict[tuple[str, str], str]:
-    """Return ``{(section in lower case, option): value}``. The last value wins, and invalid lines are skipped."""
+def parse(text: str) -> Options:
+    """Return the options in *text*. The last value wins, and invalid lines are skipped."""
     options = {}
     section = ""
     for line in map(str.strip, text.splitlines()):
@@ -26,3 +29,11 @@ def parse(text: str) -> dict[tuple[str, str], str]:
             value = line[len(name) + 1 :].strip()
             options[section, name.strip()] = value[1:-1] if value[:1] + value[-1:] in ('""', "''") else value
     return options
+
+
+def expand(options: Options) -> Options:
+    """Replace ``$$`` with ``$``, and ``$name`` with that option of ``[DEFAULT]`` if it is set."""
+    from string import Template
+
+    defaults = {name: value for (section, name), value in options.items() if section == "default"}
+    return {key: Template(value.replace("\\$", "$$")).safe_substitute(defaults) for key, value in options.items()}

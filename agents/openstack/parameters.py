@@ -76,12 +76,15 @@ def apache_site() -> tuple[Parameter, ...]:
     )
 
 
-def api(name: str, project: str) -> tuple[Parameter, ...]:
-    """Return the parameters of the API in unit *name*, with the paths of Debian's packages for *project*."""
+def api(name: str, project: str, binary: str, common: tuple[Parameter, ...]) -> tuple[Parameter, ...]:
+    """Return the parameters of the API in unit *name*, with the paths of Debian's packages for *project*.
+
+    *binary* is the default server program. *common* are the parameters that all services of the project have.
+    """
     return (
         Parameter(
             "binary",
-            default="/usr/bin/uwsgi_python3",
+            default=binary,
             shortdesc="Server program",
             longdesc="uWSGI with its Python 3 plugin, Apache, or the service's standalone binary. They are told apart "
             "by the file name. For Debian's Apache, it is enough to set unit=apache2.",
@@ -92,14 +95,7 @@ def api(name: str, project: str) -> tuple[Parameter, ...]:
             shortdesc="uWSGI configuration",
             longdesc="The uWSGI configuration of the service, if it runs under uWSGI.",
         ),
-        Parameter(
-            "config",
-            default=f"/etc/{project}/{project}.conf",
-            shortdesc="Service configuration",
-            longdesc=f"The configuration file of {project}. The depth-10 monitor reads the database URL from it and "
-            "from the directory of the same name with '.d' appended. It must not be world-readable.",
-        ),
-        Parameter("user", default=project, shortdesc="User", longdesc="The system user that the service runs as."),
+        *common,
         *_apache_files("apache_config"),
         # When a database node dies, writes can block for 6 s and occupy all workers.
         check_timeout_parameter("15s"),

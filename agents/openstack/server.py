@@ -50,8 +50,11 @@ if TYPE_CHECKING:
 
         project: str
         listen_options: tuple[str, str] | None
+        listen_section: str
+        runs_own_command: bool
 
         def service_command(self, argv: list[str]) -> Command: ...
+        def binary_command(self, *options: str) -> Command: ...
 
 
 class Server:

@@ -20,26 +20,22 @@ class Standalone(Server):
     service: Api
 
     def command(self) -> Command:
-        config = self.params.text("config")
-        argv = [self.params.text("binary"), f"--config-file={config}"]
-        if self.host.files.exists(f"{config}.d"):
-            # --config-file turns off the search for this directory.
-            argv.append(f"--config-dir={config}.d")
-        return self.service.service_command([*argv, f"--log-file={self.params.text('log')}"])
+        return self.service.binary_command()
 
     def is_own_command(self, argv: list[str]) -> bool:
         configs = [word.rpartition("=")[2] for word in argv if word.endswith(".conf")]
         return self.params.text("binary") in argv[:3] and (not configs or self.params.text("config") in configs)
 
     def replaces_unit_command(self) -> bool:
-        return "binary" in self.params.given and "unit" not in self.params.given
+        return (self.service.runs_own_command or "binary" in self.params.given) and "unit" not in self.params.given
 
     def endpoint(self) -> Endpoint:
         try:
             options = oslo_config.parse(oslo_config.read(self.host.files, self.params.text("config")))
         except OSError:
             options = {}
-        address, port = (options.get(("default", name), "") for name in self.service.listen_options or ("", ""))
+        section = self.service.listen_section.lower()
+        address, port = (options.get((section, name), "") for name in self.service.listen_options or ("", ""))
         valid = port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536
         # A value such as $my_ip is left to be read from the listening socket. The health check detects TLS.
         bind = numeric(address or ANY_IPV4)

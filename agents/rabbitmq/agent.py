@@ -72,6 +72,7 @@ class RabbitMQ(Clustered):
         self._store = StateStore(context)
         self.state = NodeState(self.host, context.instance, params.text("home"), self._store.attribute)
         self._broker: Broker | None = None
+        self._endpoint: tuple[str, int] | None = None
 
     @property
     def broker(self) -> Broker:
@@ -199,7 +200,10 @@ class RabbitMQ(Clustered):
     # --- monitor
 
     def listens_on(self) -> tuple[str, int]:
-        return local_endpoint(self.context, self.params)
+        # In any other action, the broker may open its listeners meanwhile.
+        if self._endpoint is None or not self.context.recurring:
+            self._endpoint = local_endpoint(self.context, self.params)
+        return self._endpoint
 
     def check_health(self, deadline: Deadline) -> None:
         amqp_start(self.host, self.listens_on(), deadline)

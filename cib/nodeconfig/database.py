@@ -32,7 +32,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
     if site.on(host, "ndb-sql"):
-        yield ConfigFile(DURABLE_COMMIT, durable.installation(_databases(site)).encode())
+        yield ConfigFile(DURABLE_COMMIT, durable.installation(databases(site)).encode())
 
 
 def password(secrets: Secrets, project: str) -> str:
@@ -58,7 +58,7 @@ def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
     )
 
 
-def _databases(site: Site) -> dict[str, set[str]]:
+def databases(site: Site) -> dict[str, set[str]]:
     """Return the database names of each project."""
     owned: dict[str, set[str]] = {}
     for service in site.services.values():
@@ -69,7 +69,7 @@ def _databases(site: Site) -> dict[str, set[str]]:
 
 
 def _accounts(site: Site, secrets: Secrets) -> bytes:
-    owned = _databases(site)
+    owned = databases(site)
     return render_template(
         "accounts.sql",
         check_user=CHECK_USER,

@@ -3,66 +3,150 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from urllib.parse import quote
 
-from quorate.cib.nodeconfig import database, rabbitmq
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.oslo_service import OsloService
+from quorate.cib.nodeconfig import database, memcached, rabbitmq
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.lib.system.addresses import bracketed
 
+Sections = dict[str, dict[str, str]]
+Locate = Callable[[Deployed], tuple[str, bool]]
+"""Returns a service's ``HOST:PORT`` for one client, and whether it needs TLS."""
+
+FRAGMENT = "60-quorate.conf"
 _KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
+_WITHOUT_BROKER = ("keystone", "placement")
+# A failover breaks the requests in progress, and Nova would put their servers in ERROR after one attempt.
+_RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
+_CLIENTS: dict[str, dict[str, tuple[str, dict[str, str]]]] = {
+    "nova": {
+        "placement": ("placement", _RETRIES),
+        "neutron": ("neutron-api", {"http_retries": "4", "timeout": "30"}),
+        "glance": ("glance-api", {"num_retries": "4", "timeout": "60"}),
+    },
+    "neutron": {"nova": ("nova-api", {})},
+    "ceilometer": {"service_credentials": ("keystone", {})},
+}
+"""By project and section: the service that it calls with its own login, and further options."""
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*. The services of one project share a fragment."""
     projects = defaultdict(list)
     for service in site.services.values():
-        if service.project and host.name in service.hosts:
+        if issubclass(service.agent, OsloService) and host.name in service.hosts:
             projects[service.project].append(service)
-            if service.is_http:
-                address = host.address if site.shares_port(service) else "::" if site.ipv6 else ""
-                content = render_template("uwsgi.default", address=address, port=service.port)
-                yield ConfigFile(f"/etc/default/{service.name}", content)
+            yield _default_file(site, host, service, service.agent)
     for project, services in projects.items():
-        parameters = services[0].parameters
         sections = _sections(site, host, services, secrets)
         content = render_template("oslo.conf", sections=sections)
-        yield ConfigFile(f"{parameters['config']}.d/60-quorate.conf", content, "root", parameters["user"], 0o640)
+        for config, user in {each.parameters["config"]: each.parameters["user"] for each in services}.items():
+            yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640)
         if project == "keystone":
             for section, name in _KEY_REPOSITORIES.items():
-                directory, user = sections[section]["key_repository"].rstrip("/"), parameters["user"]
+                directory, user = sections[section]["key_repository"].rstrip("/"), services[0].parameters["user"]
                 for index, key in secrets.key_repository(name).items():
                     yield ConfigFile(f"{directory}/{index}", key, user, user, 0o600, key_store=directory)
     if dashboard := site.on(host, "dashboard"):
         yield from _dashboard_files(site, host, dashboard, secrets)
 
 
-def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> dict[str, dict[str, str]]:
-    project = services[0].project
-    sections: dict[str, dict[str, str]] = defaultdict(dict, DEFAULT={})
+def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield what nova-compute and Neutron's agents need to fail over, if the topology has the services they use."""
+    if "nova-conductor" in site.services:
+        sections = _messaging_sections(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
+        directory = "/etc/nova/nova.conf.d"
+        yield ConfigFile(
+            f"{directory}/{FRAGMENT}", render_template("oslo.conf", sections=sections), "root", "nova", 0o640
+        )
+        yield ConfigFile("/etc/default/nova-compute", render_template("daemon.default", directory=directory))
+    if "neutron-rpc-server" in site.services:
+        content = render_template("oslo.conf", sections=_messaging_sections(site, secrets))
+        yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, "root", "neutron", 0o640)
+
+
+def _default_file(site: Site, host: Host, service: Deployed, agent: type[OsloService]) -> ConfigFile:
+    path, directory = f"/etc/default/{agent.default_file or agent.default_unit}", f"{service.parameters['config']}.d"
+    if "uwsgi" not in agent.default_binary:
+        return ConfigFile(path, render_template("daemon.default", directory=directory))
+    address = _listen_address(site, host, service)
+    return ConfigFile(path, render_template("uwsgi.default", address=address, port=service.port, directory=directory))
+
+
+def _listen_address(site: Site, host: Host, service: Deployed) -> str:
+    """Return the address for *service* to listen on, or "" for every IPv4 address."""
+    return host.address if site.shares_port(service) else "::" if site.ipv6 else ""
+
+
+def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Sections:
+    project, locate = services[0].project, partial(site.endpoint, client=host)
+    sections: Sections = defaultdict(dict, DEFAULT={})
     for service in services:
         sections.update(_database_sections(site, host, service, secrets))
     if site.proxy_hosts:
         # Links in responses must have the scheme that the client used, not the one that HAProxy used.
         sections["oslo_middleware"]["enable_proxy_headers_parsing"] = "true"
-    if project == "keystone":
-        sections["token"]["provider"] = "fernet"
-        for section, name in _KEY_REPOSITORIES.items():
-            sections[section]["key_repository"] = f"/etc/keystone/{name}"
-    else:
+    if project not in _WITHOUT_BROKER:
+        sections.update(_messaging_sections(site, secrets))
         sections["DEFAULT"]["my_ip"] = host.address
-        if broker := site.services.get("rabbitmq"):
-            sections["DEFAULT"]["transport_url"] = rabbitmq.transport_url(broker, secrets)
-            sections["oslo_messaging_rabbit"]["kombu_reconnect_delay"] = "0.5"
-            if broker.parameters["default_queue_type"] == "quorum":
-                sections["oslo_messaging_rabbit"]["rabbit_quorum_queue"] = "true"
-        if "keystone" in site.services:
-            sections["keystone_authtoken"] = _authtoken(site, host, project, secrets)
+    if project == "keystone":
+        sections.update(_keystone_sections(site))
+    elif "keystone" in site.services:
+        sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
+        sections.update(_client_sections(site, project, locate, secrets))
+    for service in services:
+        for section, options in _service_sections(site, host, service).items():
+            sections[section].update(options)
     for section, options in site.config.sections("openstack", project).items():
         sections[section].update(options)
+    return sections
+
+
+def _keystone_sections(site: Site) -> Sections:
+    sections = {section: {"key_repository": f"/etc/keystone/{name}"} for section, name in _KEY_REPOSITORIES.items()}
+    cache = memcached.keystone_options(site) if site.cache_hosts else {}
+    return {"token": {"provider": "fernet"}, **sections, "cache": cache}
+
+
+def _service_sections(site: Site, host: Host, service: Deployed) -> Sections:
+    """Return the options that only *service* needs."""
+    agent = service.agent
+    if issubclass(agent, ApiService) and agent.listen_options and "uwsgi" not in agent.default_binary:
+        address, port = agent.listen_options
+        listen = {address: _listen_address(site, host, service) or "0.0.0.0", port: str(service.port)}
+        return {agent.listen_section: listen} if service.address_is_rendered else {}
+    # The agent's ping works without this option, but the daemon would log an error for each.
+    return {"DEFAULT": {"rpc_ping_enabled": "true"}} if getattr(agent, "topic", "") else {}
+
+
+def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
+    broker = site.services.get("rabbitmq")
+    if broker is None:
+        return {}
+    # By default, a client waits for a broker on a powered-off node for more than a minute.
+    options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
+    if broker.parameters["default_queue_type"] == "quorum":
+        options["rabbit_quorum_queue"] = "true"
+    return {"DEFAULT": {"transport_url": rabbitmq.transport_url(broker, secrets)}, "oslo_messaging_rabbit": options}
+
+
+def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets) -> Sections:
+    """Return the sections with which *project* calls other services."""
+    sections = {}
+    for section, (name, options) in _CLIENTS.get(project, {}).items():
+        if name in site.services and "keystone" in site.services:
+            # Nova calls Glance with the user's token.
+            sections[section] = ({} if name == "glance-api" else _login(site, project, locate, secrets)) | options
+            if project == "nova":
+                url, ca_file = _url(site.services[name], locate)
+                sections[section] |= {"endpoint_override": url} | ({"cafile": ca_file} if ca_file else {})
     return sections
 
 
@@ -85,21 +169,25 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
     }
 
 
-def _keystone(site: Site, host: Host) -> tuple[str, str]:
-    """Return Keystone's URL for clients on *host*, and the CA file that verifies it. Either may be empty."""
-    keystone = site.services.get("keystone")
-    if keystone is None:
+def _url(service: Deployed, locate: Locate) -> tuple[str, str]:
+    """Return the base URL of *service*, and the CA file that verifies it or ""."""
+    server, tls = locate(service)
+    return (f"https://{server}", service.parameters.get("ca_file", "")) if tls else (f"http://{server}", "")
+
+
+def _keystone(site: Site, locate: Locate) -> tuple[str, str]:
+    """Return Keystone's URL, and the CA file that verifies it. Either may be empty."""
+    if "keystone" not in site.services:
         return "", ""
-    server, tls = site.endpoint(keystone, host)
-    return (f"https://{server}/v3", keystone.parameters.get("ca_file", "")) if tls else (f"http://{server}/v3", "")
+    url, ca_file = _url(site.services["keystone"], locate)
+    return f"{url}/v3", ca_file
 
 
-def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[str, str]:
-    url, ca_file = _keystone(site, host)
+def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
+    url, ca_file = _keystone(site, locate)
     # oslo.config substitutes $name, also after a backslash, and removes quotes at either end.
     password = secrets.password(f"{project}-service-password", forbidden="\\\"'").replace("$", "$$")
     return {
-        "www_authenticate_uri": url,
         "auth_url": url,
         **({"cafile": ca_file} if ca_file else {}),
         "auth_type": "password",
@@ -108,16 +196,25 @@ def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[s
         "project_name": "service",
         "username": project,
         "password": password,
+    }
+
+
+def _authtoken(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
+    login = _login(site, project, locate, secrets)
+    return {
+        "www_authenticate_uri": login["auth_url"],
+        **login,
         # Without a timeout, a hung Keystone blocks the worker and the request is never retried on another one.
         "http_connect_timeout": "6",
         "http_request_max_retries": "3",
+        **(memcached.authtoken_options(site, secrets) if site.cache_hosts else {}),
     }
 
 
 def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secrets) -> Iterator[ConfigFile]:
     addresses = (LOOPBACK, "::1", host.address, *dict(site.frontend.addresses).values())
     names = ("localhost", host.name, dashboard.parameters.get("host_header"), *site.frontend.names)
-    url, ca_file = _keystone(site, host)
+    url, ca_file = _keystone(site, partial(site.endpoint, client=host))
     content = render_template(
         "horizon.py",
         allowed_hosts=[*filter(None, names), *map(bracketed, addresses)],

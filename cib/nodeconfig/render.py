@@ -6,13 +6,16 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from quorate.cib.nodeconfig import compute, corosync, database, dns, haproxy, openstack, rabbitmq
+from quorate.cib.nodeconfig import compute, corosync, database, dns, haproxy, memcached, openstack, rabbitmq
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import Topology
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
+
+HYPERVISORS = "all-hypervisors"
+"""Stands in for a host name. Its files are the same for every hypervisor, whether or not the topology lists it."""
 
 _PATH = re.compile(r"(/(?!\.\.?(/|$))[^/]+){2,}")
 
@@ -43,12 +46,15 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
             *dns.files(site, host, secrets),
             *database.files(site, host, secrets),
             *rabbitmq.files(site, host, secrets),
+            *memcached.files(site, host),
             *openstack.files(site, host, secrets),
         ]
         for host in site.hosts
     }
     for name, own in compute.files(site).items():
         files.setdefault(name, []).extend(own)
+    if clients := list(openstack.hypervisor_files(site, secrets)):
+        files.setdefault(HYPERVISORS, []).extend(clients)
     for name, own in files.items():
         _check_paths(name, [file.path for file in own])
     return Rendered(files, tuple(sorted(site.warnings)))

@@ -72,7 +72,7 @@ class Site:
     """The services of *topology*. Raises Problem if no working configuration exists for it.
 
     :attr:`proxied` holds HAProxy's port for each service behind it, and :attr:`warnings` collects the connections that
-    :meth:`endpoint` could not make highly available.
+    :meth:`endpoint` could not make highly available. :attr:`cache_hosts` run a clone of memcached's unit.
     """
 
     def __init__(self, topology: Topology) -> None:
@@ -85,6 +85,7 @@ class Site:
         self.database = next((self.services[name] for name in DATABASES if name in self.services), None)
         self.proxy_hosts = self._place("frontend", self.frontend.proxy) if self.frontend.proxy else {}
         self.proxied = self._proxy_ports() if self.proxy_hosts else {}
+        self.cache_hosts = self._cache_hosts()
         self.warnings: set[str] = set()
         addresses = dict(self.frontend.addresses)
         self.internal_address = next(iter(addresses.values())) if len(addresses) == 1 else addresses.get("internal")
@@ -108,6 +109,23 @@ class Site:
         self.warnings.add(f"frontend: clients of {service.name} use one instance and cannot fail over; {remedy}")
         server = service.hosts.get(client.name) or next(iter(service.hosts.values()))
         return f"{bracketed(server.address)}:{service.port}", service.uses_tls
+
+    def external_endpoint(self, service: Deployed) -> tuple[str, bool]:
+        """Like :meth:`endpoint`, for a client outside the cluster. It uses the service's DNS alias if there is one."""
+        alias = self.frontend.dns.name_of(service.name) if self.frontend.dns else ""
+        if self.proxy_hosts and self.frontend.addresses:
+            address = alias or bracketed(self.internal_address or self.frontend.addresses[0][1])
+            return f"{address}:{self.proxied[service.name]}", bool(self.frontend.certificate)
+        if not alias:
+            self.warnings.add(f"frontend: hypervisors use one instance of {service.name}; add an address or an alias")
+        return f"{alias or bracketed(next(iter(service.hosts.values())).address)}:{service.port}", service.uses_tls
+
+    def _cache_hosts(self) -> dict[str, Host]:
+        for resource in self.topology.resources:
+            units = (each.type.removesuffix(".service") for each in resource.primitives if each.standard != "ocf")
+            if resource.clone is not None and "memcached" in units:
+                return self._place(f"resources.{resource.name}", resource.placement)
+        return {}
 
     def _deploy(self) -> dict[str, Deployed]:
         managed = {service.name: service for service in self.topology.services}

@@ -66,7 +66,8 @@ def read_dns(
         aliases[name] = _clone(identifier, tuple(sorted(parameters.items())), server, service, tuple(first))
     if not aliases:
         raise items["aliases"].place.problem("must list at least one alias")
-    dns = Dns(common["zone"], common.get("key_file", KEY_FILE), tuple(aliases))
+    targets_by_name = tuple((name, each.alias_of) for name, each in aliases.items())
+    dns = Dns(common["server"], common["zone"], common.get("key_file", KEY_FILE), targets_by_name)
     names = tuple(dict.fromkeys((*frontend.names, *aliases)))
     return replace(frontend, dns=dns, names=names), tuple(aliases.values())
 

@@ -49,7 +49,7 @@ def read_frontend(
     addresses = {} if kind == "local" else _address_resources(items, kind, nodes, placement, needs)
     resources = list(addresses.values())
     if proxy is not None:
-        clients = tuple(name for name in services if getattr(BY_NAME[name], "database_sections", ()))
+        clients = tuple(name for name in services if hasattr(BY_NAME[name], "project"))
         meta = (("interleave", "true"),)
         resources.append(Resource(HAPROXY, (proxy,), False, (), meta, placement, (), "Optional", (), before=clients))
     names = items["names"].sequence("a list of DNS names") if "names" in items else ()

@@ -211,6 +211,7 @@ CONFIG = Record(
         "galera": Key(Table(VALUE), "MariaDB server options."),
         "rabbitmq": Key(Table(VALUE), "Settings of rabbitmq.conf."),
         "rabbitmq-env": Key(Table(VALUE), "Variables of rabbitmq-env.conf."),
+        "memcached": Key(Table(VALUE), "Long options of memcached, if a clone in `resources` runs its unit."),
         "openstack": Key(Table(Table(Table(VALUE))), "oslo.config options, by project and section."),
         "other-services": Key(_NAMES, "Services to configure on every node although other agents manage them."),
     }

@@ -116,11 +116,24 @@ class Resource:
 
 @dataclass(frozen=True)
 class Dns:
-    """The part of ``frontend.dns`` that configuration files depend on. *names* are fully qualified."""
+    """The part of ``frontend.dns`` that configuration files depend on.
 
+    *aliases* holds (fully qualified name, service) pairs.
+    """
+
+    server: str
     zone: str
     key_file: str
-    names: tuple[str, ...]
+    aliases: Pairs
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all aliases."""
+        return tuple(name for name, _ in self.aliases)
+
+    def name_of(self, service: str) -> str:
+        """Return the first name that leads to *service*, or ""."""
+        return next((name for name, target in self.aliases if target == service), "")
 
 
 @dataclass(frozen=True)

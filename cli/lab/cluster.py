@@ -12,13 +12,14 @@ from rich.console import Console
 
 from quorate.cli.lazy import LazyGroup
 from quorate.lab import layout, paths
-from quorate.lab.cluster import bringup, state
+from quorate.lab.cluster import bringup, catalog, cloud, state
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.cluster.status import status as lab_status
 from quorate.lab.docker import containers, engine
 from quorate.lab.images import apt
 from quorate.lab.logs import collect
 from quorate.lab.progress import ConsoleProgress
+from quorate.lab.services import PROFILES
 
 NAME = click.option(
     "--name", default=layout.DEFAULT_NAME, show_default=True, envvar="QUORATE_LAB", help="The lab's name."
@@ -35,6 +36,13 @@ DB = click.option(
     default=paths.DATABASES[0],
     show_default=True,
     help="Database to use without --topology. ndb (MySQL NDB Cluster) is compiled on first use.",
+)
+PROFILE = click.option(
+    "--profile",
+    type=click.Choice(PROFILES),
+    default=PROFILES[0],
+    show_default=True,
+    help="Services to add to the topology. cloud can boot servers, and full also has Cinder, Heat and Ceilometer.",
 )
 SUBNET = click.option("--subnet", default=None, metavar="CIDR", help="Move the nodes' addresses to this /24.")
 RELEASE = click.option(
@@ -72,6 +80,7 @@ def setup() -> int:
 @NAME
 @TOPOLOGY
 @DB
+@PROFILE
 @SUBNET
 @RELEASE
 @click.option("--bare", is_flag=True, help="Stop when the nodes have formed a cluster, with an empty CIB.")
@@ -81,7 +90,14 @@ def setup() -> int:
     help="Boot systemd, or let the agents supervise the services directly.  [default: systemd if Docker can run it]",
 )
 def up(
-    name: str, topology: Path | None, db: str, subnet: str | None, release: int, bare: bool, systemd: bool | None
+    name: str,
+    topology: Path | None,
+    db: str,
+    profile: str,
+    subnet: str | None,
+    release: int,
+    bare: bool,
+    systemd: bool | None,
 ) -> None:
     """Create or update the lab and wait until it is healthy.
 
@@ -90,15 +106,19 @@ def up(
       quorate lab up
       quorate lab up --topology mine.yaml
       quorate lab up --db ndb
+      quorate lab up --profile cloud
       quorate lab up --name second --subnet 172.30.78.0/24
     """
     apt.suite_of(release)
     source = topology or paths.default_topology(release, db)
-    text = layout.topology_text(source, subnet)
-    opened = open_lab(name, engine.connect(), source, subnet)
+    text = layout.topology_text(source, subnet, profile)
+    opened = open_lab(name, engine.connect(), source, subnet, profile)
     with state.exclusive_lock(name):
         fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare, with_systemd=systemd)
     click.echo(f"lab {name!r} is up{'' if fresh else ' (already existed)'}: {', '.join(_node_addresses(opened))}")
+    if layout.HYPERVISOR in opened.layout.servers and not bare:
+        click.echo(f"OpenStack: export OS_CLIENT_CONFIG_FILE={cloud.write_clouds_yaml(opened)} OS_CLOUD=demo")
+        click.echo(f"Dashboard: {catalog.dashboard_url(opened.topology)} (the passwords are in that file)")
 
 
 @lab.command()

@@ -23,11 +23,13 @@ for pid in filter(str.isdigit, os.listdir("/proc")):
         with open(f"/proc/{pid}/stat") as file:
             head, _, tail = file.read().rpartition(")")
         owner = os.stat(f"/proc/{pid}").st_uid
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            argv = file.read()
     except OSError:
         continue
     f = tail.split()
     processes.append([int(pid), int(f[1]), int(f[3]), int(f[19]), f[0], int(f[17]), head.partition(" (")[2],
-                      users.get(owner, str(owner))])
+                      users.get(owner, str(owner)), [text for text in request["arguments"] if text.encode() in argv]])
 records = {}
 for name in request["records"]:
     try:
@@ -51,14 +53,21 @@ _FOLDERS = (
     *("/", "/run", "/tmp", "/var/tmp", "/dev/shm", "/var/log", "/var/lib/pacemaker"),
     *(service.data for service in SERVICES if service.data),
 )
-_REQUEST = {"records": [service.name for service in SERVICES], "folders": _FOLDERS}
+_REQUEST = {
+    "records": [service.name for service in SERVICES],
+    "arguments": [service.argument for service in SERVICES if service.argument],
+    "folders": _FOLDERS,
+}
 MACHINE = Query("machine", ("/usr/bin/python3", "-I", "-S", "-", json.dumps(_REQUEST)), stdin=_SCRIPT)
 FIREWALL = Query("firewall", ("sh", "-c", "iptables-save && ip6tables-save"))
 
 
 @dataclass(frozen=True)
 class Process:
-    """A process from ``/proc``. *start* is in clock ticks since boot, and detects pid reuse."""
+    """A process from ``/proc``. *start* is in clock ticks since boot, and detects pid reuse.
+
+    *arguments* are those of the services that occur in its command line.
+    """
 
     pid: int
     parent: int
@@ -68,6 +77,7 @@ class Process:
     threads: int
     comm: str
     user: str
+    arguments: Sequence[str] = ()
 
     @property
     def exited(self) -> bool:
@@ -149,6 +159,7 @@ def strays(service: Service, processes: Sequence[Process], record: tuple[int, in
         for process in processes
         if process.comm in service.commands
         and (not service.user or process.user == service.user)
+        and (not process.arguments or service.argument in process.arguments)
         and not process.exited
         and not _is_transient(process, by_pid)
     ]

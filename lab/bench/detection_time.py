@@ -27,7 +27,7 @@ from quorate.lab.healing import healed_by
 from quorate.lab.logs import actions
 from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.progress import Progress
-from quorate.lab.services import SERVICES, Service
+from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 
 DETECTION_TIMEOUT = 180.0
@@ -61,11 +61,11 @@ class Target:
 
     @property
     def processes(self) -> Processes:
-        return Processes(self.user, self.commands)
+        return Processes.of(self.service) if self.service else Processes(self.user, self.commands)
 
 
 TARGETS = (
-    *(Target(service.name, service.user, service.commands, service) for service in SERVICES),
+    *(Target(service.name, service.user, service.commands, service) for service in BASE_SERVICES),
     # HAProxy listens on the loopback interface only.
     Target("haproxy", "", ("haproxy",)),
 )

@@ -201,11 +201,7 @@ def _any_resource_active(lab: Lab, ignored: Collection[str | None]) -> bool:
 
 
 def _kill(lab: Lab, service: Service, node: str) -> float:
-    return (
-        Processes(service.user, service.commands)
-        .send_signal(lab, node, "KILL", respawn_window=_CONNECT_INTERVAL)
-        .confirmed
-    )
+    return Processes.of(service).send_signal(lab, node, "KILL", respawn_window=_CONNECT_INTERVAL).confirmed
 
 
 def _restart(lab: Lab, service: Service) -> None:

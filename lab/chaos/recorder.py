@@ -31,6 +31,7 @@ from quorate.lab.workloads.base import (
     Uncertain,
     Workload,
 )
+from quorate.lab.workloads.endpoints import Resolver
 
 _INTERRUPT_DELAY = 0.1
 """Seconds after the deadline at which an operation's connections are shut down."""
@@ -75,11 +76,20 @@ class _Running:
 
 
 class Recorder:
-    """Runs and records one workload. Call :meth:`start`, :meth:`stop` and then :meth:`run_final_reads`."""
+    """Runs and records one workload. Call :meth:`start`, :meth:`stop` and then :meth:`run_final_reads`.
+
+    *endpoints* are the nodes. With *resolver*, only calls that name a node are sent to them directly.
+    """
 
     def __init__(
-        self, log: HistoryLog, workload: Workload, endpoints: Sequence[Endpoint], profile: LoadProfile | None = None
+        self,
+        log: HistoryLog,
+        workload: Workload,
+        endpoints: Sequence[Endpoint],
+        profile: LoadProfile | None = None,
+        resolver: Resolver | None = None,
     ) -> None:
+        self._resolver = resolver
         self.workload = workload
         self.profile = profile or workload.profile
         self._log = log
@@ -240,7 +250,7 @@ class Recorder:
             except Exception as error:
                 message = self._error_text(running, f"{type(error).__name__}: {error}")
                 return _Result(self._outcome_after_error(call), endpoint.node, None, message)
-        return _Result(FAIL, "", None, f"no node accepted the request: {'; '.join(refusals)}"[:300])
+        return _Result(FAIL, "", None, f"no node accepted the request: {'; '.join(refusals) or 'no address'}"[:300])
 
     def _error_text(self, running: _Running, message: str) -> str:
         return f"{self._timeout_text()}: {message}"[:200] if running.interrupted else message[:200]
@@ -256,8 +266,9 @@ class Recorder:
         first = next((i for i, endpoint in enumerate(self._endpoints) if endpoint.node == call.node), None)
         if first is not None and call.pinned:
             return (self._endpoints[first],)
-        start = turn % len(self._endpoints) if first is None else first
-        return self._endpoints[start:] + self._endpoints[:start]
+        endpoints = tuple(self._resolver()) if self._resolver and first is None else self._endpoints
+        start = turn % max(1, len(endpoints)) if first is None else first
+        return endpoints[start:] + endpoints[:start]
 
     # -- the threads -------------------------------------------------------------------------------------
 

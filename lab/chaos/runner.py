@@ -34,6 +34,7 @@ from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import collect, events
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
+from quorate.lab.workloads.endpoints import resolver
 from quorate.lib.errors import Failed, Problem
 
 CIB_BEFORE = "cib-before.xml"
@@ -107,7 +108,14 @@ class _Run:
             for workload in loads:
                 workload.prepare(self.lab)
         self.recorders = [
-            Recorder(self.log, workload, endpoints, self.scenario.profiles.get(workload.name)) for workload in loads
+            Recorder(
+                self.log,
+                workload,
+                endpoints,
+                self.scenario.profiles.get(workload.name),
+                resolver(self.lab.topology, workload.service),
+            )
+            for workload in loads
         ]
         failure: Failed | None = None
         try:
@@ -263,7 +271,7 @@ def run(
     """
     progress = progress or Progress()
     seed = random.SystemRandom().randrange(2**31) if seed is None else seed
-    reason = scenario.fault.unavailable_reason(lab)
+    reason = scenario.unavailable_reason(lab)
     if reason:
         raise Problem(f"scenario {scenario.name}: {reason}")
     requested, scenario = scenario, adapt_to_topology(scenario, lab.topology)

@@ -7,11 +7,14 @@ from dataclasses import dataclass, field, replace
 
 from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID
+from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.base import Fault
+from quorate.lab.layout import HYPERVISOR
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.ping import PING_SERVICES
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-bank")
+SERVER_WORKLOADS = ("servers", "servers-strict")
 MIRRORED = "queue-mirrored"
 """The workload that needs mirrored queues."""
 
@@ -43,6 +46,12 @@ class Scenario:
     audit: bool = True
     uninterrupted: tuple[str, ...] = ()
     requires_fencing: bool = False
+
+    def unavailable_reason(self, lab: Lab) -> str:
+        """Return why *lab* cannot run this scenario, or an empty string."""
+        if any(name in SERVER_WORKLOADS for name in self.workloads) and HYPERVISOR not in lab.layout.servers:
+            return "the lab cannot boot servers: create it with --profile cloud"
+        return self.fault.unavailable_reason(lab)
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:

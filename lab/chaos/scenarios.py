@@ -7,6 +7,7 @@ Hold and recovery times are in seconds.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import combinations
 
 from quorate.lab import faults
@@ -17,6 +18,7 @@ from quorate.lab.faults.base import Fault
 from quorate.lab.faults.operations import Ban
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
+from quorate.lab.services import BASE_SERVICES, SERVICES
 from quorate.lib.errors import Problem
 
 _APIS = ("keystone", "nova-api", "dashboard")
@@ -46,6 +48,8 @@ _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
 _LONG_RECOVERY = 240.0
 """Starting all services of a node or the cluster takes 50-100 s on an idle host, twice that on a slow one."""
+_CLOUD_RECOVERY = 400.0
+"""A node of the profile ``full`` starts twenty services."""
 
 
 def _scenario(
@@ -144,6 +148,22 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("restart-galera", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
 )
 
+
+def _with_servers(fault: str, hold: float = _NO_HOLD, *, graceful: bool = False) -> Scenario:
+    scenario = _scenario(fault, ("servers-strict" if graceful else "servers",), hold, _CLOUD_RECOVERY)
+    return replace(scenario, name=f"servers-{fault}", steady_load=10.0)
+
+
+CLOUD = (
+    _with_servers("kill-nova-conductor"),
+    _with_servers("kill-rabbitmq"),
+    _with_servers("kill-galera"),
+    _with_servers("kill-ndb-sql"),
+    _with_servers("power-off", _FENCING_HOLD),
+    _with_servers("rolling-restart", graceful=True),
+)
+"""The scenarios that boot servers. They need the profile ``cloud``."""
+
 SUBSET = (
     "kill-keystone",
     "hang-rabbitmq",
@@ -185,6 +205,16 @@ def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
 GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "all": ("every scenario above", SCENARIOS),
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
+    "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
+    "services": (
+        "kill and hang each service of the profiles cloud and full",
+        tuple(
+            replace(_scenario(f"{verb}-{each.name}", ("servers",), hold), audit=verb == "hang")
+            for each in SERVICES
+            if each not in BASE_SERVICES
+            for verb, hold in (("kill", _NO_HOLD), ("hang", _HANG_HOLD))
+        ),
+    ),
     "subset": (
         "one scenario per kind of fault",
         tuple(each for name in SUBSET for each in SCENARIOS if each.name == name),

@@ -12,7 +12,7 @@ from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
-from quorate.lab.services import SERVICES
+from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.ping import PING_SERVICES
 
@@ -35,7 +35,7 @@ def _kill(service: str) -> Scenario:
 
 
 SMOKE = (
-    *(_kill(service.name) for service in SERVICES),
+    *(_kill(service.name) for service in BASE_SERVICES),
     # Fencing powers the node on after about 6 s, well before healing would.
     replace(_scenario("power-off", Power("power-off", _FIRST_NODE)), hold=20.0, requires_fencing=True),
 )

@@ -76,7 +76,7 @@ def run_all(
 
 def skipped(scenarios: Sequence[Scenario], lab: Lab) -> dict[str, str]:
     """Return the reason, by scenario name, for each scenario that *lab* does not support."""
-    return {scenario.name: reason for scenario in scenarios if (reason := scenario.fault.unavailable_reason(lab))}
+    return {scenario.name: reason for scenario in scenarios if (reason := scenario.unavailable_reason(lab))}
 
 
 def check_folder(folder: Path) -> None:

@@ -18,8 +18,8 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
-from quorate.lab.cluster import iptables, provision, state
-from quorate.lab.cluster.config import gateway_files, node_files
+from quorate.lab.cluster import cloud, iptables, provision, state
+from quorate.lab.cluster.config import gateway_files, node_files, server_files
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.secrets import PLACEHOLDERS
@@ -27,9 +27,9 @@ from quorate.lab.cluster.state import Record
 from quorate.lab.docker import archive, containers, disks, engine, systemd
 from quorate.lab.docker.archive import File
 from quorate.lab.images import layers, mysql_cluster
-from quorate.lab.layout import read_topology
+from quorate.lab.layout import DNS, HYPERVISOR, read_topology
 from quorate.lab.progress import Progress
-from quorate.lab.services import SERVICES, Service
+from quorate.lab.services import BASE_SERVICES, SERVICES, Service
 from quorate.lib.errors import Problem, Unavailable
 
 CODE_FILE = "/var/lib/quorate-lab.code"
@@ -63,8 +63,8 @@ def up(
     the Docker engine can run it. Raises Unavailable if systemd is requested and cannot run.
     """
     progress = progress or Progress()
-    image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb)
-    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb)} {_config_digest(lab)}"
+    image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb, profile=lab.profile)
+    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb, profile=lab.profile)} {_config_digest(lab)}"
     with state.locked(lab.name):
         record = state.read(lab.name)
         fresh = not _is_reusable(lab, record, release, layer, bare)
@@ -117,6 +117,7 @@ def _config_digest(lab: Lab) -> str:
     """Hash the containers' configuration. If the hash changes, the lab must be recreated."""
     sources = (_GATEWAY_SOURCE, Path(containers.__file__), Path(disks.__file__))
     files = [file for node in lab.topology.nodes for file in node_files(lab.topology, PLACEHOLDERS, node)]
+    files += [file for name in lab.layout.servers for file in server_files(lab.topology, PLACEHOLDERS, name)]
     return hashlib.sha256(repr(files).encode() + b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 
 
@@ -158,8 +159,7 @@ def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare
         return False
     if not (bare or _provisioned_for(lab)):
         return False
-    addresses = {lab.layout.container(node.name): node.address for node in lab.topology.nodes}
-    addresses[lab.layout.gateway_container] = lab.layout.gateway
+    addresses = {lab.layout.container(name): address for name, address in lab.layout.hosts.items()}
     return {str(container.name): _address(lab, container.attrs) for container in found} == addresses
 
 
@@ -233,7 +233,7 @@ def _check_conflicts(lab: Lab) -> None:
 
 
 def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
-    """Create the network, the gateway (started) and the nodes (stopped), and return the container ids."""
+    """Create the network and the containers, and return their ids. Only the gateway and the DNS server are started."""
     containers.create_network(lab.client, lab.layout)
     state.save_topology(lab.name, topology_text)
     secrets = lab.secrets
@@ -242,6 +242,11 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     archive.put_files(gateway, gateway_files(secrets, _GATEWAY_SOURCE.read_bytes()), accounts)
     gateway.start()
     created = [gateway]
+    for name in lab.layout.servers:
+        created.append(server := containers.create_server(lab.client, lab.layout, name, image, layer))
+        archive.put_files(server, server_files(lab.topology, secrets, name), accounts)
+        if name == DNS:
+            server.start()
     for node in lab.topology.nodes:
         container = containers.create_node(lab.client, lab.layout, node, image, layer, with_systemd=lab.has_systemd)
         files = (*node_files(lab.topology, secrets, node), File(CODE_FILE, image.encode()))
@@ -256,6 +261,8 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
     gateway = lab.client.containers.get(lab.layout.gateway_container)
     if gateway.status != "running":
         gateway.start()
+    for name in lab.layout.servers:
+        lab.power_on(name)
     off = [node for node in lab.nodes if node not in lab.running()]
     if off:
         with progress.step(f"powering on {', '.join(off)}"):
@@ -293,16 +300,26 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
     xml = cib_xml(lab)
     present = _services_in(xml)
     names = [service.name for service in present]
+    aliases = [resource.top_id for resource in lab.topology.resources if resource.alias_of]
     if not record.provisioned:
         stateful = [name for name in names if name in provision.STATEFUL]
         loaded = provision.prepare_ndb_tables(lab, names, progress)
         with progress.step(f"starting {' and '.join(stateful) or 'the cluster'}"):
-            lab.load_cib(remove_clones(xml, [service.clone for service in present if service.name not in stateful]))
+            stateless = [service.clone for service in present if service.name not in stateful]
+            lab.load_cib(remove_clones(xml, [*stateless, *aliases]))
             lab.wait_healthy(START_TIMEOUT)
         provision.create_databases(lab, names, progress, loaded)
+        if "keystone" in names:
+            # The services of a profile log in to Keystone when they start.
+            later = [service.clone for service in present if service not in BASE_SERVICES]
+            with progress.step("starting the APIs"):
+                lab.load_cib(remove_clones(xml, [*later, *aliases]))
+                lab.cleanup()
+                lab.wait_healthy(START_TIMEOUT)
+            provision.create_identities(lab, progress)
         with progress.step("loading the CIB"):
             lab.load_cib(xml)
-            lab.cleanup()
+            lab.settle(START_TIMEOUT)
     elif difference(xml, lab.cib()) or lab.health_problems():
         with progress.step("resetting the CIB"):
             lab.reset_cib(xml)  # reverts changes left by tests, such as a node in standby
@@ -311,6 +328,6 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
         with progress.step("waiting for all resources to start"):
             lab.wait_healthy(START_TIMEOUT)
     if not record.provisioned:
-        if "keystone" in names:
-            provision.create_identities(lab, progress)
+        if HYPERVISOR in lab.layout.servers:
+            cloud.provision(lab, progress)
         state.write(lab.name, replace(record, provisioned=True))

@@ -7,31 +7,51 @@ from dataclasses import replace
 from pathlib import Path
 
 from quorate.cib import yaml_source
-from quorate.cib.nodeconfig.render import render
+from quorate.cib.nodeconfig import dns
+from quorate.cib.nodeconfig.render import HYPERVISORS, render
 from quorate.cib.nodeconfig.secrets import Secrets as NodeSecrets
-from quorate.cib.nodeconfig.site import LOOPBACK
 from quorate.cib.topology.config import read_config
 from quorate.cib.topology.model import PROXY_PORTS, Config, Node, Placement, Topology
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.docker.archive import File
 from quorate.lab.docker.containers import GATEWAY_PROGRAM, GATEWAY_SECRET
+from quorate.lab.layout import HYPERVISOR
 
 DATABASE_PORT = PROXY_PORTS["galera"]
-KEYSTONE_URL = f"http://{LOOPBACK}:{PROXY_PORTS['keystone']}/v3"
-NOVA_URL = f"http://{LOOPBACK}:{PROXY_PORTS['nova-api']}/v2.1"
 REGION = "RegionOne"
 FENCING_SECRET = "/etc/quorate/fencing.secret"
 
+_NAMED_OPTIONS = b"""controls {};
+options { directory "/var/cache/bind"; pid-file none; session-keyfile none; recursion no; dnssec-validation no;
+    notify no; rrset-order { order cyclic; }; };
+"""
 _SETTINGS = Path(__file__).with_name("settings.yaml")
 
 
 def node_files(topology: Topology, secrets: Secrets, node: Node) -> tuple[File, ...]:
     """Return the files that configure a container as *node*. Raises Problem if *topology* cannot be rendered."""
-    rendered = render(with_lab_settings(topology), _node_secrets(secrets)).files[node.name]
+    return (*_rendered(topology, secrets, node.name), File(FENCING_SECRET, secrets.fencing_secret.encode(), mode=0o400))
+
+
+def server_files(topology: Topology, secrets: Secrets, name: str) -> tuple[File, ...]:
+    """Return the files of the DNS server or the hypervisor."""
+    if name == HYPERVISOR:
+        return _rendered(topology, secrets, HYPERVISORS)
+    settings = topology.frontend.dns
+    assert settings is not None, "only a topology with aliases has a DNS server"
+    # As the DNS guide says, copy the key and the zone statement from a node.
+    files = {file.path: file for node in topology.nodes for file in _rendered(topology, secrets, node.name)}
+    zone = f"@ 5 SOA ns root 1 60 60 600 5\n@ 5 NS ns\nns 5 A {settings.server}\n"
     return (
-        *(File(file.path, file.content, file.owner, file.group, file.mode) for file in rendered),
-        File(FENCING_SECRET, secrets.fencing_secret.encode(), mode=0o400),
+        File(f"/etc/bind/{dns.KEY_SECRET}", files[settings.key_file].content, "root", "bind", 0o640),
+        File("/etc/bind/named.conf", _NAMED_OPTIONS + files[dns.NAMED_CONF].content),
+        File(f"/var/lib/bind/db.{settings.zone}", zone.encode(), "bind", "bind"),
     )
+
+
+def _rendered(topology: Topology, secrets: Secrets, host: str) -> tuple[File, ...]:
+    files = render(with_lab_settings(topology), _node_secrets(secrets)).files[host]
+    return tuple(File(file.path, file.content, file.owner, file.group, file.mode) for file in files)
 
 
 def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
@@ -59,9 +79,8 @@ def _node_secrets(secrets: Secrets) -> NodeSecrets:
     texts = {
         "erlang-cookie": secrets.erlang_cookie,
         "amqp-password": secrets.amqp_password,
-        "keystone-db-password": secrets.keystone_db_password,
-        "nova-db-password": secrets.nova_db_password,
-        "nova-service-password": secrets.nova_password,
+        **secrets.services,
+        dns.KEY_SECRET: f'key "lab" {{ algorithm hmac-sha256; secret "{secrets.dns_key}"; }};\n',
         "horizon-secret-key": secrets.horizon_key,
         **{f"fernet-keys/{index}": key for index, key in enumerate(secrets.fernet_keys)},
         **{f"credential-keys/{index}": key for index, key in enumerate(secrets.credential_keys)},

@@ -9,11 +9,13 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
+from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed
 from quorate.lib.rc import WARNINGS
 
 PROMOTED = "Promoted"
 ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
+_ACTIVE_PASSIVE = frozenset(service.clone for service in SERVICES if service.active_passive)
 _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
 
@@ -78,8 +80,8 @@ class Health:
     def health_problems(self, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
         """Return one message per health problem.
 
-        A healthy cluster has a DC and quorum, all *nodes* online, every clone active on every node, and all other
-        resources active. *clones* maps clone ids to the expected number of promoted instances (0 if not promotable).
+        A healthy cluster has a DC and quorum, all *nodes* online, every active/active clone on every node, and all
+        other resources active. *clones* maps clone ids to their promoted-max (0 if not promotable).
         """
         wanted = tuple(nodes)
         states = {state.name: state for state in self.nodes}
@@ -91,7 +93,7 @@ class Health:
         for clone, promoted in clones.items():
             running = {each.node: each.role for each in self.instances if each.clone == clone and each.healthy}
             absent = [name for name in wanted if name not in running]
-            if absent:
+            if absent and not (running and clone in _ACTIVE_PASSIVE):
                 problems.append(f"{clone} is not Started on {', '.join(absent)}")
             promoted_count = sum(running.get(name) == PROMOTED for name in wanted)
             if promoted_count < min(promoted, len(wanted)):

@@ -28,7 +28,8 @@ from quorate.lab.docker import archive, containers, engine
 from quorate.lab.docker import exec as remote
 from quorate.lab.docker.archive import File
 from quorate.lab.docker.exec import ExecResult
-from quorate.lab.layout import Layout, make_layout, read_topology, state_dir
+from quorate.lab.layout import Layout, layout_of, read_topology, state_dir
+from quorate.lab.profiles import profile_of
 from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
@@ -49,7 +50,7 @@ class Lab:
         self.name = name
         self.topology = topology
         self.client = client
-        self.layout: Layout = make_layout(name, topology.nodes)
+        self.layout: Layout = layout_of(name, topology)
         self.folder: Path = state_dir(name)
 
     # -- nodes --------------------------------------------------------------------------------------------------------
@@ -63,6 +64,11 @@ class Lab:
     def on_ndb(self) -> bool:
         """Whether the lab's database is MySQL Cluster."""
         return any(service.name == "ndb-sql" for service in self.topology.services)
+
+    @property
+    def profile(self) -> str:
+        """The profile whose images the lab needs."""
+        return profile_of(self.topology)
 
     @property
     def has_systemd(self) -> bool:
@@ -308,13 +314,14 @@ def open_lab(
     client: docker.DockerClient,
     topology: Path | None = None,
     subnet: str | None = None,
+    profile: str = "default",
 ) -> Lab:
-    """Return a handle for lab *name*, using *topology* (moved to *subnet*) or else the topology saved by ``up``.
+    """Return a handle for lab *name*, using *topology* (with *subnet* and *profile*) or else the one saved by ``up``.
 
     Raises Problem if there is neither, for example because another checkout created the lab.
     """
     if topology is not None:
-        return Lab(name, read_topology(topology, subnet), client)
+        return Lab(name, read_topology(topology, subnet, profile), client)
     saved = state.topology_file(name)
     if not saved.exists():
         if owner_state := containers.state_of(client, name):

@@ -8,19 +8,21 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Collection, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
-from quorate.cib.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT
+from quorate.cib.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT, databases
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.cluster import ndb
-from quorate.lab.cluster.config import DATABASE_PORT, KEYSTONE_URL, NOVA_URL, REGION
+from quorate.cib.nodeconfig.site import Site
+from quorate.lab.cluster import catalog, ndb
+from quorate.lab.cluster.config import DATABASE_PORT, REGION, with_lab_settings
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.progress import Progress
+from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed
 
 STATEFUL = ("galera", "ndb-mgmd", "ndb-data", "ndb-sql", "rabbitmq")
 """Services that must be running before the others can be provisioned."""
-
-DATABASES = ("keystone", "nova", "nova_api", "nova_cell0")
 
 DEMO_USER = "demo"
 DEMO_PROJECT = "demo"
@@ -28,7 +30,7 @@ DEMO_PROJECT = "demo"
 NOT_READY = "ERROR 1047 "
 """The client error for a Galera node outside the Primary Component."""
 
-_MIGRATION_TIMEOUT = 300.0
+_MIGRATION_TIMEOUT = 600.0
 """Seconds allowed for one schema migration."""
 
 
@@ -41,7 +43,8 @@ def prepare_ndb_tables(lab: Lab, services: Collection[str], progress: Progress) 
         run(lab.exec(node, ["cat", ACCOUNTS]).out)
         _migrate_schemas(lab, node, services, progress)
         with progress.step("converting the tables for NDB"):
-            created = {name: ndb.read(lab, node, name) for name in DATABASES}
+            names = sorted(name for owned in databases(_site(lab)).values() for name in owned)
+            created = {name: ndb.read(lab, node, name) for name in names}
     changes = sum(len(dump.conversion.changes) for dump in created.values())
     progress.note(
         f"{sum(len(dump.conversion.schema.tables) for dump in created.values())} tables, {changes} changes for NDB"
@@ -75,53 +78,79 @@ def create_databases(
         _migrate_schemas(lab, node, services, progress)
 
 
+def _site(lab: Lab) -> Site:
+    return Site(with_lab_settings(lab.topology))
+
+
 def _migrate_schemas(lab: Lab, node: str, services: Collection[str], progress: Progress) -> None:
-    if "keystone" in services:
-        with progress.step("creating the Keystone schema"):
-            lab.exec(node, ["keystone-manage", "db_sync"], user="keystone", timeout=_MIGRATION_TIMEOUT)
-            lab.exec(
-                node,
-                [
-                    *("keystone-manage", "bootstrap"),
-                    *("--bootstrap-admin-url", KEYSTONE_URL),
-                    *("--bootstrap-internal-url", KEYSTONE_URL),
-                    *("--bootstrap-public-url", KEYSTONE_URL),
-                    *("--bootstrap-region-id", REGION),
-                ],
-                user="keystone",
-                env={"OS_BOOTSTRAP_PASSWORD": lab.secrets.admin_password},
-                timeout=_MIGRATION_TIMEOUT,
-            )
-    if "nova-api" in services:
-        with progress.step("creating the Nova schemas"):
-            _nova_schemas(lab, node)
+    steps = {
+        name: partial(step, lab, node) for name, step in (("keystone", _keystone_schema), ("nova-api", _nova_schemas))
+    }
+    steps |= {each.name: partial(_project_schema, lab, node, each) for each in SERVICES if each.migrate}
+    names = [name for name in steps if name in services]
+    if names:
+        # A migration spends half of its time waiting for the disks.
+        with progress.step(f"creating the schemas of {', '.join(names)}"), ThreadPoolExecutor(3) as pool:
+            list(pool.map(lambda name: steps[name](), names))
+
+
+def _keystone_schema(lab: Lab, node: str) -> None:
+    entry = catalog.entries(lab.topology)[0]
+    lab.exec(node, ["keystone-manage", "db_sync"], user="keystone", timeout=_MIGRATION_TIMEOUT)
+    lab.exec(
+        node,
+        [
+            *("keystone-manage", "bootstrap"),
+            *("--bootstrap-admin-url", entry.internal),
+            *("--bootstrap-internal-url", entry.internal),
+            *("--bootstrap-public-url", entry.public),
+            *("--bootstrap-region-id", REGION),
+        ],
+        user="keystone",
+        env={"OS_BOOTSTRAP_PASSWORD": lab.secrets.admin_password},
+        timeout=_MIGRATION_TIMEOUT,
+    )
+
+
+def _project_schema(lab: Lab, node: str, service: Service) -> None:
+    config = _site(lab).services[service.name].parameters["config"]
+    program, *arguments = service.migrate.split()
+    argv = [program, f"--config-file={config}", f"--config-dir={config}.d", *arguments]
+    lab.exec(node, argv, user=service.user, timeout=_MIGRATION_TIMEOUT)
 
 
 def create_identities(lab: Lab, progress: Progress) -> None:
-    """Create the service and demo users, their projects and roles, and Nova's endpoints. Keystone must be running."""
+    """Create the service and demo users, their projects and roles, and the catalog. Keystone must be running."""
     with progress.step("creating Keystone users and endpoints"):
         lab.exec(
             lab.nodes[0],
             ["/usr/lib/quorate-lab/identity"],
             stdin=json.dumps(identity_document(lab)),
-            timeout=120,
+            timeout=240,
         )
 
 
 def identity_document(lab: Lab) -> dict[str, object]:
     """Return the input for the ``identity`` program in the node image. It contains passwords."""
     secrets = lab.secrets
+    keystone, *others = catalog.entries(lab.topology)
+    projects = sorted({service.project for service in _site(lab).services.values()} - {"", "keystone"})
     return {
-        "url": KEYSTONE_URL,
+        "url": keystone.internal,
         "admin": {"password": secrets.admin_password},
         "region": REGION,
         "projects": ["service", DEMO_PROJECT],
         "roles": ["service", "member", "admin"],
         "users": [
-            {"name": "nova", "password": secrets.nova_password, "project": "service", "role": "admin"},
+            *(
+                {"name": each, "password": secrets.service_password(each), "project": "service", "role": "admin"}
+                for each in projects
+            ),
             {"name": DEMO_USER, "password": secrets.demo_password, "project": DEMO_PROJECT, "role": "member"},
         ],
-        "services": [{"name": "nova", "type": "compute", "url": NOVA_URL}],
+        "services": [
+            {"name": each.name, "type": each.type, "url": each.internal, "public": each.public} for each in others
+        ],
     }
 
 

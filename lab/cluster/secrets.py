@@ -10,6 +10,8 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 
+from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lib.errors import Failed
 
 FILE = "secrets.json"
@@ -22,15 +24,14 @@ class Secrets:
     corosync_key: str  # base64 of 256 bytes
     erlang_cookie: str
     amqp_password: str
-    keystone_db_password: str
-    nova_db_password: str
     admin_password: str
-    nova_password: str
     demo_password: str
     horizon_key: str
     fencing_secret: str
     fernet_keys: tuple[str, ...]
     credential_keys: tuple[str, ...]
+    dns_key: str  # base64 of 32 bytes
+    services: dict[str, str]  # by the name that `quorate config render` uses
 
     def __repr__(self) -> str:
         return "Secrets(...)"
@@ -39,8 +40,12 @@ class Secrets:
         """Return every secret, for redaction and leak checks."""
         found: list[str] = []
         for value in asdict(self).values():
-            found += [value] if isinstance(value, str) else value
+            found += [value] if isinstance(value, str) else value.values() if isinstance(value, dict) else value
         return tuple(found)
+
+    def service_password(self, project: str) -> str:
+        """Return the password of the Keystone user of *project*."""
+        return self.services[f"{project}-service-password"]
 
 
 def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secrets:
@@ -52,12 +57,16 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
     passwords = {
         field.name: random_bytes(20).hex()
         for field in fields(Secrets)
-        if field.name not in ("corosync_key", "fernet_keys", "credential_keys")
+        if field.name not in ("corosync_key", "fernet_keys", "credential_keys", "dns_key", "services")
     }
+    projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, OsloService)})
+    names = ["memcache-secret-key", *(f"{each}-{use}-password" for each in projects for use in ("db", "service"))]
     return Secrets(
         corosync_key=base64.b64encode(random_bytes(256)).decode(),
         fernet_keys=(fernet(), fernet()),
         credential_keys=(fernet(), fernet()),
+        dns_key=base64.b64encode(random_bytes(32)).decode(),
+        services={name: random_bytes(20).hex() for name in names},
         **passwords,
     )
 

@@ -147,7 +147,8 @@ def unwatched(node_status: Status, instances: Sequence[str]) -> list[str]:
 
 def watch_problems(lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = ()) -> tuple[str, ...]:
     """Return the :func:`unwatched` messages for *instances* (default: all services) on *nodes* (default: all)."""
-    names = tuple(instances) or tuple(service.name for service in SERVICES if service.clone in lab.clones())
+    clones = {} if instances else lab.clones()
+    names = tuple(instances) or tuple(s.name for s in SERVICES if s.clone in clones and not s.active_passive)
     problems: list[str] = []
     for node in nodes or lab.nodes:
         try:

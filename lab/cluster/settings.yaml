@@ -1,6 +1,7 @@
 # Defaults for the `config` section of every lab topology. None of them concerns high availability: they fit three nodes
 # on two cores, and suit the workloads.
 haproxy: {maxconn: 2000, nbthread: 1}
+memcached: {memory-limit: 64, threads: 1}
 
 galera:
   max_connections: 400
@@ -24,10 +25,8 @@ openstack:
   keystone:
     database: {max_overflow: 10}
     token: {expiration: 14400}
-    # An in-process cache replaces memcached, so there is one service fewer that can fail.
-    cache: {enabled: true, backend: dogpile.cache.memory, expiration_time: 30}
   nova:
-    DEFAULT: {log_dir: /var/log/nova, log_file: nova-api.log, enabled_apis: osapi_compute}
+    DEFAULT: {log_dir: /var/log/nova, enabled_apis: osapi_compute}
     api_database: {max_pool_size: 5, max_overflow: 10}
     database: {max_overflow: 10}
     keystone_authtoken: {region_name: RegionOne}

@@ -13,7 +13,7 @@ import docker.types
 from quorate.cib.topology.model import Node
 from quorate.lab import paths
 from quorate.lab.docker import disks, engine, systemd
-from quorate.lab.layout import Layout, kernel_routes, overlapping
+from quorate.lab.layout import DNS, HYPERVISOR, Layout, kernel_routes, overlapping
 from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
@@ -28,8 +28,10 @@ GATEWAY_SECRET = "/etc/quorate/gateway.secret"
 GATEWAY_PROGRAM = "/usr/lib/quorate-lab/gateway.py"
 ACCEPT_QUEUE = 4096
 """RabbitMQ's listen backlog. The node's ``net.core.somaxconn`` must be at least this large."""
-NODE_MEMORY = "4g"
+NODE_MEMORY = "5g"
 GATEWAY_MEMORY = "128m"
+HYPERVISOR_PROGRAM = "/usr/lib/quorate-lab/hypervisor"
+IMAGE_STORE = "/var/lib/glance/images"
 _WITHOUT_SYSTEMD: dict[str, Any] = {
     "init": True,
     "cap_add": list(systemd.CAPABILITIES),
@@ -64,7 +66,7 @@ def state_of(client: docker.DockerClient, name: str) -> str:
 
 
 def remove(client: docker.DockerClient, name: str) -> int:
-    """Remove the containers, networks and disks of lab *name*, and return their number."""
+    """Remove the containers, networks, volumes and disks of lab *name*, and return their number."""
     removed = 0
     for container in of_lab(client, name):
         try:
@@ -77,6 +79,9 @@ def remove(client: docker.DockerClient, name: str) -> int:
         for foreign_container in network.attrs.get("Containers") or {}:
             network.disconnect(foreign_container, force=True)  # our own containers were removed above
         network.remove()
+        removed += 1
+    for volume in client.volumes.list(filters={"label": f"{engine.LAB_LABEL}={name}"}):
+        volume.remove()
         removed += 1
     return removed + disks.remove(client, name)
 
@@ -124,6 +129,11 @@ def create_node(
     client: docker.DockerClient, layout: Layout, node: Node, image: str, layer: str, *, with_systemd: bool
 ) -> Container:
     """Create the container of *node* without starting it. Its PID 1 is systemd, or else a minimal init system."""
+    mounts = []
+    if HYPERVISOR in layout.servers:
+        # One volume for all nodes stands in for Ceph or NFS.
+        labels = {engine.LAB_LABEL: layout.name}
+        mounts.append(docker.types.Mount(IMAGE_STORE, layout.container("images"), labels=labels))
     return _create(
         client,
         layout,
@@ -136,6 +146,7 @@ def create_node(
         mem_limit=NODE_MEMORY,
         sysctls={"net.core.somaxconn": str(ACCEPT_QUEUE)},
         volumes=disks.volumes(layout, node.name),
+        mounts=mounts,
         **(systemd.container_options() if with_systemd else _WITHOUT_SYSTEMD),
     )
 
@@ -161,6 +172,25 @@ def create_gateway(client: docker.DockerClient, layout: Layout, image: str, laye
     )
 
 
+def create_server(client: docker.DockerClient, layout: Layout, name: str, image: str, layer: str) -> Container:
+    """Create the container of the DNS server or the hypervisor, without starting it."""
+    options: dict[str, Any] = {"command": ["named", "-g", "-n", "1", "-u", "bind"]}
+    if name == HYPERVISOR:
+        options = {"command": [HYPERVISOR_PROGRAM], "cap_add": ["NET_ADMIN"], "devices": ["/dev/net/tun"]}
+    return _create(
+        client,
+        layout,
+        image,
+        name=layout.container(name),
+        hostname=name,
+        address=layout.address(name),
+        labels={engine.ROLE_LABEL: name, IMAGE_TAG_LABEL: layer},
+        init=True,
+        tmpfs={"/run": "mode=755,size=64m"},
+        **options,
+    )
+
+
 def _create(
     client: docker.DockerClient,
     layout: Layout,
@@ -179,6 +209,7 @@ def _create(
             network=layout.network,
             networking_config={layout.network: endpoint},
             extra_hosts=layout.hosts,
+            dns=[layout.servers[DNS]] if DNS in layout.servers else None,
             labels={engine.LAB_LABEL: layout.name, **labels},
             log_config=docker.types.LogConfig(type="json-file", config={"max-size": "10m", "max-file": "2"}),
             **options,

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by
-from quorate.lab.services import service
+from quorate.lab.services import Service, service
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
@@ -43,9 +43,17 @@ def read_process(pid):
     gone = fields[0] in "Xx" or (fields[0] == "Z" and int(fields[17]) <= 1)
     return None if gone else (int(pid), int(fields[19]), fields[0], head.partition(" (")[2], owner)
 
+def has_argument(pid):
+    try:
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            return request["argument"].encode() in file.read()
+    except OSError:
+        return False
+
 def find():
     processes = [read_process(pid) for pid in os.listdir("/proc") if pid.isdigit()]
-    return [p for p in processes if p and p[3] in request["commands"] and (uid is None or p[4] == uid)]
+    named = [p for p in processes if p and p[3] in request["commands"] and (uid is None or p[4] == uid)]
+    return [p for p in named if not request["argument"] or has_argument(p[0])]
 
 def reread(process):
     now = read_process(process[0])
@@ -107,10 +115,16 @@ class SignalResult:
 
 @dataclass(frozen=True)
 class Processes:
-    """Selects the processes of *user* (any user if empty) by command name, which is at most 15 characters."""
+    """Selects the processes of *user* (any user if empty) by command name (at most 15 characters) and *argument*."""
 
     user: str
     commands: tuple[str, ...]
+    argument: str = ""
+
+    @classmethod
+    def of(cls, target: Service) -> Processes:
+        """Select the processes of the service *target*."""
+        return cls(target.user, target.commands, target.argument)
 
     def send_signal(self, lab: Lab, node: str, signal: str, *, respawn_window: float = 0.3) -> SignalResult:
         """Send *signal* to the matching processes on *node* and wait until they have exited or stopped.
@@ -146,7 +160,7 @@ class Processes:
         self._run(lab, node, _CONTINUE, 10)
 
     def _run(self, lab: Lab, node: str, script: str, timeout: float, **options: Any) -> str:
-        request = json.dumps({"user": self.user, "commands": self.commands, **options})
+        request = json.dumps({"user": self.user, "commands": self.commands, "argument": self.argument, **options})
         return lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=script, timeout=timeout).out
 
 
@@ -175,8 +189,10 @@ class Signal:
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         target = service(self.service)
-        processes = Processes(target.user, target.commands)
+        processes = Processes.of(target)
         nodes = helpers.choose(lab, rng, self.which)
+        if target.active_passive:
+            nodes = tuple(node for node in lab.nodes if processes.find(lab, node)) or nodes
         healing = [
             partial(helpers.retry_while_powered, lab, node, partial(processes.resume, lab, node))
             for node in nodes

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import is_safe_path, regular_files
 from quorate.lab.logs import files
@@ -40,8 +42,7 @@ LOGS = (
     "/var/log/corosync",
     "/var/log/rabbitmq",
     "/var/log/mysql",
-    "/var/log/keystone",
-    "/var/log/nova",
+    *sorted({f"/var/log/{agent.project}" for agent in SERVICE_AGENTS if issubclass(agent, OsloService)}),
     "/var/log/apache2",
     "/var/log/quorate",
 )

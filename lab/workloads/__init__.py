@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from quorate.lab.workloads.base import Workload
 from quorate.lab.workloads.dashboard import Dashboard
@@ -10,6 +11,7 @@ from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
+from quorate.lab.workloads.servers import Servers
 from quorate.lab.workloads.sql_bank import SqlBank
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lab.workloads.sql_set import SqlSet
@@ -24,6 +26,8 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     SqlSet,
     SqlBank,
     SqlRegister,
+    Servers,
+    partial(Servers, strict=True),
     *PING_WORKLOADS,
 )
 

@@ -58,4 +58,4 @@ def admin_token(lab: Lab) -> str:
 
 def service_token(lab: Lab) -> str:
     """Return a service token, which may validate other users' tokens. Raises :class:`Failed`."""
-    return _token(lab, "nova", lab.secrets.nova_password, "service")
+    return _token(lab, "nova", lab.secrets.service_password("nova"), "service")

@@ -1,10 +1,13 @@
 # Profiles `cloud` and `full`: the other services that booting a server needs. Without debconf answers, the packages
-# neither create databases nor register endpoints. Pacemaker starts the units.
+# neither create databases nor register endpoints. Pacemaker starts the units. Only the hypervisor runs Open vSwitch.
 ARG BASE
 FROM ${BASE}
 RUN apt-get -q update && apt-get -q -y install nova-conductor nova-scheduler nova-consoleproxy placement-api glance-api \
-      neutron-api neutron-rpc-server \
+      neutron-api neutron-rpc-server openvswitch-switch python3-openvswitch \
  && rm -f /etc/systemd/system/*.wants/nova-* /etc/systemd/system/*.wants/placement-* \
       /etc/systemd/system/*.wants/glance-* /etc/systemd/system/*.wants/neutron-* \
+      /etc/systemd/system/*.wants/openvswitch-* \
  && find /var/log/nova /var/log/placement /var/log/glance /var/log/neutron -type f -delete \
+ && sed -i 's/^processes = .*/processes = 1/' /etc/*/*-uwsgi.ini \
  && apt-get clean && rm -rf /var/lib/apt/lists/*
+COPY files/ /

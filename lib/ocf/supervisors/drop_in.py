@@ -27,6 +27,8 @@ StartLimitIntervalSec=0
 Restart=no
 RestartForceExitStatus=
 TimeoutStartSec=infinity
+# The units of an OpenStack project share their runtime and lock directories.
+RuntimeDirectoryPreserve=yes
 """
 
 _EXPIRE = 'grep -qsw -e "$${QUORATE_AGENT#*:}" "/proc/$${QUORATE_AGENT%%:*}/stat" || rm -f "$$0"'

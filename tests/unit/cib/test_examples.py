@@ -8,7 +8,6 @@ import pytest
 
 from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.topology.reader import read_topology
-from quorate.lib.errors import Inconclusive
 from tests.support.cib.commands import run_cib
 
 pytestmark = pytest.mark.parametrize(
@@ -26,6 +25,4 @@ def test_lints_and_renders_without_warnings(example: Path, tmp_path: Path) -> No
 @pytest.mark.slow
 def test_proves_clean(example: Path) -> None:
     code, output = run_cib("prove", example)
-    if code == Inconclusive.exit_code and read_topology(example).frontend.dns:
-        pytest.xfail("Pacemaker 2.1.5 cannot stop HAProxy without quorum if an alias is banned (docs/guides/dns.md)")
     assert code == 0, output

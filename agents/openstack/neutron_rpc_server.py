@@ -1,0 +1,15 @@
+"""The ``neutron-rpc-server`` agent: the daemon that answers Neutron's agents."""
+
+from __future__ import annotations
+
+from quorate.agents.openstack.rpc import RpcService
+
+
+class NeutronRpcServer(RpcService):
+    name = "neutron-rpc-server"
+    project = "neutron"
+    topic = "q-plugin"
+    default_options = "--config-file=/etc/neutron/plugins/ml2/ml2_conf.ini"
+    starts_after = ("keystone",)
+    shortdesc = "Manages OpenStack's neutron-rpc-server"
+    longdesc = "Runs neutron-rpc-server on every node."

@@ -1,0 +1,15 @@
+"""The ``nova-conductor`` agent: the daemon that coordinates builds and accesses the database for the hypervisors."""
+
+from __future__ import annotations
+
+from quorate.agents.openstack.rpc import RpcService
+
+
+class NovaConductor(RpcService):
+    name = "nova-conductor"
+    project = "nova"
+    topic = "conductor"
+    starts_after = ("placement",)
+    database_sections = ("api_database", "database")
+    shortdesc = "Manages OpenStack's nova-conductor"
+    longdesc = "Runs nova-conductor on every node."

@@ -1,0 +1,18 @@
+"""The ``placement`` agent: the resource inventory that Nova schedules from."""
+
+from __future__ import annotations
+
+from quorate.agents.openstack.api import ApiService
+
+
+class Placement(ApiService):
+    name = "placement"
+    project = "placement"
+    default_unit = "placement-api"
+    port = 8778
+    health_path = "/"
+    starts_after = ("keystone",)
+    database_sections = ("placement_database",)
+    wsgi_scripts = ("*/placement-api",)
+    shortdesc = "Manages OpenStack's placement API"
+    longdesc = "Runs placement under uWSGI or Apache on every node. The monitor requests the list of API versions."

@@ -1,0 +1,204 @@
+"""The base class of OpenStack daemons that take their work from the message broker.
+
+Such a daemon has no port, and it stays alive when it has lost its queue or its event loop is blocked. Only a message
+shows whether it works. But a daemon is also silent while its broker or database is down and for some time afterwards,
+and restarting all daemons then would prolong the outage. So:
+
+    A monitor fails only if every check for ``unresponsive_timeout`` has found the daemon silent and its back ends up.
+
+``/run/quorate/ID.unresponsive`` holds the monotonic time of the first of those checks.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
+from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
+from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.openstack.oslo_config import Options
+    from quorate.lib.system.deadline import Deadline
+
+# Seconds between two pings of a starting daemon. Each runs a Python process.
+START_POLL_INTERVAL = 0.8
+
+
+class BackendDown(Exception):
+    """The daemon cannot be checked, or a restart would not help. The message says why, without credentials."""
+
+
+class RpcService(OsloService):
+    """A daemon that uses oslo.messaging. A subclass is a declaration, from which its metadata is derived.
+
+    Attributes:
+        topic: The daemon's RPC topic, or "" if it has no RPC server and so cannot be pinged.
+        uses_broker_when_idle: Whether a daemon without a topic always has a connection to a broker.
+        default_options: The command line options that the daemon needs besides its configuration file.
+    """
+
+    topic = ""
+    uses_broker_when_idle = True
+    default_options = ""
+    probes_tcp_port = False
+
+    actions = (
+        Action("start", 180),
+        # The daemon first completes the requests that it has accepted.
+        Action("stop", 60),
+        Action("monitor", 20, interval=10, depth=0),
+        Action("monitor", 60, interval=30, depth=10, watched_interval=45),
+        Action("reload-agent", 20),
+        Action("validate-all", 10),
+        Action("meta-data", 5),
+    )
+
+    def __init_subclass__(cls) -> None:
+        cls.default_unit = cls.__dict__.get("default_unit", cls.name)
+        cls.default_binary = cls.__dict__.get("default_binary", f"/usr/bin/{cls.default_unit}")
+        if cls.topic:
+            check = "sends an RPC ping to this host's queue. Set rpc_ping_enabled=true, or each ping logs an error"
+        elif cls.uses_broker_when_idle:
+            check = "verifies that the daemon is connected to a broker, because it has no RPC server to ping"
+        else:
+            check = "verifies that it has a worker process and that none is suspended"
+        cls.longdesc += (
+            f" The depth-0 monitor checks the main process. At depth 10 it {check}. While the broker or the database "
+            "is down, the daemon is reported as degraded and is not restarted."
+        )
+        cls.parameters = (
+            *supervision_parameters(f"{cls.default_unit}.service"),
+            Parameter(
+                "binary",
+                default=cls.default_binary,
+                shortdesc="Daemon",
+                longdesc="The program to run. If binary, config or options is set and unit is not, the agent's command "
+                "replaces that of the default unit.",
+            ),
+            *cls.project_parameters(),
+            Parameter(
+                "options",
+                default=cls.default_options,
+                shortdesc="Additional options",
+                longdesc="Command-line options for the daemon, separated by spaces. Do not put secrets here.",
+            ),
+            check_timeout_parameter("10s", "How long the depth-10 monitor waits for the reply to a ping."),
+            Parameter(
+                "unresponsive_timeout",
+                "time",
+                "80s",
+                shortdesc="Time until an unresponsive daemon is restarted",
+                longdesc="How long the daemon may fail the depth-10 check while the broker and the database work. It "
+                "is reported as degraded meanwhile. This must exceed the time that the daemon needs to notice a dead "
+                "broker (heartbeat_timeout_threshold, 60 s by default) and to reconnect.",
+                minimum=0,
+                maximum=3600,
+                reloadable=True,
+            ),
+            log_parameter(f"/var/log/{cls.project}/{cls.default_unit}.log", "The daemon's log"),
+        )
+
+    # --- configuration
+
+    def options(self) -> Options:
+        """Read the daemon's configuration. Raises OcfError(ERR_ARGS)."""
+        from quorate.agents.openstack import oslo_config
+
+        path = self.params.text("config")
+        try:
+            return oslo_config.expand(oslo_config.parse(oslo_config.read(self.host.files, path)))
+        except OSError as error:
+            raise OcfError(ERR_ARGS, f"Cannot read {path} (parameter config): {error.strerror or error}") from None
+
+    def rpc_host(self, options: Options) -> str:
+        """Return the name under which the daemon is known to its clients."""
+        return options.get(("default", "host")) or self.host.files.read("/proc/sys/kernel/hostname").decode().strip()
+
+    def queues(self, options: Options) -> list[str]:
+        """Return the queues that only this instance consumes from. On the bare topic, any node could answer."""
+        return [f"{self.topic}.{self.rpc_host(options)}"] if self.topic else []
+
+    def command(self) -> Command:
+        return self.binary_command(*self.params.text("options").split())
+
+    def validate(self) -> None:
+        from quorate.agents.openstack.transport import read_transport
+
+        if self.params.given.keys() & {"binary", "config", "options"} and "unit" not in self.params.given:
+            self.unit_override = UnitOverride()
+        super().validate()
+        self.validate_config()
+        try:
+            read_transport(self.options())
+        except ValueError as error:
+            raise OcfError(ERR_ARGS, f"{error}: see {self.params.text('config')}") from None
+
+    # --- health checks
+
+    def check_health(self, deadline: Deadline) -> None:
+        """Do nothing. At depth 0, the caller has checked that the main process exists and is not suspended."""
+
+    def startup_problem(self) -> str:
+        super().startup_problem()
+        try:
+            problem = self._problem()
+        except BackendDown as error:
+            # The daemon retries by itself. Failing would use up its migration-threshold during the outage.
+            self.log.warning(f"start: cannot verify that the daemon works: {error}")
+            return ""
+        if problem:
+            self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
+        return problem
+
+    def deep_check(self) -> None:
+        marker = self._marker("unresponsive")
+        try:
+            problem = self._problem()
+            if database := self.backend_problem(deep=True):
+                raise BackendDown(f"The daemon is running, but {database}")
+        except BackendDown as error:
+            self.host.files.remove(marker)
+            raise OcfError(DEGRADED, str(error)) from None
+        if not problem:
+            self.host.files.remove(marker)
+            return
+        elapsed = self._seconds_since(marker)
+        if elapsed < self.params.seconds("unresponsive_timeout"):
+            raise OcfError(DEGRADED, f"{problem}; waiting for unresponsive_timeout before a restart")
+        raise OcfError(ERR_GENERIC, f"{problem} for {elapsed:.0f} s, although its back ends work")
+
+    def _remove_record(self) -> None:
+        super()._remove_record()
+        self.host.files.remove(self._marker("unresponsive"))
+
+    def _seconds_since(self, marker: str) -> float:
+        """Return the age of the time in the file *marker*, which is created if necessary."""
+        now = self.host.clock.monotonic()
+        try:
+            return now - float(self.host.files.read(marker))
+        except (OSError, ValueError):
+            self.host.files.write(marker, b"%f" % now)
+            return 0.0
+
+    def _problem(self) -> str:
+        """Return why the daemon is not working although a broker is, or "". Raises BackendDown."""
+        from quorate.agents.openstack import transport
+
+        main, processes = self.main_process(), self.service_processes()
+        if suspended := [each for each in processes if each.stopped]:
+            return f"Worker {suspended[0].pid} is suspended"
+        if not self.topic and not self.uses_broker_when_idle:
+            return "" if main and any(each.parent == main.pid for each in processes) else "No worker process"
+        try:
+            options = self.options()
+            brokers = transport.read_transport(options)
+        except (OcfError, ValueError) as error:
+            raise BackendDown(f"Cannot check the daemon: {error}") from None
+        timeouts = BACKEND_TIMEOUT, self.params.seconds("check_timeout")
+        reply = transport.ping(self.host, brokers, self.queues(options), self.service_user(), timeouts, self.deadline)
+        if not reply.broker_works:
+            raise BackendDown(reply.problem)
+        if not self.topic and not transport.is_connected(self.host, brokers, [each.pid for each in processes]):
+            return "No connection to a broker"
+        return reply.problem

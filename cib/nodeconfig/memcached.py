@@ -1,0 +1,58 @@
+"""memcached's options, and those of the services that use it as their shared cache."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
+from quorate.cib.nodeconfig.templating import render_template
+
+PORT = 11211
+_DEAD_RETRY = "30"
+"""Seconds for which a client avoids a server that did not respond. Each retry of a lost node delays one request."""
+
+
+def files(site: Site, host: Host) -> Iterator[ConfigFile]:
+    """Yield the files of *host*."""
+    if host.name in site.cache_hosts:
+        settings = {
+            "listen": f"{LOOPBACK},{host.address}",
+            "port": str(PORT),
+            "user": "memcache",
+            "pidfile": "/run/memcached/memcached.pid",
+            "memory-limit": "1024",
+            "conn-limit": "8192",
+        } | site.config.options("memcached")
+        yield ConfigFile("/etc/memcached.conf", render_template("memcached.conf", settings=settings))
+
+
+def keystone_options(site: Site) -> dict[str, str]:
+    """Return Keystone's ``[cache]`` section. All nodes share one cache, so that they see each other's invalidations."""
+    return {
+        "enabled": "true",
+        "backend": "oslo_cache.memcache_pool",
+        "memcache_servers": _servers(site),
+        "memcache_socket_timeout": "0.5",
+        "memcache_dead_retry": _DEAD_RETRY,
+        # While the clients disagree about which servers are up, one of them can miss an invalidation.
+        "expiration_time": "30",
+    }
+
+
+def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:
+    """Return the cache options for ``[keystone_authtoken]``."""
+    return {
+        "memcached_servers": _servers(site),
+        "memcache_pool_socket_timeout": "1",
+        "memcache_pool_dead_retry": _DEAD_RETRY,
+        # memcached has no authentication.
+        "memcache_security_strategy": "ENCRYPT",
+        "memcache_secret_key": secrets.password("memcache-secret-key", forbidden="\\\"'$"),
+    }
+
+
+def _servers(site: Site) -> str:
+    addresses = (host.address for host in site.cache_hosts.values())
+    return ",".join(f"inet6:[{each}]:{PORT}" if ":" in each else f"{each}:{PORT}" for each in addresses)

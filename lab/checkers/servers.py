@@ -1,0 +1,136 @@
+"""Check that every server that Nova accepted became active once, and that deleted servers left nothing behind."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from quorate.lab.checkers.base import Verdict
+from quorate.lab.checkers.violations import Violations, conclude, low_traffic_reason
+from quorate.lab.history import FAIL, FAULT, INJECTED, OK, History, Op
+
+CREATE, DELETE, LIST, ALLOCATIONS = "create", "delete", "list", "allocations"
+ACTIVE, BUILD, ERROR = "ACTIVE", "BUILD", "ERROR"
+_KINDS = {
+    "missing": "accepted servers are missing",
+    "duplicated": "servers were created twice",
+    "error": "servers are in ERROR",
+    "stuck": "servers are stuck in BUILD",
+    "undeleted": "deleted servers still exist",
+    "leaked": "placement allocations have no server",
+}
+
+
+class Server(NamedTuple):
+    """A server as the API lists it. *task* is its ``task_state``, or empty."""
+
+    id: str
+    name: str
+    status: str
+    task: str
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether Nova is still working on the server."""
+        return self.status == BUILD or bool(self.task)
+
+
+@dataclass(frozen=True)
+class ServerChecker:
+    """Checks ``create`` NAME (returns an id), ``delete`` ID, ``list`` (servers) and ``allocations`` (consumer ids).
+
+    oslo.messaging acknowledges a message before it is processed, so a request dies with the process that holds it,
+    whatever the configuration. Unless *strict* is set, a problem is therefore only counted, as ``in flight``, if the
+    server's build or deletion was under way when the fault was injected. Any other problem is a violation: it shows a
+    failover that did not work. A duplicate is always one.
+
+    The metric ``boots again after`` is the time in seconds from the fault until a server that was requested after it
+    was seen active.
+    """
+
+    workload: str
+    strict: bool = False
+
+    @property
+    def name(self) -> str:
+        return self.workload
+
+    def check(self, history: History) -> Verdict:
+        ops = history.of(self.workload)
+        lists = [op for op in ops if op.f == LIST and op.outcome == OK]
+        final = {op.f: op for op in ops if op.final and op.outcome == OK}
+        violations = Violations(_KINDS)
+        if LIST not in final or ALLOCATIONS not in final:
+            return conclude(self.name, violations, ["the final reads did not succeed"], "", {})
+        fault, injected = history.mark(FAULT), history.mark(INJECTED)
+        began, confirmed = (fault.t, (injected or fault).t) if fault else (math.inf, math.inf)
+        servers = _Servers(ops, lists)
+        in_flight = 0
+        for kind, identifier, request, finished in servers.problems(final[LIST], final[ALLOCATIONS]):
+            if not self.strict and request and request.began <= confirmed and finished >= began:
+                in_flight += 1
+            else:
+                violations.add(kind, identifier, *filter(None, [request]))
+        for name, count in Counter(each.name for each in servers.seen.values()).items():
+            if count > 1:
+                violations.add("duplicated", f"{count} servers are named {name}")
+        later = [at for identifier, at in servers.active_at.items() if servers.requested(identifier) > confirmed]
+        metrics = {
+            "accepted": len(servers.accepted),
+            "booted": len(servers.active_at),
+            "in flight": in_flight,
+            **({"boots again after": round(min(later) - began, 1)} if later else {}),
+        }
+        inconclusive = (low_traffic_reason(history, self.workload), "" if later else "no server booted after the fault")
+        message = f"{len(servers.active_at)} servers booted; {in_flight} requests died with the fault"
+        return conclude(self.name, violations, inconclusive, message, metrics)
+
+
+class _Servers:
+    """What a history shows about each server, by id. Times are those of the first list that showed the change."""
+
+    def __init__(self, ops: Sequence[Op], lists: Sequence[Op]) -> None:
+        self._creates = {op.value: op for op in ops if op.f == CREATE}
+        self._deletes = {op.value: op for op in ops if op.f == DELETE and op.outcome != FAIL}
+        self.accepted = {op.result: op for op in self._creates.values() if op.outcome == OK}
+        self.seen: dict[str, Server] = {}
+        self.active_at: dict[str, float] = {}
+        self._failed_at: dict[str, float] = {}
+        self._gone_at: dict[str, float] = {}
+        for op in sorted(lists, key=lambda op: op.ended):
+            listed = {server.id: server for server in map(Server._make, op.result)}
+            for identifier in self.seen.keys() & self._deletes.keys() - listed.keys():
+                self._gone_at.setdefault(identifier, op.ended)
+            self.seen |= listed
+            for server in listed.values():
+                if server.status in (ACTIVE, ERROR):
+                    (self.active_at if server.status == ACTIVE else self._failed_at).setdefault(server.id, op.ended)
+
+    def requested(self, identifier: str) -> float:
+        """Return when the creation of a listed server began."""
+        create = self._creates.get(self.seen[identifier].name)
+        return create.began if create else -math.inf
+
+    def problems(self, listed: Op, allocations: Op) -> Iterator[tuple[str, str, Op | None, float]]:
+        """Yield each problem's kind, the server's id, the request that went wrong, and when that was seen to end."""
+        present = {server.id: server for server in map(Server._make, listed.result)}
+        for identifier in self.accepted.keys() - present.keys() - self._deletes.keys():
+            yield "missing", identifier, self.accepted[identifier], self.active_at.get(identifier, math.inf)
+        for identifier, server in present.items():
+            if delete := self._deletes.get(identifier):
+                if delete.outcome == OK or server.task:
+                    yield "undeleted", identifier, delete, math.inf
+            elif server.status != ACTIVE:
+                finished = min(self._failed_at.get(identifier, math.inf), self.active_at.get(identifier, math.inf))
+                yield (
+                    "error" if server.status == ERROR else "stuck",
+                    identifier,
+                    self._creates.get(server.name),
+                    finished,
+                )
+        for identifier in set(allocations.result) - present.keys():
+            request = self._deletes.get(identifier) or self.accepted.get(identifier)
+            yield "leaked", identifier, request, self._gone_at.get(identifier, math.inf)

@@ -1,0 +1,41 @@
+"""Lab profiles: additions to a topology that are kept here as ``NAME.yaml``. Each includes the ones before it."""
+
+from __future__ import annotations
+
+from functools import reduce
+
+import yaml
+
+from quorate.cib.topology.model import Topology
+from quorate.lab import paths
+from quorate.lab.services import PROFILES, SERVICES
+
+
+def profile_of(topology: Topology) -> str:
+    """Return the smallest profile whose images have all services of *topology*."""
+    present = {service.name for service in topology.services}
+    return max((each.profile for each in SERVICES if each.name in present), key=PROFILES.index, default=PROFILES[0])
+
+
+def overlays(profile: str) -> list[str]:
+    """Return the YAML documents of *profile*, in the order in which they apply."""
+    names = PROFILES[1 : PROFILES.index(profile) + 1]
+    return [(paths.LAB / "profiles" / f"{name}.yaml").read_text(encoding="utf-8") for name in names]
+
+
+def merged(text: str, additions: list[str]) -> str:
+    """Return the topology *text* with *additions* merged into it, as one document that a lab can save."""
+    if not additions:
+        return text
+    # Nodes keep the spelling of each scalar. Loading the values would turn the key `on` into a boolean.
+    documents = (node for each in (text, *additions) for node in yaml.compose_all(each))
+    return str(yaml.serialize(reduce(_merge, documents)))
+
+
+def _merge(base: yaml.Node | None, addition: yaml.Node) -> yaml.Node:
+    if not (isinstance(base, yaml.MappingNode) and isinstance(addition, yaml.MappingNode)):
+        return addition
+    items = {key.value: (key, value) for key, value in base.value}
+    for key, value in addition.value:
+        items[key.value] = key, _merge(items[key.value][1] if key.value in items else None, value)
+    return yaml.MappingNode(base.tag, list(items.values()))

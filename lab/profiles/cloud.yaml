@@ -1,0 +1,53 @@
+# `quorate lab up --profile cloud` merges this into the lab's topology: everything that booting a server needs, behind
+# round-robin DNS aliases. The lab also starts a hypervisor, compute1, with nova-compute on the fake driver.
+services:
+  placement: {}
+  glance-api: {}
+  neutron-api: {}
+  neutron-rpc-server: {}
+  nova-metadata: {}
+  nova-conductor: {}
+  nova-scheduler: {}
+  nova-novncproxy: {}
+
+frontend:
+  kind: round-robin
+  addresses: {n1: 172.30.77.249, n2: 172.30.77.250, n3: 172.30.77.251}
+  prefix: 24
+  ports:
+    keystone: 5000
+    nova-api: 8774
+    dashboard: 80
+    placement: 8778
+    glance-api: 9292
+    neutron-api: 9696
+    nova-metadata: 8775
+    nova-novncproxy: 6080
+  dns:
+    server: 172.30.77.53
+    zone: cloud.test
+    aliases:
+      identity: keystone
+      compute: nova-api
+      dashboard: dashboard
+      placement: placement
+      image: glance-api
+      network: neutron-api
+
+# One worker for each service, so that three controllers fit on two cores.
+config:
+  openstack:
+    nova:
+      conductor: {workers: 1}
+      scheduler: {workers: 1}
+      placement: {region_name: RegionOne}
+      quota: {instances: 100, cores: 100}
+    placement:
+      keystone_authtoken: {region_name: RegionOne}
+    glance:
+      DEFAULT: {workers: 1}
+      keystone_authtoken: {region_name: RegionOne}
+      paste_deploy: {flavor: keystone}
+    neutron:
+      DEFAULT: {rpc_workers: 1, rpc_state_report_workers: 0, service_plugins: router}
+      keystone_authtoken: {region_name: RegionOne}

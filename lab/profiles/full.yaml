@@ -1,0 +1,28 @@
+# `quorate lab up --profile full` merges this into the lab's topology, after cloud.yaml.
+services:
+  cinder-api: {}
+  cinder-scheduler: {}
+  cinder-volume: {}
+  heat-api: {}
+  heat-engine: {}
+  ceilometer-central: {}
+  ceilometer-notification: {}
+
+frontend:
+  ports: {cinder-api: 8776, heat-api: 8004}
+  dns:
+    aliases: {volume: cinder-api, orchestration: heat-api}
+
+config:
+  openstack:
+    cinder:
+      DEFAULT: {enabled_backends: fake}
+      # The lab has no storage. Cinder's own test driver stores nothing.
+      fake: {volume_driver: cinder.tests.fake_driver.FakeLoggingVolumeDriver, backend_host: cluster}
+      keystone_authtoken: {region_name: RegionOne}
+    heat:
+      DEFAULT: {num_engine_workers: 1}
+      keystone_authtoken: {region_name: RegionOne}
+    ceilometer:
+      # The lab has no Gnocchi, so only the events' pipeline runs, and it publishes to the broker.
+      notification: {workers: 1, pipelines: event}

@@ -1,0 +1,172 @@
+"""Create servers with openstacksdk, wait until they are active, and delete them."""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Generator, Iterator
+from typing import TYPE_CHECKING, Any
+
+from quorate.lab.checkers.servers import ACTIVE, ALLOCATIONS, CREATE, DELETE, LIST, Server, ServerChecker
+from quorate.lab.cluster import cloud
+from quorate.lab.history import OK
+from quorate.lab.workloads import link, nova_api
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Rejected
+from quorate.lab.workloads.identity import demo_token
+from quorate.lib.errors import Failed
+
+if TYPE_CHECKING:
+    from openstack.connection import Connection
+
+    from quorate.lab.checkers.base import Checker
+    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.history import Op
+
+PREFIX = "chaos-"
+SETTLE_TIMEOUT = 90.0
+"""Seconds after the load for builds and deletions to finish. Nova gives up on an RPC call after 60 s."""
+_SETTLE_INTERVAL = 2.0
+_MAX_BUILDING = 6
+"""No server is created while this many are building, so that the backlog of an outage cannot overload the host."""
+
+
+class Servers:
+    """Operations: see :class:`ServerChecker`. With *strict*, servers in flight at the fault must survive too."""
+
+    service = "nova-api"
+    pure = frozenset({LIST, ALLOCATIONS})
+    profile = LoadProfile(rate=1, workers=3, deadline=30)
+
+    def __init__(self, *, strict: bool = False) -> None:
+        self.name = "servers-strict" if strict else "servers"
+        self.description = "create, wait for and delete servers; none may be lost, duplicated or stuck" + (
+            "" if strict else ", unless the fault interrupted its RPC"
+        )
+        self._strict = strict
+        self._lab: Lab | None = None
+        self._token = ""
+        self._request: dict[str, Any] = {}
+        self._building = 0
+        self._active: list[str] = []
+        self._deleting: set[str] = set()
+        self._earlier_consumers: set[str] = set()
+
+    def prepare(self, lab: Lab) -> None:
+        self._lab, self._token = lab, demo_token(lab)
+        with cloud.connection(lab) as connection:
+            self._request = {
+                "image_id": connection.image.find_image(cloud.IMAGE, ignore_missing=False).id,
+                "flavor_id": connection.compute.find_flavor(cloud.FLAVOR, ignore_missing=False).id,
+                "networks": [{"uuid": connection.network.find_network(cloud.NETWORK, ignore_missing=False).id}],
+            }
+            for server in _list(connection):
+                connection.compute.delete_server(server.id)
+            deadline = time.monotonic() + SETTLE_TIMEOUT
+            while left := _list(connection):
+                if time.monotonic() > deadline:
+                    raise Failed(f"cannot delete the server {left[0].id} of an earlier run")
+                time.sleep(1)
+        self._earlier_consumers = self._all_consumers()
+
+    def open(self) -> ServerSession:
+        return ServerSession(self)
+
+    def ops(self) -> Iterator[Call]:
+        for number in itertools.count():
+            if self._building < _MAX_BUILDING:
+                yield Call(CREATE, f"{PREFIX}{number}")
+            yield Call(LIST)
+            while self._active:
+                self._deleting.add(identifier := self._active.pop())
+                yield Call(DELETE, identifier)
+            yield Call(LIST)
+
+    def ended(self, op: Op) -> None:
+        if op.f == LIST and op.outcome == OK:
+            servers = [Server(*each) for each in op.result]
+            self._building = sum(each.is_busy and each.id not in self._deleting for each in servers)
+            self._active = [each.id for each in servers if each.status == ACTIVE and each.id not in self._deleting]
+
+    def final(self) -> Generator[Call, Op, None]:
+        deadline = time.monotonic() + SETTLE_TIMEOUT
+        while True:
+            listed = yield Call(LIST)
+            if not any(Server(*each).is_busy for each in listed.result) or time.monotonic() > deadline:
+                break
+            time.sleep(_SETTLE_INTERVAL)
+        # Nova releases an allocation just after the server has disappeared.
+        time.sleep(_SETTLE_INTERVAL)
+        yield Call(ALLOCATIONS)
+
+    def checkers(self) -> tuple[Checker, ...]:
+        return (ServerChecker(self.name, strict=self._strict),)
+
+    # -- for the sessions --------------------------------------------------------------------------------
+
+    def connect(self, address: str) -> Connection:
+        """Return a connection that sends its compute requests to *address*, without retries."""
+        import openstack
+
+        url = f"http://{address}:{nova_api.PORT}/v2.1"
+        connection = openstack.connect(
+            load_yaml_config=False,
+            load_envvars=False,
+            auth_type="admin_token",
+            auth={"endpoint": url, "token": self._token},
+            compute_endpoint_override=url,
+            api_timeout=self.profile.deadline,
+        )
+        connection.session.session.trust_env = False
+        return connection
+
+    def create(self, connection: Connection, name: str) -> str:
+        """Request a server and return its id."""
+        return str(connection.compute.create_server(name=name, **self._request).id)
+
+    def consumers(self) -> list[str]:
+        """Return the ids of the consumers that have gained placement allocations during this run."""
+        return sorted(self._all_consumers() - self._earlier_consumers)
+
+    def _all_consumers(self) -> set[str]:
+        assert self._lab is not None, "prepare() has been called"
+        with cloud.connection(self._lab, admin=True) as connection:
+            placement = connection.placement
+            paths = [f"/resource_providers/{each.id}/allocations" for each in placement.resource_providers()]
+            return {consumer for path in paths for consumer in placement.get(path).json()["allocations"]}
+
+
+class ServerSession:
+    def __init__(self, workload: Servers) -> None:
+        self._workload = workload
+        self._connections: dict[str, Connection] = {}
+
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        from openstack.exceptions import HttpException
+
+        if call.f == ALLOCATIONS:
+            return self._workload.consumers()
+        # The SDK's errors do not show whether a request was sent, so find an address that is down first.
+        link.connect(endpoint, nova_api.PORT, timeout).close()
+        if endpoint.address not in self._connections:
+            self._connections[endpoint.address] = self._workload.connect(endpoint.address)
+        connection = self._connections[endpoint.address]
+        try:
+            if call.f == CREATE:
+                return self._workload.create(connection, call.value)
+            if call.f == DELETE:
+                connection.compute.delete_server(call.value, ignore_missing=False)
+                return None
+            return _list(connection)
+        except HttpException as error:
+            if 400 <= (error.status_code or 0) < 500:
+                raise Rejected(f"status {error.status_code}") from None
+            raise
+
+    def close(self) -> None:
+        for connection in self._connections.values():
+            connection.close()
+
+
+def _list(connection: Connection) -> list[Server]:
+    found = (each for each in connection.compute.servers() if each.name.startswith(PREFIX))
+    return [Server(each.id, each.name, each.status, each.task_state or "") for each in found]
