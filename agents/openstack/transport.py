@@ -8,15 +8,18 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import parse_qsl, unquote
 
 from quorate.agents.openstack.oslo_config import Options
 from quorate.lib.system import ownership
 from quorate.lib.system.addresses import split_port
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.host import TIMED_OUT, Host
+from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.system.process import BASE_PATH
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
 
 PING_PROGRAM = f"{__file__.rpartition('/')[0]}/rpc_ping.py"
 # The share of the action's remaining time for the ping. The database is checked afterwards.

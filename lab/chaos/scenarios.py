@@ -207,12 +207,12 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (
-        "kill and hang each service of the profiles cloud and full",
+        "kill, terminate and hang each service of the profiles cloud and full",
         tuple(
             replace(_scenario(f"{verb}-{each.name}", ("servers",), hold), audit=verb == "hang")
             for each in SERVICES
             if each not in BASE_SERVICES
-            for verb, hold in (("kill", _NO_HOLD), ("hang", _HANG_HOLD))
+            for verb, hold in (("kill", _NO_HOLD), ("term", _NO_HOLD), ("hang", _HANG_HOLD))
         ),
     ),
     "subset": (

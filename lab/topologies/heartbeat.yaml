@@ -39,6 +39,9 @@ frontend:
   haproxy:
     operations: {monitor: {interval: 5s}}
 
+resources:
+  memcached: {agent: "systemd:memcached", clone: {}}
+
 extra:
   resources: |
     <!-- The galera agent needs Pacemaker node names in the cluster address. Its default binary, mysqld_safe, recovers

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -20,6 +21,7 @@ import pytest
 
 from quorate import __version__
 from quorate.agents.openstack.http_service import HttpService
+from quorate.agents.openstack.rpc import RpcService
 from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, COMMANDS, SERVICE_CLASSES, load
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
@@ -211,11 +213,12 @@ def test_invalid_arguments_print_usage(tree: Path, name: str) -> None:
 @every_agent
 def test_invalid_parameter_gives_one_exit_reason(tree: Path, name: str) -> None:
     port = {"sentinel": "metrics_port", "ovs-redirect": "priority", "sriov-vfs": "count"}.get(name, "port")
+    port = "unresponsive_timeout" if issubclass(BY_NAME[name], RpcService) else port
     given = {p.name: "x" for p in BY_NAME[name].parameters if p.required} | {port: "http"}
     environ = {f"OCF_RESKEY_{key}": value for key, value in given.items()}
     result = launch(tree, name, "validate-all", OCF_RESOURCE_INSTANCE=instance(), **environ)
     assert result.returncode == 6
-    assert result.stderr == f"ocf-exit-reason:parameter {port} must be an integer, not 'http'\n"
+    assert re.fullmatch(f"ocf-exit-reason:parameter {port} must be an? .*, not 'http'\n", result.stderr)
 
 
 # --- health leases
@@ -270,6 +273,8 @@ def test_expired_or_malformed_lease_is_ignored(leased: tuple[Path, Path], conten
 SPY = """
 import sys
 before = set(sys.modules)
+import os
+os._exit = sys.exit
 path, run, out, *argv = sys.argv[1:]
 root = path.partition('/resource.d/')[0]
 sys.path.insert(0, root + '/lib')
@@ -448,6 +453,11 @@ def service(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[st
     listener.socket.close()
 
 
+def connections_per_monitor(name: str) -> int:
+    """An RPC daemon has no port."""
+    return 0 if issubclass(BY_NAME[name], RpcService) else 1
+
+
 def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
     tree: Path, tmp_path: Path, service: tuple[str, Listener]
 ) -> None:
@@ -463,7 +473,7 @@ def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
         listener.connections = 0
     rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
-    assert listener.connections == 1
+    assert listener.connections == connections_per_monitor(name)
     assert_light(tree, dict(loaded))
     assert "_socket" in loaded
     assert "quorate.lib.ocf.sentinel_client" not in loaded
@@ -492,7 +502,7 @@ def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
     rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
     assert_light(tree, dict(loaded))
-    assert listener.connections == 2
+    assert listener.connections == 2 * connections_per_monitor(name)
 
 
 def test_an_alias_monitor_that_finds_no_change_loads_nothing_heavy(tree: Path, tmp_path: Path) -> None:

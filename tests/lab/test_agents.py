@@ -11,8 +11,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.registry import BY_NAME, SERVICE_CLASSES
+from quorate.agents.registry import BY_NAME
 from quorate.lab.cluster.lab import Lab
+from quorate.lab.services import BASE_SERVICES
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.lab.agent_actions import (
     NODE,
@@ -29,8 +30,8 @@ from tests.support.lab.release import needs_mirrors
 pytestmark = pytest.mark.usefixtures("polling")
 
 NAMES = tuple(BY_NAME)
-# The NDB agents are tested in their own lab.
-INSTALLED = tuple(name for name in SERVICE_CLASSES if not name.startswith("ndb-"))
+# The agents of NDB and of the profiles are tested in their own labs.
+INSTALLED = (*(each.name for each in BASE_SERVICES if not each.name.startswith("ndb-")), "sentinel")
 # The agents that are configured in the polling CIB.
 SERVICES = tuple(name for name in INSTALLED if name != "sentinel")
 

@@ -46,7 +46,7 @@ def assert_healed(lab: Lab) -> None:
     for node in lab.nodes:
         rules = lab.exec(node, ["iptables-save"]).out
         assert iptables.CHAIN not in rules
-        for service in services.SERVICES:
+        for service in services.BASE_SERVICES:
             states = lab.exec(node, ["ps", "-o", "stat=", "-C", ",".join(service.commands)], check=False).out.split()
             assert not [state for state in states if state.startswith("T")], f"{service.name} on {node} is stopped"
 

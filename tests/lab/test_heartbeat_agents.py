@@ -10,11 +10,11 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, UNKNOWN
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.services import SERVICES
+from quorate.lab.services import BASE_SERVICES
 
 pytestmark = pytest.mark.heartbeat
 
-NAMES = [service.name for service in SERVICES if not service.name.startswith("ndb-")]
+NAMES = [service.name for service in BASE_SERVICES if not service.name.startswith("ndb-")]
 
 
 @pytest.mark.timeout(1200)

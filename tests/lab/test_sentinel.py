@@ -17,10 +17,10 @@ from quorate.lab.faults.firewall import Drops, dropping
 from quorate.lab.faults.partitions import bridge, isolate
 from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
-from quorate.lab.services import SERVICES
+from quorate.lab.services import BASE_SERVICES
 from tests.support.lab.tables import database, prepare_database
 
-NAMES = tuple(service.name for service in SERVICES if not service.name.startswith("ndb-"))
+NAMES = tuple(service.name for service in BASE_SERVICES if not service.name.startswith("ndb-"))
 HAPROXY = "haproxy"
 MAX_CRASH_DETECTION, MAX_HANG_DETECTION = 2.0, 12.0
 """Seconds allowed until the first recovery action after SIGKILL and after SIGSTOP.

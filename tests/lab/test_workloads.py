@@ -85,7 +85,7 @@ def test_every_workload_succeeds_on_a_healthy_cluster(lab: Lab, tmp_path: Path) 
 @contextmanager
 def frozen(lab: Lab, node: str) -> Iterator[None]:
     """Suspend every service on *node*. Requires maintenance mode, or Pacemaker would restart them."""
-    names = "|".join(command for service in services.SERVICES for command in service.commands)
+    names = "|".join(command for service in services.BASE_SERVICES for command in service.commands)
     try:
         lab.exec(node, ["pkill", "-STOP", "-x", names])
         yield

@@ -257,8 +257,10 @@ def on_fail_stop_ignored(context: Context) -> Iterator[Violation]:
 )
 def on_fail_ignored(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.primitives:
+        # An alias reports a failed start through its next monitor, and must not be banned for it.
+        exempt = ("start", "stop") if primitive.agent == "ocf:quorate:dns-alias" else ("stop",)
         for operation in primitive.operations:
-            if operation.on_fail == "ignore" and operation.name != "stop" and operation.enabled:
+            if operation.on_fail == "ignore" and operation.name not in exempt and operation.enabled:
                 yield Violation(operation.element, f"{primitive.id}: {operation.name} has on-fail=ignore")
 
 

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import yaml
 
+from quorate.agents.registry import SERVICE_CLASSES
+
 LAB = """\
 cluster:
   name: quorate
@@ -44,7 +46,7 @@ extra:
 
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
 WITH_SENTINEL = LAB + "  sentinel: {}\n"
-EVERY_AGENT = WITH_SENTINEL + "  ndb-mgmd: {}\n  ndb-data: {}\n  ndb-sql: {}\n"
+EVERY_AGENT = LAB + "".join(f"  {name}: {{}}\n" for name in SERVICE_CLASSES if name not in SERVICES)
 
 
 def changed(**keys: object) -> str:

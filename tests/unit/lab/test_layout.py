@@ -48,10 +48,10 @@ def test_unknown_node_error_lists_the_valid_nodes() -> None:
         layout.make_layout("alpha", NODES).address("n9")
 
 
-def test_readdressing_ignores_partial_matches() -> None:
+def test_readdressing_moves_the_subnet_and_ignores_partial_matches() -> None:
     text = "n1: 10.1.2.11\nn2: 10.1.2.12\nother: 10.1.2.112 110.1.2.11 10.1.2.11.5\n"
     assert layout.readdress(text, NODES, "192.168.9.0/24") == (
-        "n1: 192.168.9.11\nn2: 192.168.9.12\nother: 10.1.2.112 110.1.2.11 10.1.2.11.5\n"
+        "n1: 192.168.9.11\nn2: 192.168.9.12\nother: 192.168.9.112 110.1.2.11 10.1.2.11.5\n"
     )
 
 

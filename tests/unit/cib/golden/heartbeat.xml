@@ -43,6 +43,18 @@
           </operations>
         </primitive>
       </clone>
+      <clone id="memcached-clone">
+        <meta_attributes id="memcached-clone-meta_attributes">
+          <nvpair id="memcached-clone-meta_attributes-interleave" name="interleave" value="true"/>
+        </meta_attributes>
+        <primitive id="memcached" class="systemd" type="memcached">
+          <operations>
+            <op id="memcached-monitor-10s" name="monitor" interval="10s" timeout="100s"/>
+            <op id="memcached-start-0s" name="start" interval="0s" timeout="100s"/>
+            <op id="memcached-stop-0s" name="stop" interval="0s" timeout="100s"/>
+          </operations>
+        </primitive>
+      </clone>
       <clone id="galera-clone">
         <meta_attributes id="galera-clone-meta_attributes">
           <nvpair id="galera-clone-meta_attributes-promotable" name="promotable" value="true"/>

@@ -143,7 +143,7 @@
         <primitive id="sentinel" class="ocf" provider="quorate" type="sentinel">
           <instance_attributes id="sentinel-instance_attributes">
             <nvpair id="sentinel-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
-            <nvpair id="sentinel-instance_attributes-watch" name="watch" value="haproxy=/run/haproxy.pid"/>
+            <nvpair id="sentinel-instance_attributes-watch" name="watch" value="haproxy=/run/haproxy.pid memcached=/run/memcached/memcached.pid"/>
           </instance_attributes>
           <operations>
             <op id="sentinel-start-0s" name="start" interval="0s" timeout="20s"/>
@@ -165,6 +165,105 @@
           </operations>
         </primitive>
       </clone>
+      <clone id="memcached-clone">
+        <meta_attributes id="memcached-clone-meta_attributes">
+          <nvpair id="memcached-clone-meta_attributes-interleave" name="interleave" value="true"/>
+        </meta_attributes>
+        <primitive id="memcached" class="systemd" type="memcached">
+          <operations>
+            <op id="memcached-monitor-10s" name="monitor" interval="10s" timeout="100s"/>
+            <op id="memcached-start-0s" name="start" interval="0s" timeout="100s"/>
+            <op id="memcached-stop-0s" name="stop" interval="0s" timeout="100s"/>
+          </operations>
+        </primitive>
+      </clone>
+      <clone id="dns-compute-clone">
+        <meta_attributes id="dns-compute-clone-meta_attributes">
+          <nvpair id="dns-compute-clone-meta_attributes-critical" name="critical" value="false"/>
+          <nvpair id="dns-compute-clone-meta_attributes-interleave" name="interleave" value="true"/>
+          <nvpair id="dns-compute-clone-meta_attributes-migration-threshold" name="migration-threshold" value="0"/>
+          <nvpair id="dns-compute-clone-meta_attributes-notify" name="notify" value="true"/>
+        </meta_attributes>
+        <primitive id="dns-compute" class="ocf" provider="quorate" type="dns-alias">
+          <instance_attributes id="dns-compute-instance_attributes">
+            <nvpair id="dns-compute-instance_attributes-addresses" name="addresses" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
+            <nvpair id="dns-compute-instance_attributes-name" name="name" value="compute.cloud.test"/>
+            <nvpair id="dns-compute-instance_attributes-server" name="server" value="172.30.77.53"/>
+            <nvpair id="dns-compute-instance_attributes-service_port" name="service_port" value="8774"/>
+            <nvpair id="dns-compute-instance_attributes-zone" name="zone" value="cloud.test"/>
+          </instance_attributes>
+          <operations>
+            <op id="dns-compute-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="dns-compute-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="dns-compute-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
+            <op id="dns-compute-monitor-30s" name="monitor" interval="30s" timeout="20s">
+              <instance_attributes id="dns-compute-monitor-30s-instance_attributes">
+                <nvpair id="dns-compute-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+              </instance_attributes>
+            </op>
+            <op id="dns-compute-notify-0s" name="notify" interval="0s" timeout="20s"/>
+            <op id="dns-compute-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
+          </operations>
+        </primitive>
+      </clone>
+      <clone id="dns-dashboard-clone">
+        <meta_attributes id="dns-dashboard-clone-meta_attributes">
+          <nvpair id="dns-dashboard-clone-meta_attributes-critical" name="critical" value="false"/>
+          <nvpair id="dns-dashboard-clone-meta_attributes-interleave" name="interleave" value="true"/>
+          <nvpair id="dns-dashboard-clone-meta_attributes-migration-threshold" name="migration-threshold" value="0"/>
+          <nvpair id="dns-dashboard-clone-meta_attributes-notify" name="notify" value="true"/>
+        </meta_attributes>
+        <primitive id="dns-dashboard" class="ocf" provider="quorate" type="dns-alias">
+          <instance_attributes id="dns-dashboard-instance_attributes">
+            <nvpair id="dns-dashboard-instance_attributes-addresses" name="addresses" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
+            <nvpair id="dns-dashboard-instance_attributes-name" name="name" value="dashboard.cloud.test"/>
+            <nvpair id="dns-dashboard-instance_attributes-server" name="server" value="172.30.77.53"/>
+            <nvpair id="dns-dashboard-instance_attributes-service_port" name="service_port" value="80"/>
+            <nvpair id="dns-dashboard-instance_attributes-zone" name="zone" value="cloud.test"/>
+          </instance_attributes>
+          <operations>
+            <op id="dns-dashboard-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="dns-dashboard-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="dns-dashboard-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
+            <op id="dns-dashboard-monitor-30s" name="monitor" interval="30s" timeout="20s">
+              <instance_attributes id="dns-dashboard-monitor-30s-instance_attributes">
+                <nvpair id="dns-dashboard-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+              </instance_attributes>
+            </op>
+            <op id="dns-dashboard-notify-0s" name="notify" interval="0s" timeout="20s"/>
+            <op id="dns-dashboard-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
+          </operations>
+        </primitive>
+      </clone>
+      <clone id="dns-identity-clone">
+        <meta_attributes id="dns-identity-clone-meta_attributes">
+          <nvpair id="dns-identity-clone-meta_attributes-critical" name="critical" value="false"/>
+          <nvpair id="dns-identity-clone-meta_attributes-interleave" name="interleave" value="true"/>
+          <nvpair id="dns-identity-clone-meta_attributes-migration-threshold" name="migration-threshold" value="0"/>
+          <nvpair id="dns-identity-clone-meta_attributes-notify" name="notify" value="true"/>
+        </meta_attributes>
+        <primitive id="dns-identity" class="ocf" provider="quorate" type="dns-alias">
+          <instance_attributes id="dns-identity-instance_attributes">
+            <nvpair id="dns-identity-instance_attributes-addresses" name="addresses" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
+            <nvpair id="dns-identity-instance_attributes-name" name="name" value="identity.cloud.test"/>
+            <nvpair id="dns-identity-instance_attributes-server" name="server" value="172.30.77.53"/>
+            <nvpair id="dns-identity-instance_attributes-service_port" name="service_port" value="5000"/>
+            <nvpair id="dns-identity-instance_attributes-zone" name="zone" value="cloud.test"/>
+          </instance_attributes>
+          <operations>
+            <op id="dns-identity-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="dns-identity-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
+            <op id="dns-identity-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
+            <op id="dns-identity-monitor-30s" name="monitor" interval="30s" timeout="20s">
+              <instance_attributes id="dns-identity-monitor-30s-instance_attributes">
+                <nvpair id="dns-identity-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+              </instance_attributes>
+            </op>
+            <op id="dns-identity-notify-0s" name="notify" interval="0s" timeout="20s"/>
+            <op id="dns-identity-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
+          </operations>
+        </primitive>
+      </clone>
     </resources>
     <constraints>
       <rsc_order id="galera-then-keystone" kind="Optional" first="galera-clone" then="keystone-clone"/>
@@ -173,6 +272,12 @@
       <rsc_order id="nova-api-then-dashboard" kind="Optional" first="nova-api-clone" then="dashboard-clone"/>
       <rsc_order id="haproxy-then-keystone" kind="Optional" first="haproxy-clone" then="keystone-clone"/>
       <rsc_order id="haproxy-then-nova-api" kind="Optional" first="haproxy-clone" then="nova-api-clone"/>
+      <rsc_order id="nova-api-then-dns-compute" kind="Mandatory" first="nova-api-clone" then="dns-compute-clone"/>
+      <rsc_colocation id="dns-compute-with-nova-api" score="INFINITY" rsc="dns-compute-clone" with-rsc="nova-api-clone"/>
+      <rsc_order id="dashboard-then-dns-dashboard" kind="Mandatory" first="dashboard-clone" then="dns-dashboard-clone"/>
+      <rsc_colocation id="dns-dashboard-with-dashboard" score="INFINITY" rsc="dns-dashboard-clone" with-rsc="dashboard-clone"/>
+      <rsc_order id="keystone-then-dns-identity" kind="Mandatory" first="keystone-clone" then="dns-identity-clone"/>
+      <rsc_colocation id="dns-identity-with-keystone" score="INFINITY" rsc="dns-identity-clone" with-rsc="keystone-clone"/>
     </constraints>
     <rsc_defaults>
       <meta_attributes id="rsc-options">

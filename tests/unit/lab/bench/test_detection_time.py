@@ -20,7 +20,7 @@ from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.logs import actions
 from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.logs.events import Event
-from quorate.lab.services import SERVICES, Service
+from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 
 DETECTIONS = (
@@ -121,7 +121,7 @@ class FakeLab:
         self.cleaned = 0
 
     def clones(self) -> dict[str, int]:
-        return {**{service.clone: 0 for service in SERVICES}, "haproxy-clone": 0}
+        return {**{service.clone: 0 for service in BASE_SERVICES}, "haproxy-clone": 0}
 
     def address(self, node: str) -> str:
         return "127.0.0.1"
@@ -249,7 +249,9 @@ def test_failures_rotate_through_services_and_nodes(fake_node: dict[str, Any], m
 
 def test_unknown_service_is_rejected() -> None:
     lab: Any = FakeLab()
-    assert [target.name for target in detection_time.select_targets(lab, ())] == [service.name for service in SERVICES]
+    assert [target.name for target in detection_time.select_targets(lab, ())] == [
+        service.name for service in BASE_SERVICES
+    ]
     assert [target.name for target in detection_time.select_targets(lab, ("haproxy", "haproxy"))] == ["haproxy"]
     with pytest.raises(Problem, match="unknown service 'heat'"):
         detection_time.select_targets(lab, ("heat",))

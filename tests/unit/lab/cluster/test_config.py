@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import paths
+from quorate.lab import layout, paths
 from quorate.lab.cluster import config, secrets
 from quorate.lab.docker import archive
 from quorate.lab.layout import read_topology
+from quorate.lab.services import PROFILES
 
 TOPOLOGY = read_topology(paths.DEFAULT_TOPOLOGY)
 NODES = TOPOLOGY.nodes
@@ -23,10 +24,12 @@ ALLOWED_FILES = {
     "corosync_key": {"/etc/corosync/authkey"},
     "erlang_cookie": {"/var/lib/rabbitmq/.erlang.cookie"},
     "amqp_password": {NOVA, "/etc/quorate/rabbitmq.login", "/etc/rabbitmq/conf.d/60-quorate.conf"},
-    "keystone_db_password": {"/etc/quorate/accounts.sql", KEYSTONE},
-    "nova_db_password": {"/etc/quorate/accounts.sql", NOVA},
+    "keystone-db-password": {"/etc/quorate/accounts.sql", KEYSTONE},
+    "nova-db-password": {"/etc/quorate/accounts.sql", NOVA},
+    "nova-service-password": {NOVA},
+    "memcache-secret-key": {NOVA},
+    "dns_key": {"/etc/quorate/dns-alias.key"},
     "admin_password": set(),
-    "nova_password": {NOVA},
     "demo_password": set(),
     "horizon_key": {"/etc/openstack-dashboard/local_settings.d/_6000_quorate.py"},
     "fencing_secret": {"/etc/quorate/fencing.secret"},
@@ -36,14 +39,23 @@ ALLOWED_FILES = {
 
 
 def values(name: str) -> tuple[bytes, ...]:
-    value = getattr(SECRETS, name)
+    value = SECRETS.services.get(name) or getattr(SECRETS, name)
     if name == "corosync_key":
         return (FILES["/etc/corosync/authkey"].content,)
     return tuple(text.encode() for text in ((value,) if isinstance(value, str) else value))
 
 
 def test_every_secret_has_a_rule() -> None:
-    assert {field.name for field in dataclasses.fields(secrets.Secrets)} == set(ALLOWED_FILES)
+    names = {field.name for field in dataclasses.fields(secrets.Secrets)} - {"services"}
+    used = {name for name in SECRETS.services if any(values(name)[0] in file.content for file in FILES.values())}
+    assert names | used == set(ALLOWED_FILES)
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+def test_rendering_generates_no_secret_of_its_own(profile: str) -> None:
+    """It would differ between the nodes, and would not be redacted."""
+    topology = layout.read_topology(paths.DEFAULT_TOPOLOGY, profile=profile)
+    assert config.node_files(topology, SECRETS, NODES[0]) == config.node_files(topology, SECRETS, NODES[0])
 
 
 @pytest.mark.parametrize("name", ALLOWED_FILES)
@@ -83,7 +95,10 @@ def test_nova_transport_url_lists_every_broker() -> None:
 
 @pytest.mark.parametrize("path", [paths.POLLING_TOPOLOGY, paths.HEARTBEAT_TOPOLOGY], ids=lambda path: path.stem)
 def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
-    assert config.node_files(read_topology(path), SECRETS, NODES[0]) == tuple(FILES.values())
+    # Only the ocf:quorate topologies have DNS aliases.
+    topology = dataclasses.replace(read_topology(path), frontend=TOPOLOGY.frontend, resources=TOPOLOGY.resources)
+    assert {"haproxy", "memcached"} <= {each.name for each in read_topology(path).resources}
+    assert config.node_files(topology, SECRETS, NODES[0]) == tuple(FILES.values())
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:

@@ -9,6 +9,7 @@ import pytest
 import yaml
 from lxml import etree
 
+from quorate.agents.registry import SERVICE_CLASSES
 from quorate.agents.sentinel import parse_watch
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
@@ -20,7 +21,8 @@ from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.bringup import remove_clones
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.provision import STATEFUL
-from quorate.lab.services import SERVICES
+from quorate.lab.profiles import profile_of
+from quorate.lab.services import BASE_SERVICES, PROFILES, SERVICES
 
 TOPOLOGIES = (
     paths.POLLING_TOPOLOGY,
@@ -28,6 +30,7 @@ TOPOLOGIES = (
     paths.DEFAULT_TOPOLOGY,
     paths.QUORUM_TOPOLOGY,
     paths.NDB_TOPOLOGY,
+    paths.LAB / "topologies" / "vip.yaml",
 )
 
 
@@ -42,7 +45,7 @@ def path(request: pytest.FixtureRequest) -> Path:
 
 def test_clone_ids_match_the_service_list(path: Path) -> None:
     clones = set(clones_of(cib(path)))
-    known = {service.clone for service in SERVICES}
+    known = {service.clone for service in BASE_SERVICES}
     on_ndb = {clone for clone in known if clone.startswith("ndb-")}
     assert known & clones == known - ({"galera-clone"} if path == paths.NDB_TOPOLOGY else on_ndb)
 
@@ -55,6 +58,22 @@ def test_ndb_topology_differs_from_the_default_only_in_its_database() -> None:
     assert {name for name in ndb["services"] if name.startswith("ndb-")} == {"ndb-mgmd", "ndb-data", "ndb-sql"}
     ndb["services"] = {name: settings for name, settings in ndb["services"].items() if not name.startswith("ndb-")}
     assert ndb == default
+
+
+@pytest.mark.parametrize("database", paths.DATABASES)
+@pytest.mark.parametrize("profile", PROFILES[1:])
+def test_profile_adds_its_services_in_any_subnet(profile: str, database: str) -> None:
+    source = paths.default_topology(12, database)
+    topology = layout.read_topology(source, "10.9.8.0/24", profile)
+    added = {each.name for each in topology.services} - {each.name for each in BASE_SERVICES} - {"sentinel"}
+    assert added == {each.name for each in SERVICES if 0 < PROFILES.index(each.profile) <= PROFILES.index(profile)}
+    assert profile_of(topology) == profile
+    assert layout.layout_of("x", topology).servers == {"dns": "10.9.8.53", "compute1": "10.9.8.100"}
+    verify(render_cib(build(topology)))
+
+
+def test_every_service_agent_has_a_lab_record() -> None:
+    assert {each.name for each in SERVICES} == set(SERVICE_CLASSES) - {"sentinel"}
 
 
 def test_topology_passes_crm_verify(path: Path) -> None:
@@ -116,13 +135,17 @@ def test_quorum_topology_drops_the_mirrored_queue_workload() -> None:
 def test_sentinel_watches_the_haproxy_pid_file() -> None:
     root = etree.fromstring(cib(paths.DEFAULT_TOPOLOGY).encode())
     watch = root.xpath("string(.//primitive[@type='sentinel']//nvpair[@name='watch']/@value)")
-    assert parse_watch(str(watch)) == {"haproxy": "/run/haproxy.pid"}
+    assert parse_watch(str(watch)) == {"haproxy": "/run/haproxy.pid", "memcached": "/run/memcached/memcached.pid"}
     assert root.xpath("//clone[@id='haproxy-clone']/primitive[@class='systemd']/@id") == ["haproxy"]
 
 
 def test_removing_services_keeps_the_sentinel() -> None:
     first = remove_clones(cib(paths.DEFAULT_TOPOLOGY), [service.clone for service in SERVICES])
-    assert set(clones_of(first)) == {"haproxy-clone", "sentinel-clone"}
+    assert {each for each in clones_of(first) if not each.startswith("dns-")} == {
+        "haproxy-clone",
+        "memcached-clone",
+        "sentinel-clone",
+    }
 
 
 @pytest.mark.parametrize(

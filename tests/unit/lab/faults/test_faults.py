@@ -43,7 +43,7 @@ def test_faults_are_immutable() -> None:
 
 
 def test_every_service_has_kill_term_and_hang_scenarios() -> None:
-    listed = set(names(scenarios.SCENARIOS))
+    listed = set(names(scenarios.select(["all", "services"])))
     assert {f"{signal}-{service.name}" for signal in ("kill", "term", "hang") for service in SERVICES} <= listed
 
 

@@ -18,7 +18,7 @@ from pika.exceptions import ChannelClosedByBroker
 
 from quorate.lab import workloads
 from quorate.lab.chaos.recorder import Recorder
-from quorate.lab.chaos.scenario import ALL_WORKLOADS
+from quorate.lab.chaos.scenario import ALL_WORKLOADS, SERVER_WORKLOADS
 from quorate.lab.cluster import provision
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
@@ -50,8 +50,10 @@ def test_make_creates_a_new_instance_of_each_workload() -> None:
         assert load is not workloads.make(name)
         assert load.description
         assert load.service in {service.name for service in SERVICES}
-        assert 0 < load.profile.deadline <= 10
-        assert isinstance(load.open(), Interruptible)
+        # openstacksdk enforces the deadline itself.
+        if name not in SERVER_WORKLOADS:
+            assert 0 < load.profile.deadline <= 10
+            assert isinstance(load.open(), Interruptible)
 
 
 def test_unknown_workload_is_rejected() -> None:

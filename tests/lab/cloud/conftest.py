@@ -1,0 +1,57 @@
+"""The lab with the profile ``full``, and a user's workstation on its network. QUORATE_DB selects the database."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+
+import pytest
+
+from quorate.lab import layout, paths
+from quorate.lab.cluster import bringup, cloud, health
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import archive, engine
+from quorate.lab.images import layers
+from tests.lab.conftest import NAME, SUBNET
+from tests.support.lab.release import RELEASE
+from tests.support.lab.sandbox import Sandbox
+
+PROFILE = os.environ.get("QUORATE_PROFILE") or "full"
+
+
+@pytest.fixture(scope="session")
+def shared_cloud() -> Lab:
+    topology = paths.default_topology(RELEASE, os.environ.get("QUORATE_DB") or paths.DATABASES[0])
+    opened = open_lab(NAME, engine.connect(), topology, SUBNET, PROFILE)
+    bringup.up(opened, RELEASE, layout.topology_text(topology, SUBNET, PROFILE))
+    return opened
+
+
+@pytest.fixture
+def lab(shared_cloud: Lab) -> Lab:
+    """The lab, after it has recovered from the previous test."""
+    health.wait_serving(shared_cloud, 400)
+    return shared_cloud
+
+
+@pytest.fixture(scope="session")
+def workstation(shared_cloud: Lab) -> Iterator[Sandbox]:
+    """A container with the stock clients. It knows only the lab's DNS server and the aliases."""
+    client, lab_layout = shared_cloud.client, shared_cloud.layout
+    container = client.containers.run(
+        layers.ensure_clients(client, RELEASE),
+        ["sleep", "infinity"],
+        detach=True,
+        init=True,
+        network=lab_layout.network,
+        dns=[lab_layout.servers[layout.DNS]],
+        shm_size="256m",
+        environment={"OS_CLOUD": "demo"},
+        labels={engine.IMAGE_LABEL: "sandbox"},
+    )
+    try:
+        settings = archive.File("/etc/openstack/clouds.yaml", cloud.clouds_yaml(shared_cloud, aliases=True))
+        archive.put_files(container, [settings], archive.read_accounts(container))
+        yield Sandbox(container)
+    finally:
+        container.remove(force=True, v=True)

@@ -1,0 +1,147 @@
+"""Stock OpenStack clients use the aliases while a controller is off. Run with ``-s`` to see the figures."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from quorate.lab.chaos import runner, scenarios
+from quorate.lab.checkers.base import VALID
+from quorate.lab.cluster import cloud
+from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import archive
+from quorate.lab.faults.operations import await_state
+from tests.support.lab.sandbox import Sandbox
+
+pytestmark = pytest.mark.cloud
+
+CREATE = f"openstack server create --wait --image {cloud.IMAGE} --flavor {cloud.FLAVOR} --network {cloud.NETWORK}"
+BROWSER = Path(__file__).with_name("browser.py")
+TEMPEST = """
+[DEFAULT]
+log_file = /tmp/tempest.log
+[auth]
+admin_username = admin
+admin_password = {password}
+admin_project_name = admin
+admin_domain_name = Default
+[identity]
+uri_v3 = {url}
+region = RegionOne
+[identity-feature-enabled]
+api_v2 = false
+[compute]
+image_ref = {image}
+image_ref_alt = {image}
+flavor_ref = {flavor}
+flavor_ref_alt = {flavor}
+[validation]
+run_validation = false
+[service_available]
+neutron = true
+cinder = false
+swift = false
+[oslo_concurrency]
+lock_path = /tmp
+"""
+
+
+@contextmanager
+def powered_off(lab: Lab, node: str) -> Iterator[None]:
+    """Keep *node* off, and wait until the survivors have its address. Fencing would normally reboot it."""
+    survivor = next(each for each in lab.nodes if each != node)
+    lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
+    lab.settle()
+    lab.power_off(node)
+    try:
+        await_state(
+            f"address of {node} moved",
+            lambda: any(
+                each.resource == f"alias-{node}" and each.healthy and each.node != node
+                for each in lab.health().instances
+            ),
+        )
+        yield
+        assert node not in lab.running()
+    finally:
+        lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "reboot"])
+        lab.power_on(node)
+
+
+def put(workstation: Sandbox, path: str, content: str) -> None:
+    accounts = archive.read_accounts(workstation.container)
+    archive.put_files(workstation.container, [archive.File(path, content.encode(), mode=0o600)], accounts)
+
+
+@pytest.mark.parametrize("node", ["n1", "n2", "n3"])
+def test_server_create_with_a_controller_off(lab: Lab, workstation: Sandbox, node: str) -> None:
+    began = time.monotonic()
+    with powered_off(lab, node):
+        output = workstation.sh(f"{CREATE} -f json without-{node}")
+        print(f"{node}: a server was active {time.monotonic() - began:.0f} s after the power-off")
+        server = json.loads(output[output.index("{") :])
+        assert (server["status"], "10.0." in str(server["addresses"])) == ("ACTIVE", True)
+        lost = dict(lab.topology.frontend.addresses)[node]
+        await_state("record withdrawn", lambda: lost not in workstation.sh("getent ahostsv4 compute.cloud.test"))
+        workstation.sh(f"openstack server delete --wait without-{node}")
+
+
+def test_horizon_session_survives_its_node(lab: Lab, workstation: Sandbox) -> None:
+    workstation.sh(f"rm -f /tmp/address /tmp/continue; {CREATE} shown-in-horizon")
+    put(workstation, "/tmp/browser.py", BROWSER.read_text(encoding="utf-8"))
+    with ThreadPoolExecutor(1) as pool:
+        browser = pool.submit(workstation.sh, "timeout 400 python3 /tmp/browser.py")
+        while not (browser.done() or (address := workstation.run("cat", "/tmp/address")).rc == 0):
+            time.sleep(1)
+        assert not browser.done(), browser.result()
+        (node,) = (name for name, each in lab.topology.frontend.addresses if each == address.output)
+        with powered_off(lab, node):
+            workstation.sh("touch /tmp/continue")
+            assert "shown-in-horizon" in browser.result()
+            workstation.sh("openstack server delete --wait shown-in-horizon")
+
+
+@pytest.mark.timeout(3600)
+def test_tempest_has_the_same_results_with_a_controller_off(lab: Lab, workstation: Sandbox) -> None:
+    with cloud.connection(lab) as connection:
+        image, flavor = connection.image.find_image(cloud.IMAGE), connection.compute.find_flavor(cloud.FLAVOR)
+    auth = cloud.cloud_settings(lab, admin=True, aliases=True)["auth"]
+    workstation.sh("[ -d /tmp/tempest ] || tempest init /tmp/tempest")
+    settings = TEMPEST.format(password=auth["password"], url=auth["auth_url"], image=image.id, flavor=flavor.id)
+    put(workstation, "/tmp/tempest/etc/tempest.conf", settings)
+
+    def run() -> dict[str, str]:
+        selection = r"^tempest\.api\.(identity|image|compute)\..*\bsmoke\b"
+        output = workstation.run(
+            "sh", "-c", f"cd /tmp/tempest; tempest run --concurrency 2 --regex '{selection}'"
+        ).output
+        results = dict(re.findall(r"(?m)^\{\d+\} (.+?)(?: \[[\d.]+s\])? \.\.\. (ok|FAILED|SKIPPED.*)", output))
+        print(*(f"{name}: {result}" for name, result in results.items() if result != "ok"), sep="\n")
+        assert "FAILED" not in results.values(), output[-20000:]
+        return results
+
+    with_all = run()
+    passed = [name.split(".")[2] for name, result in with_all.items() if result == "ok"]
+    print({api: passed.count(api) for api in passed})
+    assert set(passed) == {"identity", "image", "compute"}
+    with powered_off(lab, "n1"):
+        assert run() == with_all
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("scenario", scenarios.CLOUD, ids=lambda each: each.name)
+def test_servers_boot_during_a_fault(lab: Lab, tmp_path: Path, scenario: runner.Scenario) -> None:
+    if reason := scenario.unavailable_reason(lab):
+        pytest.skip(reason)
+    lab.cleanup()
+    outcome = runner.run(scenario, lab, tmp_path / "run", seed=1)
+    print(*(f"{each.checker}: {each.message} {each.metrics}" for each in outcome.verdicts), sep="\n")
+    assert outcome.error == ""
+    assert {each.checker: (each.message, each.offending) for each in outcome.verdicts if each.value != VALID} == {}

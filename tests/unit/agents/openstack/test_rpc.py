@@ -1,0 +1,122 @@
+"""When an RPC daemon is restarted. tests/lab/cloud runs the ping itself against real brokers and daemons."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from quorate.agents.openstack import oslo_config
+from quorate.agents.openstack.cinder_volume import CinderVolume
+from quorate.agents.openstack.nova_conductor import NovaConductor
+from quorate.agents.openstack.rpc import RpcService
+from quorate.agents.openstack.transport import Broker, read_transport
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import TIMED_OUT, Result
+from tests.support.calling import run_action
+from tests.support.fake_host import FakeHost
+
+URL = "[DEFAULT]\ntransport_url = rabbit://user:hunter2@n1:5672/\n"
+ANSWERED, SILENT, NO_BROKER = (True, ""), (True, "No reply"), (False, "No broker is available")
+
+
+class Node(FakeHost):
+    """A host with the daemon of *agent* installed. Its pings return *reply*, and are recorded in *pings*."""
+
+    def __init__(self, agent: type[RpcService] = NovaConductor, config: str = URL) -> None:
+        super().__init__()
+        self.agent, self.reply, self.pings = agent, ANSWERED, []
+        self.files.put(agent.default_binary, mode=0o755)
+        self.files.put("/proc/sys/kernel/hostname", "n1\n")
+        self.configure(config)
+
+    def configure(self, config: str) -> None:
+        self.files.put(f"/etc/{self.agent.project}/{self.agent.project}.conf", config, 0o640)
+
+    def run(self, argv, *, timeout, user="", env=None, stdin=b""):
+        self.pings.append((argv, user, json.loads(stdin)))
+        return Result(0, json.dumps(self.reply), "") if self.reply else Result(TIMED_OUT, "", "timed out")
+
+    def act(self, action: str, depth: int = 0) -> tuple[int, str]:
+        return run_action(self.agent, self, action, {"user": "root"}, depth=depth, timeout=60)
+
+    def monitors(self, *replies: tuple[bool, str] | None) -> list[int]:
+        """Run a depth-10 monitor for each of *replies*, 45 s apart."""
+        codes = []
+        for self.reply in replies:
+            codes.append(self.act("monitor", 10)[0])
+            self.clock.sleep(45)
+        return codes
+
+
+@pytest.fixture
+def node() -> Node:
+    started = Node()
+    assert started.act("start") == (SUCCESS, "")
+    return started
+
+
+def test_ping_is_addressed_to_this_host_and_keeps_the_password_off_the_command_line(node: Node) -> None:
+    argv, _, request = node.pings[-1]
+    assert request["queues"] == ["conductor.n1"]
+    assert "hunter2" not in " ".join(argv)
+
+
+def test_depth_0_sends_no_ping(node: Node) -> None:
+    node.pings.clear()
+    assert (node.act("monitor"), node.pings) == ((SUCCESS, ""), [])
+
+
+def test_silent_daemon_fails_after_the_timeout(node: Node) -> None:
+    assert node.monitors(SILENT, SILENT, SILENT) == [DEGRADED, DEGRADED, ERR_GENERIC]
+
+
+@pytest.mark.parametrize("interruption", [ANSWERED, NO_BROKER, None])
+def test_a_reply_or_a_broker_outage_restarts_the_timeout(node: Node, interruption: tuple[bool, str] | None) -> None:
+    assert ERR_GENERIC not in node.monitors(SILENT, SILENT, interruption, SILENT, SILENT)
+
+
+def test_database_outage_never_fails_a_silent_daemon(node: Node) -> None:
+    node.configure(f"{URL}[database]\nconnection = mysql+pymysql://nova:x@127.0.0.1:1/nova\n")
+    assert node.monitors(*[SILENT] * 4) == [DEGRADED] * 4
+
+
+def test_restart_clears_the_timeout(node: Node) -> None:
+    node.monitors(SILENT, SILENT, SILENT)
+    node.reply = ANSWERED
+    assert [node.act("stop")[0], node.act("start")[0]] == [SUCCESS, SUCCESS]
+    assert node.monitors(SILENT) == [DEGRADED]
+
+
+@pytest.mark.parametrize(("reply", "code"), [(SILENT, ERR_GENERIC), (NO_BROKER, SUCCESS)])
+def test_start_waits_for_a_reply_unless_the_broker_is_down(reply: tuple[bool, str], code: int) -> None:
+    node = Node()
+    node.reply = reply
+    assert node.act("start")[0] == code
+
+
+def test_each_cinder_back_end_is_pinged() -> None:
+    node = Node(CinderVolume, f"{URL}enabled_backends = a, B\nhost = shared\n[B]\nbackend_host = other\n")
+    assert node.act("start")[0] == SUCCESS
+    assert node.pings[-1][2]["queues"] == ["cinder-volume.shared@a", "cinder-volume.other@B"]
+
+
+@pytest.mark.parametrize(
+    ("agent", "config", "named"),
+    [
+        (CinderVolume, f"{URL}enabled_backends = lvm\n", "backend_host"),
+        (CinderVolume, URL, "enabled_backends"),
+        (NovaConductor, "", "transport_url"),
+        (NovaConductor, "[DEFAULT]\ntransport_url = rabbit://user:hunter2/x@n1/\n", "URL-encoded"),
+    ],
+)
+def test_unusable_configuration_is_refused(agent: type[RpcService], config: str, named: str) -> None:
+    code, reason = Node(agent, config).act("validate-all")
+    assert (code, named in reason, "hunter2" in reason) == (ERR_ARGS, True, False)
+
+
+def test_transport_url() -> None:
+    text = "[DEFAULT]\nme = n2\ntransport_url = rabbit://a:p%40$$@[::1]:5671,b:q@$me/cell%2F1?ssl=1\n"
+    transport = read_transport(oslo_config.expand(oslo_config.parse(f"{text}[oslo_messaging_rabbit]\nssl_ca_file=/ca")))
+    assert transport.brokers == [Broker("::1", 5671, "a", "p@$"), Broker("n2", 5672, "b", "q")]
+    assert (transport.vhost, transport.tls) == ("cell/1", {"ca_file": "/ca", "cert_file": "", "key_file": ""})
