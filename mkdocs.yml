@@ -39,6 +39,7 @@ nav:
       - guides/rabbitmq.md
       - guides/rabbitmq-recovery.md
       - guides/openstack.md
+      - guides/control-plane.md
       - guides/dns.md
       - guides/compute.md
       - guides/chaos.md
@@ -53,6 +54,7 @@ nav:
   - Results:
       - results/recovery.md
       - results/chaos.md
+      - results/cloud.md
       - results/migration.md
       - results/ndb.md
       - results/overhead.md

@@ -43,9 +43,29 @@ services:
       credentials_file: /etc/quorate/rabbitmq.login
   keystone: {}
   nova-api: {}
+  nova-metadata: {}
+  nova-conductor: {}
+  nova-scheduler: {}
+  nova-novncproxy: {}
+  placement: {}
+  # Needs an image store that all controllers share (docs/guides/control-plane.md).
+  glance-api: {}
+  neutron-api: {}
+  neutron-rpc-server: {}
+  cinder-api: {}
+  cinder-scheduler: {}
+  # Active on one controller. Give each back end a backend_host.
+  cinder-volume: {}
+  heat-api: {}
+  heat-engine: {}
+  ceilometer-central: {}
+  ceilometer-notification: {}
   dashboard: {}
   sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid}
+    parameters: {watch: haproxy=/run/haproxy.pid memcached=/run/memcached/memcached.pid}
+
+resources:
+  memcached: {agent: "systemd:memcached", clone: {}}
 
 frontend:
   # Each controller has its own address, which moves to a survivor if it fails. Clients that have cached the address
@@ -54,13 +74,31 @@ frontend:
   # An aligned block without clients: glibc prefers the address that shares the longest prefix with its own.
   addresses: {ctl1: 192.0.2.249, ctl2: 192.0.2.250, ctl3: 192.0.2.251}
   prefix: 24
-  ports: {keystone: 5000, nova-api: 8774, dashboard: 80}
+  ports:
+    keystone: 5000
+    nova-api: 8774
+    nova-metadata: 8775
+    nova-novncproxy: 6080
+    placement: 8778
+    glance-api: 9292
+    neutron-api: 9696
+    cinder-api: 8776
+    heat-api: 8004
+    dashboard: 80
   # Each name holds the addresses of the controllers that are serving (docs/guides/dns.md).
   dns:
     server: 192.0.2.53
     zone: cloud.example.org
     ttl: 5s
-    aliases: {identity: keystone, compute: nova-api, dashboard: dashboard}
+    aliases:
+      identity: keystone
+      compute: nova-api
+      placement: placement
+      image: glance-api
+      network: neutron-api
+      volume: cinder-api
+      orchestration: heat-api
+      dashboard: dashboard
 
 config:
   # One controller must be able to take all clients.

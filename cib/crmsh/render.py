@@ -84,7 +84,8 @@ def _command_or_xml(element: etree._Element, referenced_ids: frozenset[str]) -> 
     if any(each.get("id") in referenced_ids for each in element.iter(*_AUTO_ID_TAGS)):
         return _xml_command(element)
     text = command(element)
-    if text is not None:
+    # In a command, crmsh 4.4 escapes non-ASCII characters twice.
+    if text is not None and text.isascii():
         try:
             parsed = read_command(text)
         except Problem:

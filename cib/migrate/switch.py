@@ -25,7 +25,7 @@ from quorate.cib.plan.errors import RolledBack
 from quorate.cib.plan.history_workarounds import delete_probe_records
 from quorate.cib.plan.merge import digest
 from quorate.cib.plan.nvsets import unset
-from quorate.cib.plan.pending_operations import PENDING_CODE
+from quorate.cib.plan.pending_operations import DEGRADED_CODES, PENDING_CODE
 from quorate.cib.plan.predict import current_time
 from quorate.cib.plan.push import load
 from quorate.cib.query.cluster import CibView, read_cib
@@ -33,6 +33,7 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.status import failed_operations
 from quorate.cib.query.values import boolean
+from quorate.cib.scheduler.result import Step
 from quorate.cib.scheduler.runner import parse, simulate
 from quorate.cib.secret import Redactor
 from quorate.cib.topology.model import SENTINEL
@@ -101,12 +102,18 @@ def _has_runnable_actions(cib: CibView) -> bool:
     """
     if cib.root.find(f"status//lrm_rsc_op[@interval='0'][@rc-code='{PENDING_CODE}']") is not None:
         return True
+    steps = simulate(cib.root, now=current_time()).steps
+    return any(not _never_completes(cib, step) for step in steps if step.kind == "resource")
+
+
+def _never_completes(cib: CibView, step: Step) -> bool:
+    resource = base_id(step.resource)
+    if step.task == "cancel":
+        # A monitor that has returned OCF_DEGRADED stays in the history, so every transition cancels it again.
+        codes = cib.node_states[step.node].xpath(".//lrm_resource[@id=$id]/lrm_rsc_op/@rc-code", id=resource)
+        return any(code in DEGRADED_CODES for code in codes)
     # A failed probe looks due again after its failure-timeout, but Pacemaker does not repeat it before the next event.
-    return any(
-        step.task != "monitor" or not any(failed_operations(cib, base_id(step.resource), step.node))
-        for step in simulate(cib.root, now=current_time()).steps
-        if step.kind == "resource"
-    )
+    return step.task == "monitor" and any(failed_operations(cib, resource, step.node))
 
 
 def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[str, str]]:

@@ -38,8 +38,10 @@ tags: {apps: [app-clone, job]}
 alerts: [{name: log, path: /bin/true}]
 """
 # The devices stay stopped, so crmsh only needs their metadata. The lab's own fence agent has no password parameter.
+# Pacemaker discards the output of an agent that exits before its input has been written.
 FENCE_AGENT = """\
 #!/bin/sh
+cat >/dev/null
 echo '<resource-agent name="fence_test"><parameters>
 <parameter name="ip"><content type="string"/></parameter><parameter name="password"><content type="string"/></parameter>
 </parameters><actions><action name="monitor"/></actions></resource-agent>'
