@@ -30,6 +30,7 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
       ssh root@n1 sh -s -- --replace-keys < site/nodes/n1/install.sh
     """
     from quorate.cib.nodeconfig.output import render_to
+    from quorate.cib.nodeconfig.render import HYPERVISORS
     from quorate.cib.topology.reader import read_topology
 
     if not output:
@@ -41,5 +42,8 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
     if generated:
         click.echo(f"Generated in {Path(output, 'secrets')} (keep a backup): {', '.join(generated)}")
     count = sum(map(len, rendered.files.values()))
-    click.echo(f"Wrote {count} files for {len(rendered.files)} node(s). Install them on each node with:")
+    nodes = len(rendered.files.keys() - {HYPERVISORS})
+    click.echo(f"Wrote {count} files for {nodes} node(s). Install them on each node with:")
     click.echo(f"  ssh root@NODE sh -s < {Path(output, 'nodes/NODE/install.sh')}")
+    if HYPERVISORS in rendered.files:
+        click.echo(f"  ssh root@HYPERVISOR sh -s -- --any-host < {Path(output, 'nodes', HYPERVISORS, 'install.sh')}")

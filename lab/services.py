@@ -89,7 +89,8 @@ SERVICES = (
     _cloud(
         "neutron-api", _UWSGI, "neutron", 9696, _HTTP, catalog_type="network", migrate="neutron-db-manage upgrade heads"
     ),
-    _cloud("neutron-rpc-server", ("neutron-rpc-ser", "neutron-server:"), "neutron"),
+    # Neutron renames its processes.
+    _cloud("neutron-rpc-server", ("neutron-rpc-ser", "neutron-server:", "/usr/bin/python"), "neutron"),
     _cloud("nova-metadata", _UWSGI, "nova", 8775, _HTTP, argument="metadata-uwsgi"),
     _cloud("nova-conductor", ("nova-conductor",), "nova"),
     _cloud("nova-scheduler", ("nova-scheduler",), "nova"),

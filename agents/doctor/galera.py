@@ -5,6 +5,7 @@ See https://mariadb.com/kb/en/configuring-mariadb-galera-cluster/.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ from quorate.lib.admin.doctor.node import Node, Service
 from quorate.lib.admin.doctor.packages import missing
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
+from quorate.lib.redact import redact
 
 # An option without a value is on.
 _ON = ("ON", "1", "TRUE", "YES", "")
@@ -70,6 +72,10 @@ def _inspect(node: Node) -> Iterator[Finding]:
         # The check of packages reports a missing server.
         if service.is_ours and not node.host.files.executable(service.get("binary")):
             continue
+        if error := _option_error(node, service):
+            fix = "correct the option files; give the option of a plugin from INSTALL PLUGIN the prefix 'loose-'"
+            yield Finding("options", f"the server would not start: {error}", fix)
+            continue
         options = server_options(node.host, service.agent.params, node.deadline())
         # Another agent may run a server that is not meant to replicate.
         if not service.resource.agent.endswith(":galera") and options.get("wsrep_on", "OFF").upper() in _OFF:
@@ -89,6 +95,16 @@ def _inspect(node: Node) -> Iterator[Finding]:
         yield from _running_server(node, service, configured)
 
 
+def _option_error(node: Node, service: Service) -> str:
+    """Return the server's first complaint about its options, or ""."""
+    # With the real data directory, this would try to lock its files.
+    isolated = ("--datadir=/nonexistent", "--skip-log-error", "--skip-log-bin", "--wsrep-on=OFF")
+    argv = [service.get("binary"), "--help", "--verbose", *service.get("options").split(), *isolated]
+    result = node.host.run(argv, timeout=node.deadline().remaining(), user=service.get("user"), env={})
+    errors = re.findall(r"(?m)(?:\[ERROR\] \S+:|^error:) (.*)", result.err) if result.rc else []
+    return redact(errors[0]) if errors else ""
+
+
 def _replication(node: Node, service: Service, options: dict[str, str]) -> Iterator[Finding]:
     provider = options.get("wsrep_provider", "none")
     if provider.lower() == "none":
@@ -103,6 +119,8 @@ def _replication(node: Node, service: Service, options: dict[str, str]) -> Itera
         fix = f"set wsrep_cluster_address=gcomm://{nodes} in [mysqld]"
         yield Finding("wsrep_cluster_address", f"wsrep_cluster_address lists no nodes: {risk}", fix)
     method = options.get("wsrep_sst_method", "rsync")
+    if method != "skip" and not node.which(f"wsrep_sst_{method}"):
+        yield missing(f"wsrep_sst_{method}", f"wsrep_sst_method={method}", "that script, or correct the option")
     for program, package in _SST_PROGRAMS.get(method, {}).items():
         if not node.which(program):
             yield missing(program, f"wsrep_sst_method={method}", package)

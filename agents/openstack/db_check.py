@@ -78,7 +78,7 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
     and applies to each step.
     """
     try:
-        require_private(host, config, "config")
+        require_private(host, config, "config", oslo_config.ALLOWED_MODE)
         text = oslo_config.read(host.files, config)
     except OcfError as error:
         return error.reason if deep else ""

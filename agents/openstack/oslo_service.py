@@ -60,10 +60,11 @@ class OsloService(Daemon):
 
     def validate_config(self) -> None:
         """Raise OcfError if the configuration file is missing, or other users can read it."""
+        from quorate.agents.openstack.oslo_config import ALLOWED_MODE
         from quorate.lib.system.secret_file import require_private
 
         self.require_files("config")
-        require_private(self.host, self.params.text("config"), "config")
+        require_private(self.host, self.params.text("config"), "config", ALLOWED_MODE)
 
     def known_secrets(self) -> list[str]:
         from urllib.parse import unquote

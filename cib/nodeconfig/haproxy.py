@@ -30,6 +30,8 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
             raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
     # The database stays off the front end addresses, unless a client has no proxy on its own node.
     remote_clients = any(each.databases and each.hosts.keys() - site.proxy_hosts for each in site.services.values())
+    if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
+        site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
     content = render_template(
         "haproxy.cfg",
         site=site,

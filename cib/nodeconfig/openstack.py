@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.nodeconfig import database, memcached, rabbitmq
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -43,6 +44,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     for service in site.services.values():
         if issubclass(service.agent, OsloService) and host.name in service.hosts:
             projects[service.project].append(service)
+            _warn_about_dependencies(site, service)
             yield _default_file(site, host, service, service.agent)
     for project, services in projects.items():
         sections = _sections(site, host, services, secrets)
@@ -68,7 +70,10 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
         )
         yield ConfigFile("/etc/default/nova-compute", render_template("daemon.default", directory=directory))
     if "neutron-rpc-server" in site.services:
-        content = render_template("oslo.conf", sections=_messaging_sections(site, secrets))
+        sections = _messaging_sections(site, secrets)
+        if "nova-metadata" in site.services:
+            sections.setdefault("DEFAULT", {}).update(_metadata_secret(secrets))
+        content = render_template("oslo.conf", sections=sections)
         yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, "root", "neutron", 0o640)
 
 
@@ -102,7 +107,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
         sections.update(_client_sections(site, project, locate, secrets))
     for service in services:
-        for section, options in _service_sections(site, host, service).items():
+        for section, options in _service_sections(site, host, service, secrets).items():
             sections[section].update(options)
     for section, options in site.config.sections("openstack", project).items():
         sections[section].update(options)
@@ -115,15 +120,35 @@ def _keystone_sections(site: Site) -> Sections:
     return {"token": {"provider": "fernet"}, **sections, "cache": cache}
 
 
-def _service_sections(site: Site, host: Host, service: Deployed) -> Sections:
+def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secrets) -> Sections:
     """Return the options that only *service* needs."""
     agent = service.agent
     if issubclass(agent, ApiService) and agent.listen_options and "uwsgi" not in agent.default_binary:
         address, port = agent.listen_options
         listen = {address: _listen_address(site, host, service) or "0.0.0.0", port: str(service.port)}
         return {agent.listen_section: listen} if service.address_is_rendered else {}
+    if service.name == "nova-metadata":
+        # With Debian's empty secret, any client could read any server's metadata.
+        return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
     # The agent's ping works without this option, but the daemon would log an error for each.
     return {"DEFAULT": {"rpc_ping_enabled": "true"}} if getattr(agent, "topic", "") else {}
+
+
+def _metadata_secret(secrets: Secrets) -> dict[str, str]:
+    return {"metadata_proxy_shared_secret": secrets.password("metadata-proxy-secret", forbidden="\\\"'$")}
+
+
+def _warn_about_dependencies(site: Site, service: Deployed) -> None:
+    """Warn if *service* cannot work with its fragment alone."""
+    needs = {
+        "a broker": issubclass(service.agent, RpcService) and "rabbitmq" not in site.services,
+        "a database": bool(service.databases) and site.database is None,
+        "Keystone": service.is_http and "keystone" not in site.services,
+    }
+    if absent := [name for name, is_absent in needs.items() if is_absent]:
+        site.warnings.add(
+            f"services.{service.name}: the topology lacks {' and '.join(absent)}; configure that yourself"
+        )
 
 
 def _messaging_sections(site: Site, secrets: Secrets) -> Sections:

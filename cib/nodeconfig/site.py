@@ -114,7 +114,9 @@ class Site:
         """Like :meth:`endpoint`, for a client outside the cluster. It uses the service's DNS alias if there is one."""
         alias = self.frontend.dns.name_of(service.name) if self.frontend.dns else ""
         if self.proxy_hosts and self.frontend.addresses:
-            address = alias or bracketed(self.internal_address or self.frontend.addresses[0][1])
+            # A certificate is rarely valid for an address.
+            name = alias or (self.frontend.names[0] if self.frontend.certificate and self.frontend.names else "")
+            address = name or bracketed(self.internal_address or self.frontend.addresses[0][1])
             return f"{address}:{self.proxied[service.name]}", bool(self.frontend.certificate)
         if not alias:
             self.warnings.add(f"frontend: hypervisors use one instance of {service.name}; add an address or an alias")

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import ipaddress
+from pathlib import Path
 
 import click
 
 from quorate.cib.document import LIVE, document_of, load_document
-from quorate.cib.files import refuse_overwriting, write_atomically
+from quorate.cib.files import write_atomically
 from quorate.cib.migrate.importer import UNKNOWN_ADDRESS, import_cib
 from quorate.cib.migrate.switch import migrate
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cli.cib.plan import LAB, TIMEOUT, open_cluster
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.addresses import lookup
 
 
 @click.command("import")
 @click.argument("source", metavar="[live|CIB]", default=LIVE)
-@click.option("-o", "--output", metavar="FILE", help="Write to FILE, atomically, instead of standard output.")
+@click.option("-o", "--output", metavar="FILE", help="Create FILE instead of writing to standard output.")
 @click.option(
     "--address",
     "addresses",
@@ -40,7 +41,8 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...]) 
     \b
     Exit codes: 0 success; 1 the topology was written, but lacks an address; 2 invalid input; 3 cluster unavailable.
     """
-    refuse_overwriting(output, source)
+    if output and output != "-" and Path(output).is_file():
+        raise Problem(f"{output} exists and may have your edits: remove it, or choose another file")
     imported = import_cib(load_document(source).root, dict(each.partition("=")[::2] for each in addresses), _resolve)
     if output is None or output == "-":
         click.echo(imported.text, nl=False)

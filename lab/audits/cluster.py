@@ -93,7 +93,8 @@ def resources(evidence: Evidence) -> Assessment:
     problems += [
         f"{element.get('id')} is active but not in the CIB"
         for element in trees[best].iterfind("resources//resource")
-        if element.get("orphaned") == "true"
+        # A clone with fewer instances than nodes has an inactive orphan for each other node's probe.
+        if element.get("orphaned") == "true" and element.get("active") != "false"
     ]
     active = sum(1 for each in views[best].instances if each.role in ACTIVE_ROLES)
     return Assessment(

@@ -37,7 +37,7 @@ def entries(topology: Topology) -> list[Entry]:
 
 def dashboard_url(topology: Topology) -> str:
     """Return the URL of Horizon for a browser on the host."""
-    return f"{_numeric(topology, service('dashboard'))}/horizon/"
+    return f"{_numeric(topology, service('dashboard')).removesuffix(':80')}/horizon/"
 
 
 def _numeric(topology: Topology, target: Service) -> str:

@@ -60,7 +60,11 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
         if field.name not in ("corosync_key", "fernet_keys", "credential_keys", "dns_key", "services")
     }
     projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, OsloService)})
-    names = ["memcache-secret-key", *(f"{each}-{use}-password" for each in projects for use in ("db", "service"))]
+    names = [
+        "memcache-secret-key",
+        "metadata-proxy-secret",
+        *(f"{each}-{use}-password" for each in projects for use in ("db", "service")),
+    ]
     return Secrets(
         corosync_key=base64.b64encode(random_bytes(256)).decode(),
         fernet_keys=(fernet(), fernet()),

@@ -11,13 +11,13 @@ if TYPE_CHECKING:
 ALLOWED_MODE = 0o640
 
 
-def require_private(host: Host, path: str, parameter: str) -> None:
-    """Raise OcfError(ERR_PERM) if *path* is readable or writable more widely than 0640."""
+def require_private(host: Host, path: str, parameter: str, allowed: int = ALLOWED_MODE) -> None:
+    """Raise OcfError(ERR_PERM) if the mode of *path* permits more than *allowed*."""
     try:
         mode = host.files.mode(path)
     except OSError:
         return
-    if mode & ~ALLOWED_MODE & 0o777:
+    if mode & ~allowed & 0o777:
         raise OcfError(
             ERR_PERM,
             f"{path} holds credentials but its mode is {mode:04o}: use 0640 or stricter (parameter {parameter})",

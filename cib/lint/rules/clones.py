@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from lxml import etree
 
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.lint.repair import SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
@@ -15,6 +16,8 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of
 from quorate.cib.query.resources import Container, container_option
 from quorate.cib.query.values import boolean, number
+
+_ACTIVE_PASSIVE = {agent.name for agent in SERVICE_AGENTS if ("clone-max", "1") in agent.meta}
 
 
 def _clones(context: Context) -> Iterator[Container]:
@@ -114,6 +117,7 @@ def clone_max_below_nodes(context: Context) -> Iterator[Violation]:
             and not clone.unique
             and not clone.promotable
             and not any(locations_of(context.cib, clone.id))
+            and not _ACTIVE_PASSIVE.intersection(clone.element.xpath("primitive[@provider='quorate']/@type"))
         ):
             yield Violation(pair.element, f"{clone.id} has clone-max={clone_max}, but the cluster has {members} nodes")
 

@@ -16,6 +16,11 @@ _PACKAGES = {
     "mariadb": "mariadb-server",
     "rabbitmq": "rabbitmq-server",
     "dashboard": "openstack-dashboard-apache",
+    "nova-metadata": "nova-api",
+    "nova-novncproxy": "nova-consoleproxy",
+    "placement": "placement-api",
+    "ceilometer-central": "ceilometer-agent-central",
+    "ceilometer-notification": "ceilometer-agent-notification",
     "heartbeat": "resource-agents",
     **dict.fromkeys(("quorate", "sentinel"), "quorate-agents"),
     **dict.fromkeys(("ndb-mgmd", "ndb-data", "ndb-sql"), "MySQL Cluster"),
@@ -78,10 +83,14 @@ def _services(node: Node) -> Iterator[Finding]:
                 yield missing(path, service.resource.id, f"{package}, or correct the parameter {parameter}")
         if (path := service.get("config")) and not node.host.files.exists(path):
             yield missing(path, service.resource.id, f"{package}, or correct the parameter config")
+        if (path := service.get("credentials_file")) and not node.host.files.exists(path):
+            fix = "install the rendered configuration, or correct the parameter credentials_file"
+            yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
     for program, package in (("iptables", "iptables"), ("ss", "iproute2")) if services else ():
         if not node.which(program):
             yield missing(program, "ocf:quorate", package)
     modules = {"pika" for service in services if service.name == "rabbitmq" and service.get("credentials_file")}
+    modules |= {"pika" for service in services if service.get("unresponsive_timeout") and service.get("config")}
     modules |= {"pymysql" for service in services if getattr(service.agent, "database_sections", ())}
     for module in sorted(modules):
         result = node.run(PYTHON, "-IBc", _FIND_MODULE, module)

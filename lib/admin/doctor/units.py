@@ -46,8 +46,9 @@ def _inspect_limits(node: Node) -> Iterator[Finding]:
                 continue
         for process in running_programs(node.host, _SERVERS[service.name], service.get("user")):
             match = re.search(r"^Max open files +(\S+)", read_proc(node.host, process.pid, "limits").decode(), re.M)
-            # rabbitmqctl runs in beam.smp too, with the limits of the operator's shell.
-            if match and _is_low(match[1]) and not _is_rabbitmq_tool(node, process.pid):
+            # rabbitmqctl and 'mariadbd --wsrep-recover' run the same programs, with their caller's limits.
+            is_recovery = b"--wsrep-recover" in read_proc(node.host, process.pid, "cmdline")
+            if match and _is_low(match[1]) and not is_recovery and not _is_rabbitmq_tool(node, process.pid):
                 message = f"{process.comm} (pid {process.pid}) is running with a limit of {match[1]} open files"
                 raise_first = f"set LimitNOFILE={OPEN_FILES} for pacemaker.service and restart Pacemaker on this node"
                 yield Finding(process.comm, message, restart if unit else raise_first)

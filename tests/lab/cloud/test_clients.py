@@ -111,7 +111,7 @@ def test_horizon_session_survives_its_node(lab: Lab, workstation: Sandbox) -> No
 @pytest.mark.timeout(3600)
 def test_tempest_has_the_same_results_with_a_controller_off(lab: Lab, workstation: Sandbox) -> None:
     with cloud.connection(lab) as connection:
-        image, flavor = connection.image.find_image(cloud.IMAGE), connection.compute.find_flavor(cloud.FLAVOR)
+        image, flavor = connection.get_image(cloud.IMAGE), connection.get_flavor(cloud.FLAVOR)
     auth = cloud.cloud_settings(lab, admin=True, aliases=True)["auth"]
     workstation.sh("[ -d /tmp/tempest ] || tempest init /tmp/tempest")
     settings = TEMPEST.format(password=auth["password"], url=auth["auth_url"], image=image.id, flavor=flavor.id)

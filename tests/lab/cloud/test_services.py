@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -49,26 +50,36 @@ def main_pids(lab: Lab) -> dict[str, str]:
     return {node: lab.exec(node, ["sh", "-c", script], check=False).out for node in lab.nodes}
 
 
-@pytest.mark.parametrize("signal", ["KILL", "STOP"])
 @pytest.mark.parametrize("target", ADDED, ids=lambda each: each.name)
-def test_recovers_from_a_signal(lab: Lab, target: Service, signal: str) -> None:
-    node, processes = node_of(lab, target), Processes.of(target)
-    hit = {tuple(each) for each in processes.send_signal(lab, node, signal, respawn_window=0).processes}
-    wait_for(lambda: (now := {tuple(each) for each in processes.find(lab, node)}) and not now & hit, 90)
-    health.wait_serving(lab)
-    assert deep_monitor(lab, node, target.name) == (SUCCESS, "")
+def test_recovers_from_sigkill_and_sigstop(lab: Lab, target: Service) -> None:
+    processes = Processes.of(target)
+
+    def recovers(node: str, signal: str) -> None:
+        hit = {tuple(each) for each in processes.send_signal(lab, node, signal, respawn_window=0).processes}
+        wait_for(lambda: (now := {tuple(each) for each in processes.find(lab, node)}) and not now & hit, 90)
+        health.wait_serving(lab)
+        assert deep_monitor(lab, node, target.name) == (SUCCESS, "")
+
+    nodes = [node_of(lab, target), min(active_nodes(lab, target.clone))]
+    with ThreadPoolExecutor(len(set(nodes))) as pool:
+        list(pool.map(recovers, nodes, ["KILL", "STOP"]))
 
 
+@pytest.mark.timeout(1800)
 def test_ocf_tester(lab: Lab) -> None:
-    nodes = {each.name: node_of(lab, each) for each in ADDED if each.clone in lab.clones()}
-    with maintenance_mode(lab):
-        for name, node in nodes.items():
-            try:
-                lab.exec(node, [f"/usr/lib/ocf/resource.d/quorate/{name}", "stop"], timeout=90)
-                result = lab.exec(node, ocf_tester_command(name, {}), timeout=400, check=False)
-                assert "passed all tests" in result.out, result.out + result.err
-            finally:
-                lab.exec(node, [f"/usr/lib/ocf/resource.d/quorate/{name}", "start"], timeout=200)
+    def check(node: str, name: str) -> None:
+        agent = f"/usr/lib/ocf/resource.d/quorate/{name}"
+        try:
+            lab.exec(node, [agent, "stop"], timeout=90)
+            result = lab.exec(node, ocf_tester_command(name, {}), timeout=400, check=False)
+            assert "passed all tests" in result.out, result.out + result.err
+        finally:
+            lab.exec(node, [agent, "start"], timeout=200)
+
+    present = [each for each in ADDED if each.clone in lab.clones()]
+    nodes = [node_of(lab, each) for each in present]
+    with maintenance_mode(lab), ThreadPoolExecutor(2) as pool:
+        list(pool.map(check, nodes, [each.name for each in present]))
 
 
 def test_daemon_that_no_longer_consumes_is_restarted(lab: Lab) -> None:

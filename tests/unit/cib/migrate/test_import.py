@@ -144,3 +144,9 @@ def test_a_load_does_not_add_a_second_resource_for_a_service() -> None:
     current = parse_document(NODES + GALERA, "cib").root
     with pytest.raises(Problem, match="db already"):
         render_update(current, update(current, document_of(str(paths.DEFAULT_TOPOLOGY)).root).cib)
+
+
+@pytest.mark.parametrize(("meta", "expected"), [("", "3"), ("meta clone-max=2", "2")])
+def test_active_active_cinder_volume_keeps_its_instances(meta: str, expected: str) -> None:
+    services = topology(f"primitive cinder-volume systemd:cinder-volume\nclone c cinder-volume {meta}\n")["services"]
+    assert services["cinder-volume"]["meta"] == {"clone-max": expected}
