@@ -204,6 +204,8 @@ SENTINEL_RESOURCE_DEFAULTS: Mapping[str, str] = {
     # With the sentinel, monitors run every 30 s. If the sentinel is down, detecting five failures takes five intervals
     # and five starts. The fail count must not expire during that time.
     "failure-timeout": "600s",
+    # Pacemaker 2.1.5 adds 2 to the fail count for each report of the sentinel, one for each history entry it writes.
+    "migration-threshold": "10",
 }
 
 

@@ -24,8 +24,9 @@ fencing:
 services:
   ndb-mgmd:
     parameters:
-      # The OpenStack tables need 19 MB per data node. All nodes share the host's memory and disk.
-      data_memory: 128M
+      # The tables of Keystone and Nova need 19 MB per data node, and those of the profiles more.
+      # All nodes share the host's memory and disk.
+      data_memory: 256M
       redo_files: "4"
       # The services and workloads use durable commits, each of which waits for three global checkpoints.
       gcp_interval: 50ms

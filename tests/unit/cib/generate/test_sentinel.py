@@ -193,7 +193,9 @@ def test_failure_timeout_covers_five_polled_failures() -> None:
     assert defaults(xml_of(LAB))["failure-timeout"] == "120s"
     found = defaults(xml_of(WITH_SENTINEL))
     assert found == {**defaults(xml_of(LAB)), "failure-timeout": "600s"}
-    assert int(found["migration-threshold"]) * (30 + 90) <= 600
+    failures = int(found["migration-threshold"]) / 2
+    assert failures == 5, "Pacemaker counts each report of the sentinel twice"
+    assert failures * (30 + 90) <= 600
 
 
 def test_configured_failure_timeout_takes_precedence() -> None:

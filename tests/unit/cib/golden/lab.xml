@@ -282,7 +282,7 @@
     <rsc_defaults>
       <meta_attributes id="rsc-options">
         <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="600s"/>
-        <nvpair id="rsc-options-migration-threshold" name="migration-threshold" value="5"/>
+        <nvpair id="rsc-options-migration-threshold" name="migration-threshold" value="10"/>
         <nvpair id="rsc-options-resource-stickiness" name="resource-stickiness" value="100"/>
       </meta_attributes>
     </rsc_defaults>

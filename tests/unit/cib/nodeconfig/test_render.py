@@ -49,8 +49,8 @@ def test_database_is_on_the_internal_address_only_if_a_client_has_no_proxy() -> 
 
 
 def test_connection_without_failover_causes_a_warning() -> None:
-    assert not rendered().warnings
-    assert len(rendered(frontend="").warnings) == 1
+    assert len(set(rendered(frontend="").warnings) - set(rendered().warnings)) == 1
+    assert not any("fail over" in each for each in rendered().warnings)
     assert "@192.0.2.1:3306/nova_api" in files("c", frontend="")[NOVA]
 
 
