@@ -35,6 +35,8 @@ class ApiService(HttpService, OsloService):
     health_text = b'"version'
     # A list of versions, a path that needs a token, and a rate limit.
     also_healthy = (300, 401, 429)
+    # uWSGI aborts the remaining requests, and a server that is half created stays in BUILD.
+    drain_timeout = 10.0
     apache_config_parameter = "apache_config"
     # The database check never triggers a recovery, so it can run less often.
     deep_monitors = (Action("monitor", 30, interval=30, depth=10, watched_interval=120),)

@@ -189,7 +189,9 @@ class RpcService(OsloService):
         if suspended := [each for each in processes if each.stopped]:
             return f"Worker {suspended[0].pid} is suspended"
         if not self.topic and not self.uses_broker_when_idle:
-            return "" if main and any(each.parent == main.pid for each in processes) else "No worker process"
+            # The daemon also runs other programs while it starts.
+            workers = [each for each in processes if main and (each.parent, each.comm) == (main.pid, main.comm)]
+            return "" if workers else "No worker process"
         try:
             options = self.options()
             brokers = transport.read_transport(options)

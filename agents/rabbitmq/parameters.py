@@ -87,10 +87,10 @@ PARAMETERS = (
     ),
     Parameter(
         "mirror_pattern",
-        default=r"^(?!amq\.)(?!reply_)(?!.*_fanout_).*",
+        default=r"^(?!amq\.)(?!.*_fanout_).*",
         shortdesc="Names of mirrored queues",
         longdesc="A regular expression that selects the queues to mirror. The default excludes server-named queues and "
-        "OpenStack's reply and fanout queues, which last only as long as their consumer.",
+        "OpenStack's fanout queues. Reply queues are mirrored, or a broker's restart would fail the RPC calls in progress.",
         reloadable=True,
     ),
     Parameter(

@@ -14,8 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.port_block import PortBlock
 
-# Seconds that a stop waits for open connections to finish, and for the health check that precedes this.
-DRAIN_TIMEOUT = 3.0
+# Seconds for the health check that precedes the wait for open connections.
 DRAIN_CHECK_TIMEOUT = 1.0
 POLL_INTERVAL = 0.2
 # Seconds between checks for the first listening socket of a service. Clients that connect meanwhile are not rejected.
@@ -41,6 +40,8 @@ class Daemon(Supervised):
     # Every Nth sentinel check (one per second) runs check_health(); the others only open a TCP connection. Increase it
     # if the service logs each request or the check is expensive.
     full_check_every = 1
+    # Seconds that a stop waits for open connections to finish.
+    drain_timeout = 3.0
 
     # Set during a start if the addresses to block are not known until the service listens.
     _pending_block: PortBlock | None = None
@@ -331,9 +332,9 @@ class Daemon(Supervised):
         except HealthCheckError:
             return
         block.apply(self.deadline.share(0.1), process.pid)
-        remaining = block.drain(Deadline(self.host.clock, self.deadline.at_most(DRAIN_TIMEOUT)))
+        remaining = block.drain(Deadline(self.host.clock, self.deadline.at_most(self.drain_timeout)))
         if remaining:
-            self.log.info(f"stop: {remaining} connections were still open after {DRAIN_TIMEOUT:.0f} s")
+            self.log.info(f"stop: {remaining} connections were still open after {self.drain_timeout:.0f} s")
 
     def announce_running(self) -> None:
         """Unblock the port, publish the state and register with the sentinel for a service that was found running."""
