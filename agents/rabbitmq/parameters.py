@@ -90,7 +90,7 @@ PARAMETERS = (
         default=r"^(?!amq\.)(?!.*_fanout_).*",
         shortdesc="Names of mirrored queues",
         longdesc="A regular expression that selects the queues to mirror. The default excludes server-named queues and "
-        "OpenStack's fanout queues. Reply queues are mirrored, or a broker's restart would fail the RPC calls in progress.",
+        "OpenStack's fanout queues. Reply queues are mirrored, so that RPC calls survive a broker's restart.",
         reloadable=True,
     ),
     Parameter(
