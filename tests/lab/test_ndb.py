@@ -16,7 +16,6 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import bringup, health, ndb
 from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.cluster.provision import DATABASES
 from quorate.lab.docker import engine
 from quorate.lab.docker.archive import File
 from quorate.lab.images import apt, layers, mysql_cluster
@@ -34,6 +33,8 @@ from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.tables import prepare_database
 
 pytestmark = pytest.mark.ndb
+
+DATABASES = ("keystone", "nova", "nova_api", "nova_cell0")
 
 NAME = "ndb"
 SUBNET = "172.30.85.0/24"

@@ -121,9 +121,9 @@ def await_changed(lab: Lab, before: dict[tuple[str, str], str], expected: set[tu
 
 
 def restarted(result: Result) -> set[tuple[str, str]]:
-    """Return the (resource, node) pairs that are predicted to restart in the first phase."""
-    kinds = ("recover", "restart")
-    return {(action.resource, action.node) for action in result.phases[0].actions if action.kind in kinds}
+    """Return the (service, node) pairs that are predicted to restart in the first phase. An alias has no process."""
+    actions = (each for each in result.phases[0].actions if each.kind in ("recover", "restart"))
+    return {(action.resource, action.node) for action in actions if not action.resource.startswith("dns-")}
 
 
 def proven(lab: Lab, *events: Event) -> Result:
