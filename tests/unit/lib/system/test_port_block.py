@@ -151,7 +151,7 @@ def test_draining_has_a_timeout(host: FakeHost, iptables: FakeIptables) -> None:
     connected(host, CLIENT)
     begun = host.clock.now
     assert run_action(Keystone, host, "stop") == (SUCCESS, "")
-    assert 3 <= host.clock.now - begun < 11
+    assert 10 <= host.clock.now - begun < 11
     assert iptables.rules == []
 
 
