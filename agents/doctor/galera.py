@@ -96,7 +96,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
 
 
 def _option_error(node: Node, service: Service) -> str:
-    """Return the server's first complaint about its options, or ""."""
+    """Return the first error that the server reports for its options, or ""."""
     # With the real data directory, this would try to lock its files.
     isolated = ("--datadir=/nonexistent", "--skip-log-error", "--skip-log-bin", "--wsrep-on=OFF")
     argv = [service.get("binary"), "--help", "--verbose", *service.get("options").split(), *isolated]

@@ -187,7 +187,8 @@ class _Importer:
     def _service_settings(
         self, service: dict[str, Any], resource: Primitive, result: Translation, clone: Pairs
     ) -> None:
-        replaced = {*CLONE_STRUCTURE, *(declared := dict(registry.load(result.service).meta))} - {"clone-max"}
+        declared = dict(registry.load(result.service).meta)
+        replaced = {*CLONE_STRUCTURE, *declared} - {"clone-max"}
         if "clone-max" in declared and self.cib.clone_of(resource.id) and "clone-max" not in clone:
             # The agent would reduce an active/active service to one instance.
             service["meta"] = {"clone-max": str(len(self._nodes_of(resource, result)))}

@@ -106,6 +106,9 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
     elif "keystone" in site.services:
         sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
         sections.update(_client_sections(site, project, locate, secrets))
+        if project == "glance":
+            # Glance reads [keystone_authtoken] only in this pipeline.
+            sections["paste_deploy"]["flavor"] = "keystone"
     for service in services:
         for section, options in _service_sections(site, host, service, secrets).items():
             sections[section].update(options)

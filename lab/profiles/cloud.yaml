@@ -47,7 +47,6 @@ config:
     glance:
       DEFAULT: {workers: 1}
       keystone_authtoken: {region_name: RegionOne}
-      paste_deploy: {flavor: keystone}
     neutron:
       DEFAULT: {rpc_workers: 1, rpc_state_report_workers: 0, service_plugins: router}
       keystone_authtoken: {region_name: RegionOne}

@@ -90,7 +90,8 @@ def _services(node: Node) -> Iterator[Finding]:
         if not node.which(program):
             yield missing(program, "ocf:quorate", package)
     modules = {"pika" for service in services if service.name == "rabbitmq" and service.get("credentials_file")}
-    modules |= {"pika" for service in services if service.get("unresponsive_timeout") and service.get("config")}
+    # The agents of RPC daemons declare a topic.
+    modules |= {"pika" for service in services if hasattr(service.agent, "topic")}
     modules |= {"pymysql" for service in services if getattr(service.agent, "database_sections", ())}
     for module in sorted(modules):
         result = node.run(PYTHON, "-IBc", _FIND_MODULE, module)

@@ -35,6 +35,10 @@ def test_standalone_api_leaves_the_front_end_addresses_to_haproxy() -> None:
     assert "bind_host = 192.0.2.2" in FILES["b"]["/etc/glance/glance-api.conf.d/60-quorate.conf"]
 
 
+def test_glance_requires_a_token() -> None:
+    assert "[paste_deploy]\nflavor = keystone\n" in FILES["a"]["/etc/glance/glance-api.conf.d/60-quorate.conf"]
+
+
 def test_all_nodes_use_one_cache() -> None:
     for path in (NOVA_CONF, "/etc/keystone/keystone.conf.d/60-quorate.conf"):
         assert "= 192.0.2.1:11211,192.0.2.2:11211\n" in FILES["a"][path]
