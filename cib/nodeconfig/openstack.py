@@ -64,6 +64,9 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield what nova-compute and Neutron's agents need to fail over, if the topology has the services they use."""
     if "nova-conductor" in site.services:
         sections = _messaging_sections(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
+        if console := site.services.get("nova-novncproxy"):
+            # Nova hands this URL to the user's browser.
+            sections["vnc"] = {"novncproxy_base_url": f"{_url(console, site.external_endpoint)[0]}/vnc_lite.html"}
         directory = "/etc/nova/nova.conf.d"
         yield ConfigFile(
             f"{directory}/{FRAGMENT}", render_template("oslo.conf", sections=sections), "root", "nova", 0o640
@@ -106,6 +109,10 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
     elif "keystone" in site.services:
         sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
         sections.update(_client_sections(site, project, locate, secrets))
+        if project == "heat":
+            # Heat scopes this login to a trust, which excludes a project.
+            login = _login(site, project, locate, secrets)
+            sections["trustee"] = {name: value for name, value in login.items() if not name.startswith("project_")}
         if project == "glance":
             # Glance reads [keystone_authtoken] only in this pipeline.
             sections["paste_deploy"]["flavor"] = "keystone"
@@ -147,6 +154,7 @@ def _warn_about_dependencies(site: Site, service: Deployed) -> None:
         "a broker": issubclass(service.agent, RpcService) and "rabbitmq" not in site.services,
         "a database": bool(service.databases) and site.database is None,
         "Keystone": service.is_http and "keystone" not in site.services,
+        "placement": service.name == "nova-scheduler" and "placement" not in site.services,
     }
     if absent := [name for name, is_absent in needs.items() if is_absent]:
         site.warnings.add(
@@ -229,8 +237,10 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
 
 def _authtoken(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
     login = _login(site, project, locate, secrets)
+    # A 401 response sends the client to this URL.
+    is_published = site.frontend.addresses or (site.frontend.dns and site.frontend.dns.name_of("keystone"))
     return {
-        "www_authenticate_uri": login["auth_url"],
+        "www_authenticate_uri": _keystone(site, site.external_endpoint)[0] if is_published else login["auth_url"],
         **login,
         # Without a timeout, a hung Keystone blocks the worker and the request is never retried on another one.
         "http_connect_timeout": "6",

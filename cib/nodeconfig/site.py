@@ -59,6 +59,11 @@ class Deployed:
         return getattr(self.agent, "project", "")
 
     @property
+    def check_interval(self) -> int:
+        """Seconds between a load balancer's health checks of an HTTP service."""
+        return 10 if getattr(self.agent, "forks_per_connection", False) else 2
+
+    @property
     def databases(self) -> dict[str, str]:
         """Database names by oslo.config section. Nova's ``api_database`` is ``nova_api``."""
         names = {}

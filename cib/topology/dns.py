@@ -86,6 +86,8 @@ def _full_name(label: str, zone: str, entry: Entry) -> str:
         return name
     if label.endswith("."):
         raise entry.place.problem(f"{label} is not in the zone {zone}")
+    if zone.partition(".")[0] in name.split(".")[1:]:
+        raise entry.place.problem(f"{label} is not in the zone {zone}; if you mean {name}.{zone}, write that in full")
     return _parse(parse_name, Entry(entry.place, "str", text=f"{name}.{zone}"))
 
 
@@ -114,10 +116,12 @@ def _addresses(entry: Entry, server: _Target, nodes: Nodes, floating: tuple[Reso
     pairs = []
     for node in allowed_nodes(server.placement, nodes):
         own = [address for home, address in homes if home == node.name] if floating else [node.address]
+        if not any(own):
+            raise entry.place.problem(f"{server.name} runs on {node.name}, which has no address to publish")
         try:
-            pairs += [f"{node.name}={parse_address(address)}" for address in own or [""]]
-        except ValueError:
-            raise entry.place.problem(f"{server.name} runs on {node.name}, which has no address to publish") from None
+            pairs += [f"{node.name}={parse_address(address)}" for address in own]
+        except ValueError as error:
+            raise entry.place.problem(f"cannot publish the address of {node.name}: {error}") from None
     return " ".join(pairs)
 
 

@@ -162,6 +162,10 @@ def _address_parameters(entry: Entry, defaults: dict[str, Entry]) -> dict[str, s
         if prefix > address.max_prefixlen:
             raise items["prefix"].place.problem(f"/{prefix} is too long for {address.ip} (line {entry.place.line})")
         parameters["cidr_netmask"] = str(prefix)
+    if address.version == 4 and int(parameters.get("cidr_netmask", 32)) < 31:
+        network = ipaddress.ip_interface(f"{address.ip}/{parameters['cidr_netmask']}").network
+        if address.ip in (network.network_address, network.broadcast_address):
+            raise own["address"].place.problem(f"{address.ip} is the network or broadcast address of {network}")
     if "interface" in items:
         parameters["nic"] = plain_value(items["interface"])
     return parameters
@@ -188,6 +192,8 @@ def _read_served_services(entry: Entry | None, services: tuple[str, ...], *, pro
         name = item.string("the name of a service")
         if name not in services or name == SENTINEL:
             raise item.place.problem(f"the topology has no service {name!r} to serve{suggest(name, services)}")
+        if ("clone-max", "1") in BY_NAME[name].meta:
+            raise item.place.problem(f"{name} runs on only one node, so every address would move there")
         if name in served:
             raise item.place.problem(f"{name!r} is listed twice")
         served.append(name)

@@ -7,6 +7,7 @@ import pytest
 from quorate.cib.nodeconfig.render import HYPERVISORS, render
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
+from quorate.lib.errors import Problem
 
 NODES = """
 nodes: [{name: a, address: 192.0.2.1, roles: [api]}, {name: b, address: 192.0.2.2}]
@@ -14,7 +15,7 @@ fencing: none
 """
 NOVA = """
 services: {galera: {}, rabbitmq: {}, keystone: {}, placement: {}, nova-conductor: {}, nova-metadata: {}, glance-api: {},
-  neutron-rpc-server: {}}
+  neutron-rpc-server: {}, heat-engine: {}, nova-novncproxy: {}}
 resources: {memcached: {agent: "systemd:memcached", clone: {}}}
 frontend: {kind: virtual-ip, addresses: {public: 203.0.113.10, internal: 192.0.2.10}, ports: {glance-api: 9292},
   certificate: /etc/cloud.pem, names: [cloud.example.org]}
@@ -49,6 +50,32 @@ def test_hypervisors_use_the_certificate_name_and_get_no_database_password() -> 
     assert not any("mysql" in text for text in FILES[HYPERVISORS].values())
 
 
+def test_users_are_sent_to_the_front_end() -> None:
+    assert "www_authenticate_uri = https://cloud.example.org:5001/v3" in FILES["a"][NOVA_CONF]
+    assert "novncproxy_base_url = https://cloud.example.org:16080/vnc_lite.html" in FILES[HYPERVISORS][NOVA_CONF]
+
+
+def test_heat_has_an_unscoped_trustee_login() -> None:
+    trustee = FILES["a"]["/etc/heat/heat.conf.d/60-quorate.conf"].partition("[trustee]")[2].partition("\n[")[0]
+    assert ("username = heat" in trustee, "project_name" in trustee) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("frontend", "named"),
+    [
+        ("kind: virtual-ip, addresses: {a: 192.0.2.255/24}", "broadcast address"),
+        ("kind: round-robin, addresses: {a: 192.0.2.9}, haproxy: false, serves: [cinder-volume]", "only one node"),
+        (
+            "kind: local, dns: {server: 192.0.2.53, zone: cloud.org, aliases: {id.cloud.com: keystone}}",
+            "not in the zone",
+        ),
+    ],
+)
+def test_front_end_that_cannot_work_is_refused(frontend: str, named: str) -> None:
+    with pytest.raises(Problem, match=named):
+        parse_topology(f"{NODES}services: {{keystone: {{}}, cinder-volume: {{}}}}\nfrontend: {{{frontend}}}")
+
+
 def test_metadata_api_is_private() -> None:
     proxy = FILES["a"]["/etc/haproxy/haproxy.cfg"]
     assert ("192.0.2.10:18775" in proxy, "203.0.113.10:18775" in proxy) == (True, False)
@@ -60,6 +87,7 @@ def test_metadata_api_is_private() -> None:
     ("text", "named"),
     [
         ("services: {galera: {}, heat-engine: {}}", "lacks a broker"),
+        ("services: {galera: {}, rabbitmq: {}, nova-scheduler: {}}", "lacks placement"),
         ("services: {placement: {}}", "lacks a database and Keystone"),
         (
             "services: {galera: {}, keystone: {}}\n"
