@@ -48,6 +48,7 @@ COMMANDS = {
     "quorate-rabbitmq-forget": ("quorate.lib.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
     "quorate-recover": ("quorate.agents.recover_command", "start a Galera or NDB cluster without its absent nodes"),
     "quorate-sentinel": ("quorate.agents.sentinel_command", "detect service failures between Pacemaker's monitors"),
+    "quorate-status": ("quorate.agents.status.command", "show whether each service of the cluster is usable"),
 }
 
 TYPE_CHECKING = False

@@ -190,10 +190,10 @@ CLUSTER_DEFAULTS: Mapping[str, str] = {
 }
 
 RESOURCE_DEFAULTS: Mapping[str, str] = {
-    # After five failures an instance stays stopped for two minutes, which avoids a restart loop, and is then retried
-    # automatically. failure-timeout must exceed the longest monitor interval (60 s), or failures that only that monitor
-    # detects would expire before they accumulate.
-    "failure-timeout": "120s",
+    # After five failures an instance stays stopped for six minutes, which avoids a restart loop, and is then retried
+    # automatically. failure-timeout must exceed the longest monitor interval, or failures that only that monitor
+    # detects would expire before they accumulate. It must also exceed the start timeouts: see failure-timeout-in-start.
+    "failure-timeout": "360s",
     "migration-threshold": "5",
     # Resources that are not cloned (IP addresses, fencing devices) do not move back when a node returns.
     "resource-stickiness": "100",

@@ -21,7 +21,9 @@ Exit codes:
 """
 
 
-COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "sentinel")}
+COMMANDS = {
+    name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "sentinel", "status")
+}
 COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 
 

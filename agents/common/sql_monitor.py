@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -42,6 +42,20 @@ class SqlMonitor:
                 fix = "repair the account with ALTER USER"
             error.detail = f"Monitor login refused: {fix}; {error.detail}"
             raise
+
+    def require_free_connections(self, deadline: Deadline) -> None:
+        """Raise OcfError(DEGRADED) if clients get error 1040. The monitor has a connection reserved for root.
+
+        Raises HealthCheckError if the query fails.
+        """
+        try:
+            # The count includes this connection.
+            used = int(self.query("SHOW GLOBAL STATUS LIKE 'Threads_connected'", deadline)[0][1]) - 1
+            limit = int(self.query("SELECT @@GLOBAL.max_connections", deadline)[0][0])
+        except (IndexError, ValueError):
+            return
+        if used >= limit:
+            raise OcfError(DEGRADED, f"Too many connections (error 1040): {used} in use, max_connections is {limit}")
 
     def validate(self, deadline: Deadline) -> None:
         """Raise OcfError (ERR_ARGS or ERR_PERM) if the file is unusable, or a running server refuses the login."""

@@ -63,7 +63,7 @@ def examine(
         return Report({os.uname().nodename: inspect_here(Request(checks=checks, salt=salt))}, _selected(checks))
     from quorate.agents.installer.contents import code
 
-    argv = _ssh_command(command, timeout)
+    argv = ssh_command(command, timeout)
     sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items() if path.endswith(".py")}
     program = ssh.pack(sources, __name__)
 
@@ -89,7 +89,8 @@ def parse_targets(hosts: Sequence[str]) -> dict[str, Request]:
     return dict.fromkeys(hosts, Request())
 
 
-def _ssh_command(command: str, timeout: int) -> list[str]:
+def ssh_command(command: str, timeout: int) -> list[str]:
+    """Validate the options ``--ssh`` and ``--timeout``, and split the former. Raises Problem or Unavailable."""
     if not 0 < timeout <= 86400:
         raise Problem("--timeout must be between 1 and 86400 seconds")
     try:

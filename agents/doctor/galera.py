@@ -74,7 +74,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
             continue
         if error := _option_error(node, service):
             fix = "correct the option files; give the option of a plugin from INSTALL PLUGIN the prefix 'loose-'"
-            yield Finding("options", f"the server would not start: {error}", fix)
+            yield Finding("options", f"the server rejects its options: {error}", fix)
             continue
         options = server_options(node.host, service.agent.params, node.deadline())
         # Another agent may run a server that is not meant to replicate.
@@ -101,7 +101,9 @@ def _option_error(node: Node, service: Service) -> str:
     isolated = ("--datadir=/nonexistent", "--skip-log-error", "--skip-log-bin", "--wsrep-on=OFF")
     argv = [service.get("binary"), "--help", "--verbose", *service.get("options").split(), *isolated]
     result = node.host.run(argv, timeout=node.deadline().remaining(), user=service.get("user"), env={})
-    errors = re.findall(r"(?m)(?:\[ERROR\] \S+:|^error:) (.*)", result.err) if result.rc else []
+    # After a syntax error in an included file, the server ignores the rest of that file and exits with 0.
+    errors = re.findall(r"(?m)^error: (.*)", result.err)
+    errors += re.findall(r"\[ERROR\] \S+: (.*)", result.err) if result.rc else []
     return redact(errors[0]) if errors else ""
 
 

@@ -33,6 +33,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.galera.datadir import Datadir
     from quorate.agents.galera.start import Start
+    from quorate.lib.system.port_block import PortBlock
 
 # MariaDB holds write locks on these files in its data directory.
 LOCK_FILES = ("aria_log_control", "ibdata1")
@@ -83,6 +84,15 @@ class Galera(Clustered):
         ),
         MYSQL_CREDENTIALS,
         MYSQL_OPTIONS,
+        Parameter(
+            "block_port",
+            "boolean",
+            "true",
+            shortdesc="Move clients away before a stop",
+            longdesc="Before a planned stop, reject new connections to the client port with iptables, and close each "
+            "open one between two transactions. Otherwise clients get error 1047 for about two seconds.",
+            reloadable=True,
+        ),
         check_timeout_parameter(),
         disconnection_timeout_parameter(
             "non_primary_timeout",
@@ -116,12 +126,14 @@ class Galera(Clustered):
         Action("meta-data", 5),
     )
     # A start fails deliberately when Pacemaker must first recover a peer. Such failures must not ban the node.
-    meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
+    meta = (("failure-timeout", "360s"), ("migration-threshold", "60"))
     # The unit's own command runs galera_recovery, whose start position would override the election's. A bootstrap
     # option that was left in MYSQLD_OPTS must not apply either.
     unit_override = UnitOverride(arguments="$MYSQLD_OPTS --skip-wsrep-new-cluster")
     wrappers = ("mysqld_safe", "mariadbd-safe")
     probes_tcp_port = False
+    blocks_port_during_start = False
+    drain_timeout = 6.0
     _login_deadline: Deadline | None = None
 
     def store(self) -> GaleraStore:
@@ -211,6 +223,7 @@ class Galera(Clustered):
             raise OcfError(ERR_GENERIC, error.detail) from None
         store = self.store()
         store.absent().reset()
+        store.forget_failed_bootstraps()
         self.datadir().mark_running(uuid)
         store.recovery().mark_running()
         store.publish(NodeState(RUN, uuid).encode())
@@ -229,6 +242,17 @@ class Galera(Clustered):
     def before_stop(self) -> None:
         self.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
         super().before_stop()
+
+    def port_block(self) -> PortBlock:
+        from quorate.lib.system.port_block import PortBlock
+
+        # The load balancer on this node connects through the loopback interface.
+        return PortBlock(self.host, self.log, self.context.instance, self.params.number("port"), "", loopback=True)
+
+    def close_idle_connections(self, deadline: Deadline) -> None:
+        from quorate.agents.galera.stop import close_idle_connections
+
+        close_idle_connections(self.client(), self.host.clock, deadline)
 
     def after_stop(self, *, was_running: bool) -> None:
         # If no server was running, any gvwstate.dat is left over from an earlier crash.
@@ -281,6 +305,11 @@ class Galera(Clustered):
         from quorate.agents.galera.monitor import deep_check
 
         deep_check(self.client(), self.store(), self.log, self.check_deadline())
+
+    def inspect(self) -> str:
+        from quorate.agents.galera.monitor import inspect
+
+        return inspect(self.client(), self.check_deadline())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         if self.context.action == "start":

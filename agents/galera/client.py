@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.galera.state import NO_UUID
+from quorate.lib.probes.mysql import SqlError
 from quorate.lib.probes.tcp import HealthCheckError
 
 TYPE_CHECKING = False
@@ -14,6 +15,18 @@ STATUS_QUERY = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN"
     " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid')"
 )
+# TCP clients without an open transaction that have been idle for a number of milliseconds.
+IDLE_CLIENTS_QUERY = (
+    "SELECT id, query_id FROM information_schema.processlist WHERE command = 'Sleep' AND host LIKE '%:%'"
+    " AND time_ms > {idle} AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)"
+)
+# The server repeats the test just before the KILL, because the client may have begun a request since the query.
+KILL_IF_IDLE = (
+    "BEGIN NOT ATOMIC IF EXISTS (SELECT 1 FROM information_schema.processlist WHERE id = {connection}"
+    " AND query_id = {last_query} AND command = 'Sleep' AND time_ms > {idle})"
+    " THEN KILL CONNECTION {connection}; END IF; END"
+)
+UNKNOWN_THREAD = 1094
 # With a suspect timeout of 2 s, this leaves time for one keepalive even if the host stalls for 1.5 s.
 KEEPALIVES_PER_TIMEOUT = 5
 # The shortest evs.keepalive_period that Galera accepts, in seconds.
@@ -49,6 +62,10 @@ class GaleraClient:
     def variables(self, query: str, deadline: Deadline) -> dict[str, str]:
         """Run a *query* that returns name and value columns. Raises HealthCheckError."""
         return {row[0]: row[1] for row in self._monitor.query(query, deadline)}
+
+    def require_free_connections(self, deadline: Deadline) -> None:
+        """See :meth:`SqlMonitor.require_free_connections`."""
+        self._monitor.require_free_connections(deadline)
 
     def cluster_uuid(self, deadline: Deadline) -> str:
         """Return the cluster state UUID, whatever the server's state. Raises HealthCheckError."""
@@ -90,6 +107,17 @@ class GaleraClient:
         options = ";".join(f"evs.{name}=PT{value:.3f}S" for name, value in settings.items())
         variables = ", ".join(f"GLOBAL wsrep_provider_evs_{name}={value:.3f}" for name, value in settings.items())
         self._set_provider_options(options, variables, deadline)
+
+    def close_idle_clients(self, idle_seconds: float, deadline: Deadline) -> None:
+        """Close the connections that have been idle for so long, outside a transaction. Raises HealthCheckError."""
+        idle = round(1000 * idle_seconds)
+        for connection, last_query in self._monitor.query(IDLE_CLIENTS_QUERY.format(idle=idle), deadline):
+            statement = KILL_IF_IDLE.format(connection=int(connection), last_query=int(last_query), idle=idle)
+            try:
+                self._monitor.query(statement, deadline)
+            except SqlError as error:
+                if error.code != UNKNOWN_THREAD:
+                    raise
 
     def evict(self, member: str, deadline: Deadline) -> None:
         """Evict the member with this UUID. An empty one clears the evict list. Raises HealthCheckError."""

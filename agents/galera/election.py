@@ -127,10 +127,7 @@ def _elect(
             return waiting
         if any(state.condition == INCOMPLETE_SST for state in candidates.values()):
             return Decision(Step.WAIT, "every node is empty or has an incomplete SST")
-    best = max(
-        present,
-        key=lambda n: (not candidates[n].empty, candidates[n].seqno, _TIE_BREAK.get(candidates[n].condition, 0)),
-    )
+    best = max(present, key=lambda name: _rank(candidates[name]))
     left_last = timeline_is_current and candidates[best].condition == SAFE_TO_BOOTSTRAP
     proven = not missing or left_last or (timeline_is_current and last_views_complete(peers, present, candidates))
     if not proven and not lost.issuperset(missing):
@@ -140,6 +137,11 @@ def _elect(
     reason = f"this node has the newest data ({candidates[me].seqno}) of {', '.join(present)}"
     # Even a proven bootstrap records a fork: operators set safe_to_bootstrap by hand, e.g. after restoring a backup.
     return Decision(Step.BOOTSTRAP, reason, missing, unproven=not proven)
+
+
+def _rank(state: NodeState) -> tuple[bool, int, int, int]:
+    """Order the candidates. Nodes with equally good data take turns, so one that cannot start blocks no other."""
+    return not state.empty, state.seqno, _TIE_BREAK.get(state.condition, 0), -state.failures
 
 
 def last_views_complete(peers: tuple[str, ...], present: list[str], states: dict[str, NodeState]) -> bool:

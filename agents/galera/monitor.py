@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
+from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotServing
 from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, UNREACHABLE, WAIT, GaleraStore, NodeState
+from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
@@ -15,7 +16,8 @@ if TYPE_CHECKING:
 
 DEEP_QUERY = (
     "SELECT LOWER(variable_name), variable_value FROM information_schema.global_status"
-    " WHERE variable_name IN ('wsrep_local_state_comment', 'wsrep_flow_control_paused_ns', 'wsrep_flow_control_sent')"
+    " WHERE variable_name IN ('wsrep_local_state_comment', 'wsrep_cluster_size', 'wsrep_flow_control_paused_ns',"
+    " 'wsrep_flow_control_sent')"
     " UNION SELECT 'read_only', @@GLOBAL.read_only UNION SELECT 'wsrep_desync', @@GLOBAL.wsrep_desync"
 )
 DEGRADING_SETTINGS = {
@@ -72,18 +74,36 @@ def _all_peers_crashed(store: GaleraStore, states: dict[str, NodeState]) -> bool
 def deep_check(client: GaleraClient, store: GaleraStore, log: Log, deadline: Deadline) -> None:
     """Raise OcfError(DEGRADED) for problems that a restart would not fix.
 
-    These are a failing status query, ``read_only``, ``wsrep_desync``, and flow control caused by this node.
+    These are a failing status query, error 1040, ``read_only``, ``wsrep_desync``, and flow control caused by this node.
     """
     try:
+        client.require_free_connections(deadline)
         variables = client.variables(DEEP_QUERY, deadline)
     except HealthCheckError as error:
         raise OcfError(DEGRADED, f"Cannot query the wsrep status: {error.detail}") from None
-    problems = [text for name, text in DEGRADING_SETTINGS.items() if variables.get(name, "") not in ("", "0", "OFF")]
+    problems = _degrading_settings(variables)
     if not problems and variables.get("wsrep_local_state_comment") == "Donor/Desynced":
         log.info("monitor: this node is a state transfer donor and may lag behind the cluster")
     problems += _flow_control_problems(store, variables)
     if problems:
         raise OcfError(DEGRADED, "; ".join(problems))
+
+
+def inspect(client: GaleraClient, deadline: Deadline) -> str:
+    """Return the replication state of a usable server. See :meth:`Daemon.inspect` for the errors."""
+    try:
+        client.require_serving(deadline)
+    except (NotServing, LoginRefused) as error:
+        raise OcfError(DEGRADED, error.detail) from None
+    client.require_free_connections(deadline)
+    variables = client.variables(DEEP_QUERY, deadline)
+    if problems := _degrading_settings(variables):
+        raise OcfError(DEGRADED, "; ".join(problems))
+    return f"{variables.get('wsrep_local_state_comment')}, Primary of {variables.get('wsrep_cluster_size')}"
+
+
+def _degrading_settings(variables: dict[str, str]) -> list[str]:
+    return [text for name, text in DEGRADING_SETTINGS.items() if variables.get(name, "") not in ("", "0", "OFF")]
 
 
 def _flow_control_problems(store: GaleraStore, variables: dict[str, str]) -> list[str]:

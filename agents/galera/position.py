@@ -19,6 +19,7 @@ from quorate.agents.galera.state import (
     NodeState,
 )
 from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.log_excerpt import first_error
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import TIMED_OUT, Result
 
@@ -100,4 +101,5 @@ def _parse_recovery(result: Result, cluster: str) -> tuple[str, int]:
             ERR_GENERIC,
             f"InnoDB crash recovery did not finish ({result.last_line()}): increase the start timeout or the memory",
         )
-    raise UnreadableData(ERR_GENERIC, f"--wsrep-recover found no position: {result.last_line()} (cluster {cluster})")
+    cause = first_error(result.err.splitlines()) or result.last_line()
+    raise UnreadableData(ERR_GENERIC, f"--wsrep-recover found no position: {cause[:200]} (cluster {cluster})")

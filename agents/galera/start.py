@@ -67,7 +67,7 @@ class Server(Protocol):
     def wait_until_ready(self, deadline: Deadline) -> None: ...
     def on_running(self) -> None: ...
     def abort_start(self) -> None: ...
-    def log_tail(self) -> str: ...
+    def log_excerpt(self) -> str: ...
 
 
 class Start:
@@ -120,7 +120,7 @@ class Start:
             self._log.warning(f"start: tc.log has no valid header, probably after a full disk; moved it to {moved_to}")
         own = self._read_and_report()
         if self._datadir.disk_full and own.condition in (SAFE_TO_BOOTSTRAP, NORMAL):
-            own = NodeState(WAIT, own.uuid, own.seqno, DISK_FULL, own.view)
+            own = NodeState(WAIT, own.uuid, own.seqno, DISK_FULL, own.view, own.failures)
         self._publish(own)
         self._log.info(f"start: this node's data is at {own.uuid}:{own.seqno} ({CONDITIONS[own.condition]})")
         return own
@@ -205,7 +205,7 @@ class Start:
             self._recovery.switch_to(target)
             condition = NORMAL if condition == SAFE_TO_BOOTSTRAP else condition
         if own.view or condition != own.condition:
-            own = NodeState(WAIT, own.uuid, own.seqno, condition)
+            own = NodeState(WAIT, own.uuid, own.seqno, condition, failures=own.failures)
             self._publish(own)
         return own
 
@@ -245,7 +245,7 @@ class Start:
 
     def try_bootstrap(self, own: NodeState, elected_by: dict[str, NodeState]) -> str:
         """Publish BOOT, confirm the election and bootstrap. Return what prevented that, or "" on success."""
-        self._publish(NodeState(BOOT, own.uuid, own.seqno, own.condition, own.view))
+        self._publish(NodeState(BOOT, own.uuid, own.seqno, own.condition, own.view, own.failures))
         states = self._wait_for_acknowledgement(elected_by)
         # Repeat the election: a node that had not published before may have newer data.
         decision = self._decide(states)
@@ -258,8 +258,20 @@ class Start:
             return obstacle
         if decision.without:
             self._record_fork(decision, states)
-        self.bootstrap(own)
+        try:
+            self.bootstrap(own)
+        except OcfError:
+            if not self._server_is_alive():
+                self._store.record_failed_bootstrap()
+                # The flag would elect this node again. But if a peer is absent, it is now the only proof of our data.
+                if own.condition != SAFE_TO_BOOTSTRAP and not decision.without:
+                    self._datadir.clear_safe_to_bootstrap()
+            raise
         return ""
+
+    def _server_is_alive(self) -> bool:
+        record = self._server.pid_record()
+        return bool(record and read_recorded_process(self._host, record))
 
     def _wait_for_acknowledgement(self, elected_by: dict[str, NodeState]) -> dict[str, NodeState]:
         """Wait until attrd shows our BOOT, and the peers have dropped their views or we have lost the election.
@@ -366,7 +378,7 @@ class Start:
                 return False
             if self._deadline.passed():
                 raise OcfError(
-                    ERR_GENERIC, f"Join timed out after {self._deadline.length:.0f} s: {problem}{server.log_tail()}"
+                    ERR_GENERIC, f"Join timed out after {self._deadline.length:.0f} s: {problem}{server.log_excerpt()}"
                 )
             self._wait_for_next_poll()
 
@@ -380,9 +392,8 @@ class Start:
         try:
             return self._server.startup_problem()
         except OcfError:
-            record = self._server.pid_record()
             peers_up = any(state.phase == RUN for name, state in self._store.node_states().items() if name != self._me)
-            if peers_up or (record and read_recorded_process(self._host, record)):
+            if peers_up or self._server_is_alive():
                 raise
             return "the server exited and no peer is running"
 
@@ -404,6 +415,7 @@ class Start:
         )
         if failure:
             raise failure
+        own.failures = self._store.failed_bootstraps()
         return own
 
     def position(self) -> NodeState:

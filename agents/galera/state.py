@@ -2,8 +2,8 @@
 
 The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one value, so that it changes atomically:
 
-* ``wait:UUID:SEQNO:CONDITION[/VIEW]``: the server is stopped, and its datadir is at this position.
-* ``boot:UUID:SEQNO:CONDITION[/VIEW]``: the node won the election and is bootstrapping a primary component.
+* ``wait:UUID:SEQNO:CONDITION[/VIEW][:FAILURES]``: the server is stopped, and its datadir is at this position.
+* ``boot:UUID:SEQNO:CONDITION[/VIEW][:FAILURES]``: the node won the election and is bootstrapping a primary component.
 * ``join:UUID``: the server was started as a joiner, so its position is changing.
 * ``sync:UUID``: the server is in the primary component and is receiving an IST or SST.
 * ``run:UUID``: the server is a member of the primary component.
@@ -15,6 +15,7 @@ The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one val
 Markers in ``/run/quorate``:
 
 * ``RESOURCE.crashed``: the monotonic time and member UUID of that exit.
+* ``RESOURCE.failed-bootstraps``: how often the server has exited during a bootstrap since it last ran.
 * ``RESOURCE.flow-control``: the flow control counters at the last depth-10 monitor.
 
 :class:`DatadirMarkers` lists the persistent markers. See also :mod:`quorate.agents.common.state`.
@@ -85,10 +86,10 @@ class NodeState:
     """The state that one node publishes.
 
     *uuid* is the cluster state UUID. *seqno* is -1 if the datadir has no position. *view* holds the shortened member
-    UUIDs of a crashed server's last primary component, its own first.
+    UUIDs of a crashed server's last primary component, its own first. *failures* counts the node's failed bootstraps.
     """
 
-    __slots__ = ("condition", "phase", "seqno", "uuid", "view")
+    __slots__ = ("condition", "failures", "phase", "seqno", "uuid", "view")
 
     def __init__(
         self,
@@ -97,12 +98,14 @@ class NodeState:
         seqno: int = -1,
         condition: DatadirCondition = NORMAL,
         view: tuple[str, ...] = (),
+        failures: int = 0,
     ) -> None:
         self.phase = phase
         self.uuid = uuid
         self.seqno = seqno
         self.condition = condition
         self.view = view
+        self.failures = failures
 
     @property
     def at_rest(self) -> bool:
@@ -128,7 +131,8 @@ class NodeState:
         if not self.at_rest:
             return f"{self.phase}:{self.uuid}"
         view = f"/{','.join(self.view)}" if self.view else ""
-        return f"{self.phase}:{self.uuid}:{self.seqno}:{self.condition}{view}"
+        failures = f":{self.failures}" if self.failures else ""
+        return f"{self.phase}:{self.uuid}:{self.seqno}:{self.condition}{view}{failures}"
 
     @classmethod
     def decode(cls, text: str) -> NodeState | None:
@@ -139,11 +143,12 @@ class NodeState:
             return None
         if phase not in (WAIT, BOOT):
             return cls(phase, fields[1]) if len(fields) == 2 else None
-        if len(fields) != 4 or (seqno := parse_integer(fields[2])) is None:
+        failures = parse_integer(fields.pop()) if len(fields) == 5 else 0
+        if len(fields) != 4 or failures is None or (seqno := parse_integer(fields[2])) is None:
             return None
         name, _, view = fields[3].partition("/")
         condition: DatadirCondition = next((each for each in CONDITIONS if each == name), UNKNOWN)
-        return cls(phase, fields[1], seqno, condition, tuple(view.split(",")) if view else ())
+        return cls(phase, fields[1], seqno, condition, tuple(view.split(",")) if view else (), failures)
 
 
 class GaleraStore(DatabaseStore):
@@ -168,6 +173,15 @@ class GaleraStore(DatabaseStore):
     def group_port_refuses(self, node: str) -> bool:
         """Return whether *node* is reachable but has no server. A partitioned node times out instead."""
         return refuses(self._host, (self.peers()[node], self._params.number("group_port")), PEER_CONNECT_TIMEOUT)
+
+    def failed_bootstraps(self) -> int:
+        return parse_integer(read_text(self._host.files, self._marker("failed-bootstraps"))) or 0
+
+    def record_failed_bootstrap(self) -> None:
+        self._host.files.write(self._marker("failed-bootstraps"), b"%d" % (self.failed_bootstraps() + 1))
+
+    def forget_failed_bootstraps(self) -> None:
+        self._host.files.remove(self._marker("failed-bootstraps"))
 
     def record_crash(self, member: str) -> None:
         """Record and publish that the server with UUID *member* exited without leaving. May raise OSError."""

@@ -103,7 +103,7 @@ class NdbData(NdbNode):
         Action("meta-data", 5),
     )
     # A start fails deliberately when Pacemaker must first recover a peer. Such failures must not ban the node.
-    meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
+    meta = (("failure-timeout", "660s"), ("migration-threshold", "60"))
     first_node_id = config.FIRST_DATA_ID
     certificate_name = "ndb-data-node"
     programs = ("ndbd", "ndbmtd")
@@ -206,6 +206,11 @@ class NdbData(NdbNode):
         if self.context.action != "start" and isinstance(error, (StillStarting, ManagementUnavailable)):
             return OcfError(DEGRADED, error.detail)
         return super().diagnose(error)
+
+    def inspect(self) -> str:
+        super().inspect()
+        statuses = self.management_client().data_node_statuses(self.check_deadline()).values()
+        return f"{sum(each.status == STARTED for each in statuses)} of {len(statuses)} data nodes started"
 
     def deep_check(self) -> None:
         from quorate.agents.ndb.monitor import check_certificates, check_restart_due

@@ -90,6 +90,7 @@ class NdbSql(NdbNode):
         Action("start", 300),
         Action("stop", 120),
         Action("monitor", 20, interval=10, depth=0),
+        Action("monitor", 25, interval=60, depth=10),
         Action("reload-agent", 20),
         Action("validate-all", 10),
         Action("meta-data", 5),
@@ -156,6 +157,21 @@ class NdbSql(NdbNode):
             raise NoDataNodes("SQL node is not connected to any data node")
         if self.context.action == "monitor":
             SqlNodeStore(self.context).reset_no_data_nodes()
+
+    def deep_check(self) -> None:
+        try:
+            SqlMonitor(self.host, self.params).require_free_connections(self.check_deadline())
+        except HealthCheckError as error:
+            raise OcfError(DEGRADED, f"Cannot query the number of connections: {error.detail}") from None
+
+    def inspect(self) -> str:
+        try:
+            super().inspect()
+        except (NoDataNodes, mysql.LoginRefused) as error:
+            raise OcfError(DEGRADED, error.detail) from None
+        self.deep_check()
+        ready = SqlMonitor(self.host, self.params).query(STATUS_QUERY, self.check_deadline())[0][-1]
+        return f"{ready} data nodes ready"
 
     def sentinel_check(self, deadline: Deadline) -> str:
         """Report only an unresponsive server. The monitor handles one that has lost its data nodes."""

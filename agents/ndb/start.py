@@ -41,7 +41,7 @@ class DataNode(Protocol):
     def startup_problem(self) -> str: ...
     def announce_running(self) -> None: ...
     def abort_start(self) -> None: ...
-    def log_tail(self) -> str: ...
+    def log_excerpt(self) -> str: ...
 
 
 class Start:
@@ -252,7 +252,8 @@ class Start:
                 return False
             if self._deadline.passed():
                 raise OcfError(
-                    ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {problem}{data_node.log_tail()}"
+                    ERR_GENERIC,
+                    f"Start timed out after {self._deadline.length:.0f} s: {problem}{data_node.log_excerpt()}",
                 )
             clock.sleep(POLL_INTERVAL)
 

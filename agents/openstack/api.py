@@ -115,6 +115,11 @@ class ApiService(HttpService, OsloService):
                 return OcfError(DEGRADED, f"{error.detail}, and {problem}")
         return super().diagnose(error)
 
+    def inspect(self) -> str:
+        super().inspect()
+        self.deep_check()
+        return ""
+
     def deep_check(self) -> None:
         problem = self.backend_problem(deep=True)
         if problem:

@@ -12,6 +12,8 @@ class NovaNovncproxy(ApiService):
     default_binary = "/usr/bin/nova-novncproxy"
     # Debian's unit exits at once unless /etc/default/nova-consoleproxy selects noVNC. The default is SPICE.
     runs_own_command = True
+    forks_per_connection = True
+    full_check_every = 10
     port = 6080
     health_path = "/vnc_lite.html"
     health_text = b"noVNC"

@@ -14,6 +14,7 @@ from __future__ import annotations
 from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -167,6 +168,16 @@ class RpcService(OsloService):
         if elapsed < self.params.seconds("unresponsive_timeout"):
             raise OcfError(DEGRADED, f"{problem}; waiting for unresponsive_timeout before a restart")
         raise OcfError(ERR_GENERIC, f"{problem} for {elapsed:.0f} s, although its back ends work")
+
+    def inspect(self) -> str:
+        try:
+            if problem := self._problem():
+                raise HealthCheckError(problem)
+        except BackendDown as error:
+            raise OcfError(DEGRADED, str(error)) from None
+        if database := self.backend_problem(deep=True):
+            raise OcfError(DEGRADED, f"The daemon is running, but {database}")
+        return ""
 
     def _remove_record(self) -> None:
         super()._remove_record()

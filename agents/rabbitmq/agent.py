@@ -51,7 +51,7 @@ class RabbitMQ(Clustered):
     )
     # A start fails on purpose to let Pacemaker start or stop its peers. A few such failures are a normal part of
     # recovery and must not ban the node.
-    meta = (("failure-timeout", "120s"), ("migration-threshold", "60"))
+    meta = (("failure-timeout", "300s"), ("migration-threshold", "60"))
     helpers = ("epmd",)
     # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
     unit_override = UnitOverride(
@@ -209,18 +209,17 @@ class RabbitMQ(Clustered):
         amqp_start(self.host, self.listens_on(), deadline)
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # Overload does not count during a start, which needs a real answer, or in the sentinel's shortened checks.
-        full_timeout = self.deadline.length >= self.params.seconds("check_timeout")
-        if error.timed_out and full_timeout and self.context.action != "start":
-            from quorate.agents.rabbitmq.monitor import describe_overload, record_handshake_timeout
+        diagnosis = super().diagnose(error)
+        if diagnosis.rc == DEGRADED and self.context.probe:
+            # Makes the next successful monitor publish that the broker is running.
+            self._store.track_disconnection()
+        return diagnosis
 
-            since = record_handshake_timeout(self.state.handshake_timeouts, self.host.clock.time())
-            if overload := describe_overload(self.host, self.pid_record(), since):
-                if self.context.probe:
-                    # Makes the next successful monitor publish that the broker is running.
-                    self._store.track_disconnection()
-                return OcfError(DEGRADED, f"{overload}: {error.detail}")
-        return super().diagnose(error)
+    def inspect(self) -> str:
+        from quorate.agents.rabbitmq.deep_monitor import inspect
+
+        super().inspect()
+        return inspect(self.broker)
 
     def sentinel_check(self, deadline: Deadline) -> str:
         problem = super().sentinel_check(deadline)
@@ -285,4 +284,4 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq.deep_monitor import DeepMonitor
 
         self.broker.try_synchronise_membership()
-        DeepMonitor(self.broker, self.pid_record(), self.may_change, self.skipped_changes).run()
+        DeepMonitor(self.broker, self.describe_overload, self.may_change, self.skipped_changes).run()

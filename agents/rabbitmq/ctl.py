@@ -27,11 +27,23 @@ _BROKER_SHARE = 0.75
 
 
 class ControlError(OcfError):
-    """A CLI tool failed with exit status *status*."""
+    """A CLI tool failed with exit status *status*. *cookie_refused* means that the Erlang handshake failed."""
 
     def __init__(self, command: str, result: Result) -> None:
-        super().__init__(ERR_GENERIC, f"{command}: {result.last_line()}")
+        import re
+
         self.status = result.rc
+        # The tools print a page of advice, whose last line is a hash of the cookie.
+        refusal = re.search(
+            r"(\S+@\S+):\n(?:  \* .*\n)*?  \* TCP connection succeeded but Erlang distribution failed",
+            result.err + result.out,
+        )
+        self.cookie_refused = refusal is not None
+        if refusal:
+            reason = f"{refusal[1]} rejects this node's Erlang cookie or TLS settings: compare them with quorate doctor"
+        else:
+            reason = f"{command}: {result.last_line()}"
+        super().__init__(ERR_GENERIC, reason)
 
 
 class Control:

@@ -19,6 +19,7 @@ SET_ASIDE = ".set-aside-"
 # Bytes 4 to 7 of every DETS file.
 DETS_MAGIC = b"\x00\xab\xcd\xef"
 MOVE_TIMEOUT = 20.0
+DEFAULT_VHOST_CONFIG = b"{segment_entry_count, 2048}.\n"
 
 _LIST = r"\[([^\[\]]*)\]"
 _FORMATS = {MEMBERS: rf"\{{{_LIST},{_LIST}\}}\.", RUNNING: rf"{_LIST}\."}
@@ -83,6 +84,20 @@ class DataDirectory:
         """Paths of the cluster status files that RabbitMQ cannot parse. It recreates them only if they are missing."""
         present = self._list(self.path)
         return [f"{self.path}/{name}" for name in _FORMATS if name in present and not self._parse(name)]
+
+    def repair_vhost_configs(self) -> list[str]:
+        """Rewrite each virtual host's ``.config`` that a power loss left empty, and return the paths. Raises OSError.
+
+        RabbitMQ does not sync the file, and cannot start the virtual host without its content. Deleting it would lose
+        the messages: for existing queues, RabbitMQ then assumes the segment size of versions before 3.8.17
+        (``rabbit_vhost:ensure_config_file``).
+        """
+        files, vhosts = self._host.files, f"{self.path}/msg_stores/vhosts"
+        paths = [f"{vhosts}/{name}/.config" for name in self._list(vhosts)]
+        empty = [path for path in paths if files.exists(path) and not self._read(path).strip(b"\0")]
+        for path in empty:
+            files.write(path, DEFAULT_VHOST_CONFIG, 0o640, user=self._user)
+        return empty
 
     def set_aside(self, path: str) -> str:
         """Rename *path* durably and return its new name. Raises OcfError."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from quorate.agents.rabbitmq import cluster_status, definitions, orphaned_consumers, partitions, policies
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
-from quorate.agents.rabbitmq.monitor import describe_overload
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
 from quorate.lib.probes.tcp import HealthCheckError
@@ -22,22 +21,46 @@ if TYPE_CHECKING:
 
     from quorate.agents.rabbitmq.broker import Broker, MayChange
     from quorate.agents.rabbitmq.cluster_status import Status
-    from quorate.lib.system.process import PidRecord
 
     Check = Literal["status", "message"]
+
+
+def inspect(broker: Broker) -> str:
+    """Check the broker as a client would, without recording or repairing anything. See :meth:`Daemon.inspect`."""
+    import os
+
+    from quorate.agents.rabbitmq import amqp_check
+
+    status = broker.control().mapping("cluster_status")
+    if problems := cluster_status.service_problems(status):
+        raise OcfError(DEGRADED, "; ".join(problems))
+    if path := broker.params.text("credentials_file"):
+        login = amqp_check.read_login(broker.host, path)
+        queue = f"quorate-probe-{broker.node()}-status-{os.getpid()}"
+        try:
+            amqp_check.publish_and_get(broker.endpoint(), login, queue, 2 * broker.params.seconds("check_timeout"))
+        except (amqp_check.AccessRefused, amqp_check.PublisherBlocked, HealthCheckError) as error:
+            raise OcfError(DEGRADED, str(error)) from None
+    running = cluster_status.string_list(status.get("running_nodes"))
+    return f"{len(running)} of {len(cluster_status.members_of(status))} members running"
 
 
 class DeepMonitor:
     """One deep monitor. Its checks return lists of problems, worded for the exit reason.
 
+    *describe_overload* is :meth:`Daemon.describe_overload`.
     *skipped_changes* returns whether *may_change* has refused a repair during this action.
     """
 
     def __init__(
-        self, broker: Broker, record: PidRecord | None, may_change: MayChange, skipped_changes: Callable[[], bool]
+        self,
+        broker: Broker,
+        describe_overload: Callable[[float], str],
+        may_change: MayChange,
+        skipped_changes: Callable[[], bool],
     ) -> None:
         self._broker = broker
-        self._record = record
+        self._describe_overload = describe_overload
         self._may_change = may_change
         self._skipped_changes = skipped_changes
         self._host = broker.host
@@ -141,7 +164,7 @@ class DeepMonitor:
             previous, _, timestamp = marker.read().partition(" since ")
             since = float(timestamp or since)
             if previous == failure:
-                overload = describe_overload(self._host, self._record, since)
+                overload = self._describe_overload(since)
                 if not overload:
                     raise OcfError(ERR_GENERIC, f"{detail} (second consecutive failure)")
                 detail = f"{overload}: {detail}"

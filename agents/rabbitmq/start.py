@@ -10,6 +10,7 @@ from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.rabbitmq import boot, definitions, election, removal
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.cluster_status import members_of
+from quorate.agents.rabbitmq.ctl import ControlError
 from quorate.agents.rabbitmq.election import Decision, StartAction
 from quorate.agents.rabbitmq.state import (
     DATA,
@@ -60,6 +61,8 @@ PUBLISH_WINDOW = 3.0
 LATE_PUBLISH_WINDOW = 10.0
 # Brokers that boot this far apart do not collide.
 BOOT_STAGGER = 2.0
+# A broker with a running peer normally has its tables by then. The check costs a second of CPU time.
+COOKIE_CHECK_DELAY = 8.0
 LOG_LINES = 400
 
 # Actions that only one node may take at a time.
@@ -371,6 +374,7 @@ class Start:
         self._data = broker.data_directory()
         self._hung_peers = boot.HungPeerDetector(broker.host, self._others, broker.params.number("port"))
         self._collided = False
+        self._cookie_checked = False
 
     def run(self) -> StartAction:
         """Start the broker, and return the action that succeeded once it serves clients. Raises OcfError."""
@@ -412,6 +416,8 @@ class Start:
         for path in self._data.corrupt_status_files():
             new_path = self._data.set_aside(path)
             self._log.warning(f"start: moved corrupt {path} to {new_path}; RabbitMQ recreates it")
+        for path in self._data.repair_vhost_configs():
+            self._log.warning(f"start: {path} was empty, probably after a power loss; restored the default")
         had_data = self._data.has_data()
         self._prepare(decision)
         if not self._boot(decision):
@@ -486,7 +492,7 @@ class Start:
         Raises OcfError if the broker exits, or is blocked by a peer that Pacemaker has to stop or start first.
         """
         coordinator, clock = self._coordinator, self._clock
-        last_progress_at = clock.monotonic()
+        spawned_at = last_progress_at = clock.monotonic()
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
         while not self._deadline.passed() and self._server.startup_problem():
@@ -506,6 +512,7 @@ class Start:
                 coordinator.publish(request)
             if hung := self._hung_peers.poll(states, coordinator.failed_peers):
                 raise OcfError(ERR_GENERIC, f"Start aborted: Mnesia table sync is blocked by unresponsive peer {hung}")
+            self._check_cookie_if_slow(states, clock.monotonic() - spawned_at)
             missing: tuple[str, ...] = ()
             if boot.is_waiting_for_peers(log, khepri=khepri) or not log:
                 missing = election.peers_not_starting(
@@ -520,6 +527,19 @@ class Start:
                 )
             clock.sleep(POLL_INTERVAL)
         return True
+
+    def _check_cookie_if_slow(self, states: States, elapsed: float) -> None:
+        """Raise OcfError if a running peer rejects the Erlang cookie. Mnesia would wait for it without saying why."""
+        running = [node for node in self._others if states.get(node) == RUN]
+        if self._cookie_checked or not running or elapsed < COOKIE_CHECK_DELAY:
+            return
+        self._cookie_checked = True
+        control = self._broker.control(Deadline(self._clock, self._deadline.at_most(PEER_START_TIMEOUT)))
+        try:
+            control.text("await_startup", "--node", self._broker.name_of(running[0]))
+        except ControlError as error:
+            if error.cookie_refused:
+                raise
 
     def _reconfirm_rejoin(self, states: States, log: list[str]) -> bool:
         """Repeat the election for a broker that is waiting for tables. Return whether it may keep booting."""

@@ -166,8 +166,6 @@ class NodeState:
         self.minority = Marker(host, f"{prefix}.minority")
         # "DEPTH CHECK since TIME": the deep check that failed last, and when the failures began.
         self.unresponsive = Marker(host, f"{prefix}.unresponsive")
-        # "FIRST LAST": the times of the current series of AMQP handshake timeouts.
-        self.handshake_timeouts = Marker(host, f"{prefix}.handshake-timeouts")
         # When a change in the connections between brokers was last detected.
         self.links_changed = Marker(host, f"{prefix}.links-changed")
         # The JSON of the status_cache module.

@@ -12,7 +12,7 @@ cluster:
   # the sentinel).
   resource-defaults: {}
   #   migration-threshold: 5
-  #   failure-timeout: 120s
+  #   failure-timeout: 360s
 
 # Cluster nodes in corosync node id order, starting at 1. At least three are needed to survive a node failure.
 nodes:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 from pathlib import Path
@@ -10,7 +9,9 @@ from pathlib import Path
 import click
 from rich.console import Console
 
+from quorate.agents.status.command import show
 from quorate.cli.lazy import LazyGroup
+from quorate.cli.status import WATCH
 from quorate.lab import layout, paths
 from quorate.lab.cluster import bringup, catalog, cloud, state
 from quorate.lab.cluster.lab import Lab, open_lab
@@ -140,32 +141,17 @@ def down(name: str, images: bool) -> None:
 @lab.command()
 @NAME
 @click.option("--json", "as_json", is_flag=True, help="Print the status as JSON.")
-def status(name: str, as_json: bool) -> None:
-    """Show nodes, resources and health problems. Exits with 1 if the lab is not healthy.
+@WATCH
+def status(name: str, as_json: bool, watch: int | None) -> int:
+    """Show `quorate status` for the lab. Exits with 0 only if every instance is started and usable.
 
     \b
     Examples:
       quorate lab status
       quorate lab status --json
     """
-    current = lab_status(_open(name))
-    if as_json:
-        click.echo(json.dumps(current.as_json(), indent=2))
-    else:
-        for node in current.nodes:
-            click.echo(
-                f"{node.name:<10} {node.address:<16} power {node.power:<4} {'online' if node.online else 'OFFLINE'}"
-            )
-        for resource, nodes in current.resources:
-            click.echo(f"{resource:<27} {' '.join(nodes) or '(not running)'}")
-        for member, description in current.database.items():
-            click.echo(f"database on {member:<15} {description}")
-        for failure in current.failures:
-            click.echo(f"failed action: {failure}")
-        for message in current.problems:
-            click.echo(f"problem: {message}")
-        click.echo("healthy" if current.healthy else "NOT healthy")
-    sys.exit(0 if current.healthy else 1)
+    opened = _open(name)
+    return show(lambda: lab_status(opened), as_json=as_json, watch=watch)
 
 
 @lab.command(name="exec", context_settings={"ignore_unknown_options": True})

@@ -1,81 +1,22 @@
-"""Parse ``crm_mon --output-as=xml`` and the CIB status, and list a cluster's health problems. No I/O."""
+"""List a lab's health problems and pending operations, from Pacemaker's status. No I/O."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.services import SERVICES
-from quorate.lib.errors import Failed
-from quorate.lib.rc import WARNINGS
+from quorate.lib.admin.crm_mon import PROMOTED, ClusterStatus, NodeState, parse
 
-PROMOTED = "Promoted"
-ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
 _ACTIVE_PASSIVE = frozenset(service.clone for service in SERVICES if service.active_passive)
-_RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
 
 @dataclass(frozen=True)
-class NodeState:
-    """A node's membership state according to crm_mon."""
-
-    name: str
-    online: bool
-    standby: bool
-    maintenance: bool
-    pending: bool
-    unclean: bool
-
-
-@dataclass(frozen=True)
-class Instance:
-    """A resource instance. *clone* is empty if it is not cloned, and *node* is empty if it is inactive."""
-
-    resource: str
-    clone: str
-    node: str
-    role: str
-    failed: bool
-    blocked: bool
-    pending: str
-
-    @property
-    def healthy(self) -> bool:
-        """Whether the instance is active and not failed, blocked or waiting for an operation."""
-        return self.role in ACTIVE_ROLES and not (self.failed or self.blocked or self.pending)
-
-
-@dataclass(frozen=True)
-class Failure:
-    """An entry in crm_mon's list of failed resource actions."""
-
-    operation: str
-    node: str
-    status: str
-    reason: str
-
-    def __str__(self) -> str:
-        return f"{self.operation} on {self.node}: {self.status}{f' ({self.reason})' if self.reason else ''}"
-
-
-@dataclass(frozen=True)
-class Health:
-    """A snapshot of the cluster status."""
-
-    dc: str
-    quorate: bool
-    nodes: tuple[NodeState, ...]
-    instances: tuple[Instance, ...]
-    failures: tuple[Failure, ...]
-
-    @property
-    def has_pending_actions(self) -> bool:
-        """Whether any resource has a pending operation, including a probe or a first monitor."""
-        return any(each.pending for each in self.instances)
+class Health(ClusterStatus):
+    """A snapshot of a lab's cluster status."""
 
     def health_problems(self, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
         """Return one message per health problem.
@@ -166,74 +107,5 @@ def _promoted_max(clone: etree._Element) -> int:
 
 
 def parse_crm_mon(text: str) -> Health:
-    """Parse the output of ``crm_mon -1 --output-as=xml --inactive``. Raises Failed if it is not XML."""
-    try:
-        root = parse_xml(text)
-    except etree.XMLSyntaxError as error:
-        raise Failed(f"crm_mon did not print XML: {error}") from None
-    dc = root.find("summary/current_dc")
-    return Health(
-        dc=(dc.get("name") or "") if dc is not None and dc.get("present") == "true" else "",
-        quorate=dc is not None and dc.get("with_quorum") == "true",
-        nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
-        instances=tuple(_instances(root, _degraded(root))),
-        failures=tuple(_failure(element) for element in root.iterfind("failures/failure")),
-    )
-
-
-def _node(element: etree._Element) -> NodeState:
-    return NodeState(
-        name=element.get("name") or "",
-        online=_true(element, "online"),
-        standby=_true(element, "standby"),
-        maintenance=_true(element, "maintenance"),
-        pending=_true(element, "pending"),
-        unclean=_true(element, "unclean"),
-    )
-
-
-def _degraded(root: etree._Element) -> frozenset[tuple[str, str]]:
-    """Return the (resource, node) pairs for which a recurring monitor returned OCF_DEGRADED.
-
-    Pacemaker records this result as a failure entry. If it was the monitor's first result, the original entry stays
-    pending, and crm_mon shows the resource as "Monitoring" for minutes.
-    """
-    found = set()
-    for failure in root.iterfind("failures/failure"):
-        match = _RECURRING.fullmatch(failure.get("op_key") or "")
-        if match and int(failure.get("exitcode") or 0) in WARNINGS:
-            found.add((match[1], failure.get("node") or ""))
-    return frozenset(found)
-
-
-def _instances(root: etree._Element, degraded: Collection[tuple[str, str]]) -> Iterable[Instance]:
-    for element in root.iterfind("resources//resource"):
-        parent = element.getparent()
-        while parent is not None and parent.tag not in ("clone", "resources"):
-            parent = parent.getparent()
-        clone = (parent.get("id") or "") if parent is not None and parent.tag == "clone" else ""
-        resource = (element.get("id") or "").split(":")[0]
-        for node in [node.get("name") or "" for node in element.iterfind("node")] or [""]:
-            pending = element.get("pending") or ""
-            yield Instance(
-                resource=resource,
-                clone=clone,
-                node=node,
-                role=element.get("role") or "",
-                failed=_true(element, "failed"),
-                blocked=_true(element, "blocked"),
-                pending="" if pending == "Monitoring" and (resource, node) in degraded else pending,
-            )
-
-
-def _failure(element: etree._Element) -> Failure:
-    return Failure(
-        operation=element.get("op_key") or element.get("id") or "",
-        node=element.get("node") or "",
-        status=element.get("exitstatus") or element.get("status") or "",
-        reason=element.get("exitreason") or "",
-    )
-
-
-def _true(element: etree._Element, name: str) -> bool:
-    return element.get(name) == "true"
+    """Parse the output of :data:`quorate.lib.admin.crm_mon.COMMAND`. Raises Failed if it is not XML."""
+    return Health(**vars(parse(text)))

@@ -30,6 +30,7 @@ from quorate.lab.docker.archive import File
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.layout import Layout, layout_of, read_topology, state_dir
 from quorate.lab.profiles import profile_of
+from quorate.lib.admin import crm_mon
 from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
@@ -163,9 +164,7 @@ class Lab:
         error = "no node is running"
         for node in self.running():
             try:
-                result = self.exec(
-                    node, ["crm_mon", "-1", "--inactive", "--output-as=xml"], timeout=timeout, check=False
-                )
+                result = self.exec(node, crm_mon.COMMAND, timeout=timeout, check=False)
                 health = parse_crm_mon(result.out) if result.rc == 0 else None
             except Failed as failure:
                 error = str(failure)

@@ -40,8 +40,12 @@ class Daemon(Supervised):
     # Every Nth sentinel check (one per second) runs check_health(); the others only open a TCP connection. Increase it
     # if the service logs each request or the check is expensive.
     full_check_every = 1
+    # If true, even a bare connection is expensive, so the sentinel and HAProxy connect less often.
+    forks_per_connection = False
     # Seconds that a stop waits for open connections to finish.
     drain_timeout = 3.0
+    # If false, port_block() is applied only during a stop.
+    blocks_port_during_start = True
 
     # Set during a start if the addresses to block are not known until the service listens.
     _pending_block: PortBlock | None = None
@@ -70,7 +74,27 @@ class Daemon(Supervised):
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         """Convert a failed health check to an OCF result. Use DEGRADED if a restart cannot help."""
+        # Overload does not count during a start, which needs a real answer, or in the sentinel's shortened checks.
+        full_timeout = self.deadline.length >= self.params.seconds("check_timeout")
+        if error.timed_out and full_timeout and self.context.action != "start":
+            from quorate.lib.system.overload import record_timeout
+
+            if overload := self.describe_overload(record_timeout(self.host, self._marker("timeouts"))):
+                return OcfError(DEGRADED, f"{overload}: {error.detail}")
         return OcfError(ERR_GENERIC, error.detail)
+
+    def inspect(self) -> str:
+        """Check the service as a client would, for ``quorate status``. Publish and repair nothing.
+
+        Returns:
+            The replication state, or "" if the service has none.
+
+        Raises:
+            HealthCheckError: The service does not answer.
+            OcfError: It answers, but clients may fail.
+        """
+        self._check_health(self.check_deadline())
+        return ""
 
     def listens_on(self) -> tuple[str, int] | None:
         """Return the service's TCP address, if it has one. A start fails early if another process listens there."""
@@ -82,6 +106,9 @@ class Daemon(Supervised):
         It is applied only if the ``block_port`` parameter is true. Leftover rules are always removed.
         """
         return None
+
+    def close_idle_connections(self, deadline: Deadline) -> None:
+        """Close connections that clients keep open between requests. Called repeatedly while a stop drains."""
 
     def on_running(self) -> None:
         """Republish node attributes for a service that was found running, for example after a Pacemaker restart."""
@@ -112,6 +139,8 @@ class Daemon(Supervised):
         endpoint = self.listens_on()
         full = self._needs_full_check or endpoint is None or self._check_count % self.full_check_every == 0
         self._check_count += 1
+        if self.forks_per_connection and not full:
+            return ""
         # After a failure or an exception, run full checks until one passes.
         self._needs_full_check = True
         problem = self._run_sentinel_check(deadline, None if full else endpoint)
@@ -219,7 +248,7 @@ class Daemon(Supervised):
         block = self.port_block()
         if block is not None:
             block.remove(self.deadline)
-        if block is None or not self.params.flag("block_port"):
+        if block is None or not (self.blocks_port_during_start and self.params.flag("block_port")):
             self.launch()
         else:
             if not block.apply(self.deadline):
@@ -291,6 +320,12 @@ class Daemon(Supervised):
 
     # --- helpers
 
+    def describe_overload(self, unresponsive_since: float) -> str:
+        """Return a message if load explains why the service has not answered since that Unix time, and otherwise ""."""
+        from quorate.lib.system.overload import describe_overload
+
+        return describe_overload(self.host, self.service_processes(), unresponsive_since)
+
     def _check_health(self, deadline: Deadline) -> None:
         """Run the health check. Raises HealthCheckError, also if the response came from another account's socket."""
         try:
@@ -332,7 +367,8 @@ class Daemon(Supervised):
         except HealthCheckError:
             return
         block.apply(self.deadline.share(0.1), process.pid)
-        remaining = block.drain(Deadline(self.host.clock, self.deadline.at_most(self.drain_timeout)))
+        deadline = Deadline(self.host.clock, self.deadline.at_most(self.drain_timeout))
+        remaining = block.drain(deadline, self.close_idle_connections)
         if remaining:
             self.log.info(f"stop: {remaining} connections were still open after {self.drain_timeout:.0f} s")
 
@@ -382,7 +418,7 @@ class Daemon(Supervised):
             if deadline.passed():
                 raise OcfError(
                     ERR_GENERIC,
-                    f"service not ready after {deadline.length:.0f} s: {problem}{self.log_tail()}",
+                    f"service not ready after {deadline.length:.0f} s: {problem}{self.log_excerpt()}",
                 )
             self.host.clock.sleep(min(POLL_INTERVAL, deadline.remaining() + 0.01))
 

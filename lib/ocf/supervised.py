@@ -27,6 +27,8 @@ GRACEFUL_SHARE = 0.7
 ABORT_TIMEOUT = 8.0
 # Fraction of an action's remaining time for an optional step.
 STEP_SHARE = 0.4
+# How many lines at the end of a log are searched for the cause of a failed start.
+SEARCHED_LINES = 500
 
 
 class Supervised(Agent):
@@ -198,7 +200,7 @@ class Supervised(Agent):
 
     def _remove_record(self) -> None:
         self.host.files.remove(self.record_path())
-        for name in ("uids", "adopted", "starting"):
+        for name in ("uids", "adopted", "starting", "timeouts"):
             self.host.files.remove(self._marker(name))
 
     # --- adoption
@@ -300,7 +302,7 @@ class Supervised(Agent):
     def _exit_error(self, pid: int) -> OcfError:
         status = self.supervisor.exit_status(pid, self.deadline)
         how = "" if status is None else f" with status {status}" if status >= 0 else f" on signal {-status}"
-        return OcfError(ERR_GENERIC, f"the service exited during startup{how}{self.log_tail()}")
+        return OcfError(ERR_GENERIC, f"the service exited during startup{how}{self.log_excerpt()}")
 
     def boot_log(self, lines: int) -> list[str]:
         """Return the last *lines* that the service has written to its own log file since it was spawned."""
@@ -311,21 +313,24 @@ class Supervised(Agent):
         """Return the file that receives the daemon's stdout and stderr under direct supervision."""
         return f"{LOG_DIR}/{self.context.instance}.out"
 
-    def log_tail(self) -> str:
-        """Copy the service's last log lines to our log, and return the last one as a suffix for an exit reason.
+    def log_excerpt(self) -> str:
+        """Return the first error that the service has logged since it was spawned, as a suffix for an exit reason.
 
-        It goes at the end because crm_mon truncates exit reasons to about 130 characters.
+        Without a recognisable error, the last line is quoted. The last lines are also copied to the agent's log.
         """
-        lines = self.supervisor.output(5) + self.boot_log(5)
-        if not lines:
+        output, own_log = self.supervisor.output(SEARCHED_LINES), self.boot_log(SEARCHED_LINES)
+        if not output and not own_log:
             return ""
+        from quorate.lib.ocf.log_excerpt import first_error
         from quorate.lib.redact import redact
 
         # Redact before truncating: a URL cut off before its '@' is no longer recognisable.
         secrets = self.known_secrets()
-        lines = [redact(line, secrets) for line in lines]
-        self.log.error("last lines of the service's logs:\n" + "\n".join(lines))
-        return f"; last log line: {lines[-1].strip()[:200]}"
+        last_lines = [redact(line, secrets) for line in output[-5:] + own_log[-5:]]
+        self.log.error("last lines of the service's logs:\n" + "\n".join(last_lines))
+        if error := first_error(own_log) or first_error(output):
+            return f": {redact(error, secrets)[:200]}"
+        return f"; last log line: {last_lines[-1].strip()[:200]}"
 
     # --- terminating
 

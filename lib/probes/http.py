@@ -39,6 +39,7 @@ def get(
     tls: SSLContext | None = None,
     forwarded_https: bool = False,
     expect: bytes = b"",
+    headers: str = "",
 ) -> Response:
     """Send a GET request for *path* to *address*. A redirect is not followed.
 
@@ -51,6 +52,7 @@ def get(
         tls: The TLS settings, or None for plain HTTP.
         forwarded_https: Send ``X-Forwarded-Proto: https``, like a load balancer that terminates TLS.
         expect: Text to search for in the response.
+        headers: Further header lines, each ending with CRLF.
 
     Raises:
         HealthCheckError: There is no valid response. TlsVerificationError if TLS is the cause.
@@ -65,7 +67,7 @@ def get(
             from quorate.lib.probes import tls as tls_client
 
             stream = tls_client.TlsConnection(connection, tls, split_port(authority)[0])
-        stream.send(f"{request}Connection: close\r\n\r\n".encode())
+        stream.send(f"{request}{headers}Connection: close\r\n\r\n".encode())
         data = b""
         while b"\n" not in data and len(data) < MAX_STATUS_LINE:
             data += stream.receive(MAX_RESPONSE)

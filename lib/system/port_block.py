@@ -17,7 +17,7 @@ from quorate.lib.system.ownership import open_files
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Callable, Collection
     from typing import Protocol
 
     from quorate.lib.system.host import Host, Result
@@ -42,12 +42,14 @@ ESTABLISHED = "01"
 class PortBlock:
     """The packet filter rules of one resource. Without iptables it has no effect.
 
-    *bind* is the address that the service will listen on, or "" if only its own configuration file says so.
+    *bind* is the address that the service will listen on, or "" if only its own configuration file says so. With
+    *loopback*, local clients are rejected too, which needs a health check that does not use the port.
     """
 
-    __slots__ = ("_addresses", "_bind", "_comment", "_host", "_inserted", "_log", "_port")
+    __slots__ = ("_addresses", "_bind", "_comment", "_host", "_inserted", "_log", "_loopback", "_port")
 
-    def __init__(self, host: Host, log: Log, instance: str, port: int, bind: str) -> None:
+    def __init__(self, host: Host, log: Log, instance: str, port: int, bind: str, *, loopback: bool = False) -> None:
+        self._loopback = loopback
         self._host = host
         self._log = log
         self._port = port
@@ -78,7 +80,7 @@ class PortBlock:
         self._addresses.add(address)
         program = "ip6tables" if is_ipv6(address) else "iptables"
         rule = ["INPUT"] if address in (ANY_IPV4, ANY_IPV6) else ["INPUT", "-d", address]
-        rule += ["-p", "tcp", "--dport", str(self._port), "--syn", "!", "-i", "lo"]
+        rule += ["-p", "tcp", "--dport", str(self._port), "--syn", *(() if self._loopback else ("!", "-i", "lo"))]
         rule += ["-m", "comment", "--comment", self._comment, "-j", "REJECT", "--reject-with", "tcp-reset"]
         result = self._run(program, ["-I", *rule], deadline)
         # A command that timed out may have inserted the rule.
@@ -108,9 +110,14 @@ class PortBlock:
         results = [self._run(program, ["-D", *rule], deadline) for rule in rules]
         return all(result.rc not in BUSY for result in (listing, *results))
 
-    def drain(self, deadline: Deadline) -> int:
-        """Wait for the connections to the blocked addresses to close. Return how many remain at the deadline."""
+    def drain(self, deadline: Deadline, close_idle: Callable[[Deadline], None] | None = None) -> int:
+        """Wait for the connections to the blocked addresses to close. Return how many remain at the deadline.
+
+        *close_idle* is called repeatedly meanwhile.
+        """
         while (connected := self._connected()) and not deadline.passed():
+            if close_idle:
+                close_idle(deadline)
             self._host.clock.sleep(POLL_INTERVAL)
         return connected
 

@@ -204,14 +204,11 @@ def test_status_as_json(lab: Lab) -> None:
     result = cli("status", "--json")
     assert result.exit_code == 0, result.output
     output = json.loads(result.output)
-    assert output["healthy"] is True
-    assert output["problems"] == []
-    assert sorted(output["resources"]["galera"]) == list(NAMES)
-    assert sorted(output["database"]) == list(NAMES)
-    assert all(
-        "MariaDB" in status and status.endswith("Synced in a Primary component of 3")
-        for status in output["database"].values()
-    )
+    assert output["verdict"] == "OK"
+    galera = {
+        row["node"]: (row["answers"], row["replication"]) for row in output["rows"] if row["resource"] == "galera"
+    }
+    assert galera == dict.fromkeys(NAMES, (True, "Synced, Primary of 3"))
 
 
 def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
@@ -224,8 +221,8 @@ def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
     finally:
         lab.exec("n2", ["iptables", "-D", *rule])
     assert result.exit_code == 1
-    (problem,) = json.loads(result.output)["problems"]
-    assert problem.startswith("nova-api on n2 ")
+    rows = json.loads(result.output)["rows"]
+    assert [(row["resource"], row["node"]) for row in rows if row["verdict"] != "OK"] == [("nova-api", "n2")]
 
 
 def test_the_command_line_runs_commands(lab: Lab) -> None:

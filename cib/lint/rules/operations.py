@@ -396,6 +396,24 @@ def failure_timeout_short(context: Context) -> Iterator[Violation]:
 
 
 @rule(
+    "failure-timeout-in-start",
+    WARNING,
+    "failure-timeout can expire during a start",
+    why="Pacemaker applies failure-timeout to a pending start as well, and then ignores it. While the start is still "
+    "running, the resource is shown in the state that older operations left it in.",
+    fix="set failure-timeout to at least the start timeout",
+)
+def failure_timeout_in_start(context: Context) -> Iterator[Violation]:
+    for primitive in context.cib.services:
+        pair = primitive.meta.get("failure-timeout")
+        timeout = milliseconds(pair.value) if pair is not None else None
+        longest = max((each.timeout for each in primitive.operations_named("start")), default=0)
+        if pair and timeout and timeout < longest:
+            text = f"failure-timeout={pair.value} is shorter than the start timeout {canonical(longest)}"
+            yield Violation(pair.element, f"{primitive.id}: {text}")
+
+
+@rule(
     "operation-record-pending",
     NOTE,
     "pending operations are not recorded",
@@ -447,6 +465,7 @@ RULES = (
     operation_start_delay,
     failure_timeout_missing,
     failure_timeout_short,
+    failure_timeout_in_start,
     operation_record_pending,
     operation_role_without_promotable,
 )

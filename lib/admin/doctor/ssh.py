@@ -66,14 +66,20 @@ def answer(inspect: Callable[[Request], Inspection]) -> None:
     print(json.dumps(asdict(inspect(Request(**message)))), flush=True)
 
 
+def remote_argv(ssh: Sequence[str], target: str, command: Sequence[str]) -> list[str]:
+    """Return the command line that runs *command* as root on *target* (``[USER@]HOST``), without any prompt."""
+    user, _, host = target.rpartition("@")
+    sudo = [] if user in ("", "root") else ["sudo", "-n"]
+    return [*ssh, *_OPTIONS, f"{user or 'root'}@{host}", shlex.join([*sudo, *command])]
+
+
 def inspect_remote(ssh: Sequence[str], target: str, program: bytes, request: Request, timeout: float) -> Inspection:
     """Run *program* on *target* (``[USER@]HOST``), within *timeout* seconds. Any failure is an UNKNOWN finding.
 
     The default user is root, and others need sudo without a password. The clock's offset is added to the facts.
     """
-    user, _, host = target.rpartition("@")
-    command = [*([] if user in ("", "root") else ["sudo", "-n"]), "python3", "-IBSc", _BOOTSTRAP]
-    argv = [*ssh, *_OPTIONS, f"{user or 'root'}@{host}", shlex.join(command)]
+    host = target.rpartition("@")[2]
+    argv = remote_argv(ssh, target, ("python3", "-IBSc", _BOOTSTRAP))
     expired = threading.Event()
     with tempfile.TemporaryFile() as errors:
         pipe = subprocess.PIPE
@@ -109,7 +115,7 @@ def inspect_remote(ssh: Sequence[str], target: str, program: bytes, request: Req
         errors.seek(0)
         lines = errors.read().decode(errors="replace").strip().splitlines() or ["invalid response"]
     cause = f"no result after {timeout:g} s" if expired.is_set() else lines[-1]
-    fix = f"make sure that '{shlex.join([*ssh, argv[-2], *command[:-2], '-V'])}' works without a prompt"
+    fix = f"make sure that '{shlex.join([*ssh, argv[-2], *shlex.split(argv[-1])[:-2], '-V'])}' works without a prompt"
     return Inspection("", [Finding(host, f"the node was not checked: {cause}", fix, UNKNOWN, check="ssh")])
 
 

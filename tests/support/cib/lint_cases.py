@@ -233,6 +233,10 @@ PAIRS: dict[str, tuple[str, str]] = {
         A.replace("meta", "meta migration-threshold=3"),
         A.replace("meta", "meta migration-threshold=3 failure-timeout=120s"),
     ),
+    "failure-timeout-in-start": (
+        A.replace("meta", "op start timeout=300s meta failure-timeout=120s"),
+        A.replace("meta", "op start timeout=300s meta failure-timeout=360s"),
+    ),
     "failure-timeout-short": (
         A.replace("meta", "meta migration-threshold=3 failure-timeout=10s"),
         A.replace("meta", "op monitor interval=300s OCF_CHECK_LEVEL=20 meta migration-threshold=3 failure-timeout=60s"),

@@ -107,8 +107,8 @@ def test_quoted_service_log_is_redacted(line: str) -> None:
     host, keystone = host_with_password("a@XYZ"), BY_NAME["keystone"]
     agent = keystone(context_from(keystone, "start", {}, host), Params(keystone.parameters, {}))
     host.files.put(agent.output_path(), line)
-    assert REDACTED in agent.log_tail()
-    assert "XYZ" not in agent.log_tail()
+    assert REDACTED in agent.log_excerpt()
+    assert "XYZ" not in agent.log_excerpt()
 
 
 def test_exit_reason_and_log_are_redacted(tmp_path: Path) -> None:

@@ -60,6 +60,20 @@ def action(me: str, states: dict[str, NodeState], quorate: bool = True) -> str:
 # --- examples
 
 
+def test_failed_bootstraps_break_a_tie_but_never_outweigh_newer_data() -> None:
+    def failed(seqno: int, failures: int) -> NodeState:
+        state = NodeState.decode(NodeState(WAIT, U, seqno, view=("a", "b"), failures=failures).encode())
+        assert state
+        return state
+
+    def elected(*states: NodeState) -> list[str]:
+        return [node for node in PEERS if action(node, dict(zip(PEERS, states, strict=True))) == "bootstrap"]
+
+    assert elected(failed(9, 1), wait(9), wait(9)) == ["n2"]
+    assert elected(failed(9, 2), failed(9, 2), failed(9, 1)) == ["n3"]
+    assert elected(failed(9, 5), wait(8), wait(8)) == ["n1"]
+
+
 @pytest.mark.parametrize(
     ("me", "states", "expected"),
     [

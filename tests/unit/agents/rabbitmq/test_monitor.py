@@ -134,7 +134,7 @@ def test_overloaded_broker_is_not_restarted(
     amqp.error = HealthCheckError("timed out")
     assert monitor(1.5) == (DEGRADED, "timed out")
     for _ in range(9):
-        assert monitor(1.5) == (DEGRADED, "Broker overloaded (CPU demand 1.5 cores): timed out")
+        assert monitor(1.5) == (DEGRADED, "Overloaded (CPU demand 1.5 cores): timed out")
     assert monitor(1.5) == (ERR_GENERIC, "timed out (second consecutive failure)"), "the overload timeout has expired"
     amqp.error = None
     assert monitor(0) == (SUCCESS, "")
@@ -179,7 +179,7 @@ def test_handshake_timeout_fails_the_monitor_unless_overloaded(
         return node.act("monitor")
 
     assert monitor(0.1) == (ERR_GENERIC, detail)
-    assert monitor(2) == (DEGRADED, f"Broker overloaded (CPU demand 2.0 cores): {detail}")
+    assert monitor(2) == (DEGRADED, f"Overloaded (CPU demand 2.0 cores): {detail}")
     started_at = node.host.clock.monotonic()
     while node.host.clock.monotonic() < started_at + 560:
         assert monitor(2)[0] == DEGRADED

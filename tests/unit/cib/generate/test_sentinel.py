@@ -190,7 +190,7 @@ def test_two_given_intervals_that_are_equal_are_refused() -> None:
 
 
 def test_failure_timeout_covers_five_polled_failures() -> None:
-    assert defaults(xml_of(LAB))["failure-timeout"] == "120s"
+    assert defaults(xml_of(LAB))["failure-timeout"] == "360s"
     found = defaults(xml_of(WITH_SENTINEL))
     assert found == {**defaults(xml_of(LAB)), "failure-timeout": "600s", "migration-threshold": "10"}
     failures = int(found["migration-threshold"]) / 2

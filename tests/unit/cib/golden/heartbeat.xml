@@ -170,7 +170,7 @@
     </constraints>
     <rsc_defaults>
       <meta_attributes id="rsc-options">
-        <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="120s"/>
+        <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="360s"/>
         <nvpair id="rsc-options-migration-threshold" name="migration-threshold" value="5"/>
         <nvpair id="rsc-options-resource-stickiness" name="resource-stickiness" value="100"/>
       </meta_attributes>

@@ -33,7 +33,7 @@
       </primitive>
       <clone id="galera-clone">
         <meta_attributes id="galera-clone-meta_attributes">
-          <nvpair id="galera-clone-meta_attributes-failure-timeout" name="failure-timeout" value="120s"/>
+          <nvpair id="galera-clone-meta_attributes-failure-timeout" name="failure-timeout" value="360s"/>
           <nvpair id="galera-clone-meta_attributes-interleave" name="interleave" value="true"/>
           <nvpair id="galera-clone-meta_attributes-migration-threshold" name="migration-threshold" value="60"/>
         </meta_attributes>
@@ -57,7 +57,7 @@
       </clone>
       <clone id="rabbitmq-clone">
         <meta_attributes id="rabbitmq-clone-meta_attributes">
-          <nvpair id="rabbitmq-clone-meta_attributes-failure-timeout" name="failure-timeout" value="120s"/>
+          <nvpair id="rabbitmq-clone-meta_attributes-failure-timeout" name="failure-timeout" value="300s"/>
           <nvpair id="rabbitmq-clone-meta_attributes-interleave" name="interleave" value="true"/>
           <nvpair id="rabbitmq-clone-meta_attributes-migration-threshold" name="migration-threshold" value="60"/>
         </meta_attributes>
@@ -261,7 +261,7 @@
     </constraints>
     <rsc_defaults>
       <meta_attributes id="rsc-options">
-        <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="120s"/>
+        <nvpair id="rsc-options-failure-timeout" name="failure-timeout" value="360s"/>
         <nvpair id="rsc-options-migration-threshold" name="migration-threshold" value="5"/>
         <nvpair id="rsc-options-resource-stickiness" name="resource-stickiness" value="100"/>
       </meta_attributes>

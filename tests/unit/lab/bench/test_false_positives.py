@@ -14,9 +14,10 @@ import pytest
 from quorate.lab.bench import false_positives
 from quorate.lab.bench.false_positives import PHASES, Result, Settings
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.crm_mon import Health, Instance
+from quorate.lab.cluster.crm_mon import Health
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.logs.events import Event
+from quorate.lib.admin.crm_mon import Instance
 from quorate.lib.errors import Failed
 
 FULL = Settings()

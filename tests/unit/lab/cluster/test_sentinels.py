@@ -10,10 +10,11 @@ from typing import Any
 import pytest
 
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.crm_mon import Health, Instance
+from quorate.lab.cluster.crm_mon import Health
 from quorate.lab.cluster.sentinels import FailureReport, Watch
 from quorate.lab.docker.exec import ExecResult
 from quorate.lab.services import SERVICES
+from quorate.lib.admin.crm_mon import Instance
 from quorate.lib.errors import Failed, Problem
 
 WATCHED = {

@@ -1,0 +1,110 @@
+"""What one node can tell about itself. Nothing is published, repaired or restarted."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, field
+
+from quorate.agents import registry
+from quorate.lib.admin import crm_mon
+from quorate.lib.admin.doctor.node import Node, Request
+from quorate.lib.errors import Problem
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.probes.tcp import HealthCheckError, accepts
+from quorate.lib.rc import OcfError
+from quorate.lib.redact import redact
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost
+
+CHECK_TIMEOUT = 30.0
+"""Seconds for all checks of one service."""
+CONNECT_TIMEOUT = 1.0
+
+
+@dataclass(frozen=True)
+class Check:
+    """The live check of one instance.
+
+    Attributes:
+        running: Whether its main process exists.
+        answers: Whether it responded, or None if the check itself failed.
+        problem: Why clients cannot use it, or "".
+        replication: The replication state of a usable clustered service.
+        peers: Whether the same port of each other node accepts a connection from here.
+    """
+
+    running: bool
+    answers: bool | None
+    problem: str = ""
+    replication: str = ""
+    peers: dict[str, bool] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Observation:
+    """One node's output of crm_mon and its checks by resource id. If something is missing, *error* says why."""
+
+    node: str
+    crm_mon: str = ""
+    checks: dict[str, Check] = field(default_factory=dict)
+    error: str = ""
+
+    def encode(self) -> str:
+        """Return one line of JSON."""
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def decode(cls, node: str, output: str, error: str) -> Observation:
+        """Parse the last line of *output*. If that fails, return an empty observation of *node* with *error*."""
+        try:
+            fields = json.loads(output.splitlines()[-1])
+            return cls(**{**fields, "checks": {name: Check(**each) for name, each in fields["checks"].items()}})
+        except (IndexError, KeyError, TypeError, ValueError, AttributeError):
+            return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")
+
+
+def observe() -> Observation:
+    """Check the services of this node, as root and in the main thread. They are checked even if Pacemaker is down."""
+    try:
+        node = Node(RealHost(), Request(), registry.BY_NAME)
+    except (Problem, OSError) as error:
+        return Observation("", error=str(error))
+    services = [each for each in node.services() if each.is_ours and node.source == "cib"]
+    checks = {each.resource.id: check(each.agent, node) for each in services if isinstance(each.agent, Daemon)}
+    # Last, so that Pacemaker's view is not older than the checks.
+    result = node.run(*crm_mon.COMMAND)
+    if result.rc:
+        return Observation(node.name, checks=checks, error="Pacemaker does not respond")
+    return Observation(node.name, result.out, checks)
+
+
+def check(agent: Daemon, node: Node) -> Check:
+    """Run the live check of *agent*. Never raises."""
+    agent.deadline = Deadline(agent.host.clock, CHECK_TIMEOUT)
+    try:
+        process = agent.main_process()
+        if process is None:
+            return Check(False, False, "The service is not running")
+        if process.stopped:
+            return Check(True, False, f"{process.comm} (pid {process.pid}) is suspended")
+        return Check(True, True, replication=agent.inspect(), peers=_reach_peers(agent, node))
+    except HealthCheckError as error:
+        return Check(True, False, redact(error.detail))
+    except OcfError as error:
+        return Check(True, True, redact(error.reason))
+    except Exception as error:
+        return Check(True, None, redact(f"The check failed: {type(error).__name__}: {error}"))
+
+
+def _reach_peers(agent: Daemon, node: Node) -> dict[str, bool]:
+    """Connect to the service on the other nodes. Their own checks use the loopback interface and miss a firewall."""
+    endpoint = agent.listens_on()
+    addresses = {name: each[0] for name, each in node.addresses.items() if each}
+
+    def reaches(name: str) -> bool:
+        return bool(endpoint and accepts(agent.host, (addresses[name], endpoint[1]), CONNECT_TIMEOUT))
+
+    # A service may be bound to another network than Corosync's, and is then assumed to be so on all nodes.
+    if node.name not in addresses or not reaches(node.name):
+        return {}
+    return {name: reaches(name) for name in addresses if name != node.name}

@@ -1,0 +1,165 @@
+"""Parse the output of ``crm_mon --output-as=xml``. No I/O."""
+
+from __future__ import annotations
+
+import html
+import re
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from xml.etree import ElementTree
+from xml.etree.ElementTree import Element
+
+from quorate.lib.errors import Failed
+from quorate.lib.rc import WARNINGS
+
+COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")
+PROMOTED = "Promoted"
+ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
+_RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
+
+
+@dataclass(frozen=True)
+class NodeState:
+    """A node's membership state according to crm_mon."""
+
+    name: str
+    online: bool
+    standby: bool
+    maintenance: bool
+    pending: bool
+    unclean: bool
+    remote: bool = False
+
+
+@dataclass(frozen=True)
+class Instance:
+    """A resource instance. *clone* is empty if it is not cloned, and *node* is empty if it is inactive."""
+
+    resource: str
+    clone: str
+    node: str
+    role: str
+    failed: bool
+    blocked: bool
+    pending: str
+    agent: str = ""
+    managed: bool = True
+    disabled: bool = False
+
+    @property
+    def healthy(self) -> bool:
+        """Whether the instance is active and not failed, blocked or waiting for an operation."""
+        return self.role in ACTIVE_ROLES and not (self.failed or self.blocked or self.pending)
+
+
+@dataclass(frozen=True)
+class Failure:
+    """An entry in crm_mon's list of failed resource actions."""
+
+    operation: str
+    node: str
+    status: str
+    reason: str
+
+    @property
+    def resource(self) -> str:
+        """The id of the resource. *operation* has the form ``RESOURCE_ACTION_INTERVAL``."""
+        return re.sub(r"_(migrate_)?[a-z-]+_\d+$", "", self.operation)
+
+    def __str__(self) -> str:
+        return f"{self.operation} on {self.node}: {self.status}{f' ({self.reason})' if self.reason else ''}"
+
+
+@dataclass(frozen=True)
+class ClusterStatus:
+    """A snapshot of the cluster status."""
+
+    dc: str
+    quorate: bool
+    nodes: tuple[NodeState, ...]
+    instances: tuple[Instance, ...]
+    failures: tuple[Failure, ...]
+
+    @property
+    def has_pending_actions(self) -> bool:
+        """Whether any resource has a pending operation, including a probe or a first monitor."""
+        return any(each.pending for each in self.instances)
+
+
+def parse(text: str) -> ClusterStatus:
+    """Parse the output of ``crm_mon -1 --output-as=xml --inactive``. Raises Failed if it is not XML."""
+    try:
+        root = ElementTree.fromstring(text)
+    except ElementTree.ParseError as error:
+        raise Failed(f"crm_mon did not print XML: {error}") from None
+    dc = root.find("summary/current_dc")
+    return ClusterStatus(
+        dc=(dc.get("name") or "") if dc is not None and dc.get("present") == "true" else "",
+        quorate=dc is not None and dc.get("with_quorum") == "true",
+        nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
+        instances=tuple(_instances(root, _degraded(root))),
+        failures=tuple(_failure(element) for element in root.iterfind("failures/failure")),
+    )
+
+
+def _node(element: Element) -> NodeState:
+    return NodeState(
+        name=element.get("name") or "",
+        online=_true(element, "online"),
+        standby=_true(element, "standby"),
+        maintenance=_true(element, "maintenance"),
+        pending=_true(element, "pending"),
+        unclean=_true(element, "unclean"),
+        remote=element.get("type") == "remote",
+    )
+
+
+def _degraded(root: Element) -> frozenset[tuple[str, str]]:
+    """Return the (resource, node) pairs for which a recurring monitor returned OCF_DEGRADED.
+
+    Pacemaker records this result as a failure entry. If it was the monitor's first result, the original entry stays
+    pending, and crm_mon shows the resource as "Monitoring" for minutes.
+    """
+    found = set()
+    for failure in root.iterfind("failures/failure"):
+        match = _RECURRING.fullmatch(failure.get("op_key") or "")
+        if match and int(failure.get("exitcode") or 0) in WARNINGS:
+            found.add((match[1], failure.get("node") or ""))
+    return frozenset(found)
+
+
+def _instances(root: Element, degraded: Collection[tuple[str, str]]) -> Iterable[Instance]:
+    clones = {member: clone.get("id") or "" for clone in root.iter("clone") for member in clone.iter("resource")}
+    for element in root.iterfind("resources//resource"):
+        # The scheduler invents an inactive instance for the history of a node beyond clone-max.
+        if _true(element, "orphaned") and not _true(element, "active"):
+            continue
+        resource = (element.get("id") or "").split(":")[0]
+        for node in [node.get("name") or "" for node in element.iterfind("node")] or [""]:
+            pending = element.get("pending") or ""
+            yield Instance(
+                resource=resource,
+                clone=clones.get(element, ""),
+                node=node,
+                role=element.get("role") or "",
+                failed=_true(element, "failed"),
+                blocked=_true(element, "blocked"),
+                pending="" if pending == "Monitoring" and (resource, node) in degraded else pending,
+                agent=(element.get("resource_agent") or "").replace("::", ":"),
+                managed=element.get("managed") != "false",
+                disabled=element.get("target_role") == "Stopped",
+            )
+
+
+def _failure(element: Element) -> Failure:
+    return Failure(
+        operation=element.get("op_key") or element.get("id") or "",
+        node=element.get("node") or "",
+        status=element.get("exitstatus") or element.get("status") or "",
+        # Pacemaker 2.1.5 escapes the reason twice.
+        reason=html.unescape(element.get("exitreason") or ""),
+    )
+
+
+def _true(element: Element, name: str) -> bool:
+    return element.get(name) == "true"

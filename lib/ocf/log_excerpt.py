@@ -1,0 +1,40 @@
+"""Find the line of a service's log that explains why it did not start."""
+
+from __future__ import annotations
+
+import re
+
+# The severity markers of MariaDB and MySQL, RabbitMQ, Apache, oslo.log and NDB, with the fields that follow them.
+_ERROR_PREFIX = re.compile(
+    r"\[ERROR\](?: \[MY-\d+\] \[\w+\])?"
+    r"|\[(?:error|critical)\] <[\d.]+>"
+    r"|\[\w*:(?:emerg|alert|crit|error)\] \[pid [^\]]*\]"
+    r"|\b(?:CRITICAL|ERROR) [\w.]+ \[[^\]]*\]"
+    r"|\b(?:ERROR|ALERT) +--"
+)
+# Errors without a marker: the end of a Python traceback, Apache's configuration errors and uWSGI's socket errors.
+_BARE_ERROR = re.compile(r"(?:[\w.]+(?:Error|Exception): |AH00526: |\S+: Syntax error |bind\(\): )")
+# Headings and consequences, which say nothing about the cause.
+_UNINFORMATIVE = re.compile(
+    r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*)"
+)
+_COLOUR = re.compile(r"\x1b\[[\d;]*m")
+
+
+def first_error(lines: list[str]) -> str:
+    """Return the first error in *lines* without its timestamp and severity, or "" if there is none.
+
+    Later errors are usually consequences. A message that ends with a colon is continued with the next line.
+    """
+    lines = [_COLOUR.sub("", line).strip() for line in lines]
+    for line, following in zip(lines, [*lines[1:], ""]):
+        message = _message(line)
+        if not _UNINFORMATIVE.fullmatch(message):
+            return f"{message} {_message(following) or following}".strip() if message.endswith(":") else message
+    return ""
+
+
+def _message(line: str) -> str:
+    if match := _ERROR_PREFIX.search(line):
+        return line[match.end() :].strip()
+    return line if _BARE_ERROR.match(line) else ""
