@@ -11,7 +11,7 @@ set -euo pipefail
 readonly ENGINE_PACKAGES=(docker.io iptables)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
     curl openssh-client)
-readonly CLUSTER_SERVICES=(pacemaker corosync)
+readonly UNWANTED_SERVICES=(pacemaker corosync prometheus)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
@@ -102,7 +102,7 @@ install_missing() {
         trap "rm -f $policy" EXIT
     fi
     local service absent=()
-    for service in "${CLUSTER_SERVICES[@]}"; do
+    for service in "${UNWANTED_SERVICES[@]}"; do
         installed "$service" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
     done
     apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-install-recommends install "${missing[@]}" ||
