@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import random
 import time
 from pathlib import Path
 
 import click
 from rich.console import Console
 
+from quorate.cib.duration import milliseconds
 from quorate.cli import chaos_report
 from quorate.cli.lab.cluster import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads
-from quorate.lab.chaos import scenarios, suite
+from quorate.lab.chaos import scenarios, schedule, suite
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster import bringup, state
 from quorate.lab.cluster.lab import Lab, open_lab
@@ -44,7 +46,10 @@ def list_() -> None:
     chaos_report.print_listing(
         Console(),
         {
-            "Scenarios": [(each.name, each.description) for each in scenarios.SCENARIOS],
+            "Scenarios": [
+                *((each.name, each.description) for each in scenarios.SCENARIOS),
+                (schedule.NAME, schedule.DESCRIPTION),
+            ],
             "Groups": [
                 (name, f"{description} ({len(group)})") for name, (description, group) in scenarios.GROUPS.items()
             ],
@@ -64,6 +69,7 @@ def list_() -> None:
     help="New or empty directory for the report.  [default: chaos-DATE-TIME]",
 )
 @click.option("--seed", type=int, default=None, help="Random seed. The same seed selects the same nodes.")
+@click.option("--duration", metavar="TIME", help="Length of the scenario random, such as 90s or 1h.  [default: 10m]")
 @TOPOLOGY
 @click.option(
     "--db",
@@ -83,6 +89,7 @@ def run_(
     names: tuple[str, ...],
     report: Path | None,
     seed: int | None,
+    duration: str | None,
     topology: Path | None,
     db: str | None,
     subnet: str | None,
@@ -98,10 +105,12 @@ def run_(
       quorate chaos run smoke
       quorate chaos run kill-rabbitmq power-off --report out/
       quorate chaos run all --report out/ --seed 7
+      quorate chaos run random --seed 7 --duration 1h
       quorate chaos run ndb-data-subsets --db ndb --report out/
       quorate chaos run all --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
     """
-    selected = scenarios.select(names)
+    selected = scenarios.select([each for each in names if each != schedule.NAME])
+    seconds = _random_duration(names, duration)
     folder = report or Path(time.strftime("chaos-%Y%m%d-%H%M%S"))
     suite.check_folder(folder)
     console = Console()
@@ -112,12 +121,27 @@ def run_(
         topology or (None if db else _saved_topology(name)) or paths.default_topology(release, db or paths.DATABASES[0])
     )
     lab = _bring_up(name, source, subnet, release, progress)
+    if seconds:
+        seed = random.SystemRandom().randrange(2**31) if seed is None else seed
+        selected.append(schedule.random_scenario(lab, seed, seconds, progress.note))
     skipped = suite.skipped(selected, lab) if len(selected) > 1 else {}
     for scenario, reason in skipped.items():
         console.print(f"Skipping {scenario}: {reason}", highlight=False)
     runs = [scenario for scenario in selected if scenario.name not in skipped]
     console.print(f"Running {len(runs)} scenario(s), about {suite.estimate(runs) / 60:.0f} min; output in {folder}/")
     return _run(lab, runs, folder, seed, release, console, progress)
+
+
+def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
+    """Return the seconds for the scenario ``random``, or 0 if it is not among *names*."""
+    if schedule.NAME not in names:
+        if duration is not None:
+            raise click.UsageError(f"--duration applies only to the scenario {schedule.NAME}")
+        return 0.0
+    seconds = (milliseconds("10m" if duration is None else duration) or 0) / 1000
+    if not 30 <= seconds <= 86400:
+        raise click.UsageError(f"--duration must be a time between 30s and 24h, not {duration!r}")
+    return seconds
 
 
 def _run(

@@ -46,6 +46,8 @@ EVENT = "event"
 """An event from the cluster's logs. Detail: ``kind``, ``node`` and ``text``."""
 AUDIT = "audit"
 """The result of an audit. Detail: ``name``, ``value`` (a verdict) and ``message``."""
+STATUS = "status"
+"""A sample of ``quorate status``. Detail: ``healthy`` and ``summary``."""
 HARNESS_ERROR = "harness-error"
 """An error that aborted the run or made it less reliable. Detail: ``message``."""
 

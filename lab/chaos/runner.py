@@ -24,10 +24,12 @@ from quorate.lab.chaos.scenario import MIRRORED, Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, run_checker, worst
+from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health, provision, state
 from quorate.lab.cluster.lab import Lab
+from quorate.lab.cluster.status import status
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
@@ -39,6 +41,8 @@ from quorate.lib.errors import Failed, Problem
 
 CIB_BEFORE = "cib-before.xml"
 """The file in a scenario's directory that holds the CIB from before the fault."""
+STATUS_INTERVAL = 15.0
+"""Seconds between two samples of ``quorate status``."""
 WARM_UP = 180.0
 """Timeout in seconds for every workload to reach its required successes before the fault.
 
@@ -210,7 +214,7 @@ class _Run:
                     self.injection_confirmed = True
                 self.progress.detail(injected.message)
                 self.interrupts.check()
-                time.sleep(scenario.hold)
+                self._hold()
                 if scenario.hold:
                     self.log.mark(history.HEALING)
             finally:
@@ -221,6 +225,16 @@ class _Run:
         self.interrupts.check()
         with self.progress.step("waiting for the cluster to recover"):
             self._wait_for_recovery(scenario.recovery, self.progress.detail)
+
+    def _hold(self) -> None:
+        """Wait until the fault is to be healed, and sample the status meanwhile if the scenario asks for that."""
+        end = time.monotonic() + self.scenario.hold
+        while self.scenario.samples_status and end - time.monotonic() > STATUS_INTERVAL:
+            report = status(self.lab)
+            self.log.mark(history.STATUS, healthy=not report.verdict, summary=report.summary)
+            self.progress.detail(report.summary)
+            time.sleep(STATUS_INTERVAL)
+        time.sleep(max(0.0, end - time.monotonic()))
 
     def _wait_for_recovery(self, timeout: float, show_progress: Callable[[str], None]) -> None:
         """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
@@ -350,6 +364,7 @@ def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ..
     return (
         Recovery(),
         *([Fencing()] if scenario.requires_fencing else []),
+        *([FalseGreen()] if scenario.samples_status else []),
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),
         *(Availability(workload.name, uninterrupted=workload.name in scenario.uninterrupted) for workload in loads),

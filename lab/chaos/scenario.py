@@ -32,6 +32,7 @@ class Scenario:
         audit: Whether to audit the cluster after the recovery.
         uninterrupted: Workloads in which no request that starts after the injection may fail.
         requires_fencing: Whether the cluster must fence the affected nodes.
+        samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
     """
 
     name: str
@@ -46,6 +47,7 @@ class Scenario:
     audit: bool = True
     uninterrupted: tuple[str, ...] = ()
     requires_fencing: bool = False
+    samples_status: bool = False
 
     def unavailable_reason(self, lab: Lab) -> str:
         """Return why *lab* cannot run this scenario, or an empty string."""

@@ -102,6 +102,7 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("power-off-on-two", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off-on-all", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
     _scenario("power-off-on-all-staggered", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
+    _scenario("power-loss-on-all", _DATA, _NO_HOLD, _LONG_RECOVERY),
     _scenario("pause", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("pause-on-two", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("pause-on-all", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),

@@ -77,7 +77,9 @@ class ServerChecker:
         for name, count in Counter(each.name for each in servers.seen.values()).items():
             if count > 1:
                 violations.add("duplicated", f"{count} servers are named {name}")
-        later = [at for identifier, at in servers.active_at.items() if servers.requested(identifier) > confirmed]
+        # A planned operation is confirmed only when it has finished, and servers must boot throughout.
+        since = began if self.strict else confirmed
+        later = [at for identifier, at in servers.active_at.items() if servers.requested(identifier) > since]
         metrics = {
             "accepted": len(servers.accepted),
             "booted": len(servers.active_at),

@@ -1,21 +1,24 @@
-"""Size-limited data disks for the clustered services, used by the disk-full faults.
+"""The nodes' disks, which faults can fill, and which lose their unsynced writes in a power loss.
 
 Each disk is an ext4 image in the lab's state directory, loop-mounted on the host. One of its directories is the node's
 data volume, so the data survives restarts of the container and of Docker. This requires root and a local Docker engine.
-A lab also works without disks, but then the disk-full faults are unavailable.
+A lab also works without disks, but then those faults are unavailable.
 """
 
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import os
 import shutil
+import struct
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
 import docker
 import docker.errors
+from docker.models.containers import Container
 
 from quorate.lab.docker import engine
 from quorate.lab.layout import Layout, state_dir
@@ -27,6 +30,11 @@ _COMMAND_TIMEOUT = 60.0
 _DATA = "data"
 _FILL = "fill"
 _IMAGE = ".img"
+_LOOP_MAJOR = 7
+# ioctl_xfs_goingdown(2), which ext4 implements too.
+_SHUTDOWN, _NO_LOG_FLUSH = 0x8004587D, struct.pack("I", 2)
+STATE = Service("state", (), "", data="/var/lib", disk=8 << 30)
+"""Everything else that persists: the CIB, NDB's data, and the agents' markers beside the data directories."""
 
 
 @dataclass(frozen=True)
@@ -80,6 +88,41 @@ class Disk:
         if self.mounted:
             _command("umount", str(self.mount_point))
 
+    def drop_unsynced_writes(self) -> None:
+        """Discard what has not reached the disk, as a power loss does, and mount it again. The node must be off.
+
+        Raises Failed if the disk is not mounted, or if it cannot be written afterwards.
+        """
+        try:
+            descriptor = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+            try:
+                self.require_own_file_system(descriptor)
+                fcntl.ioctl(descriptor, _SHUTDOWN, _NO_LOG_FLUSH)
+            finally:
+                os.close(descriptor)
+            self.unmount()
+            self.mount()
+            # If another mount namespace still holds the disk, mount returns the file system that was shut down.
+            (self.mount_point / _FILL).touch()
+            self.unfill()
+        except OSError as error:
+            raise Failed(f"cannot drop the unsynced writes of {self.mount_point}: {error}") from error
+
+    def require_own_file_system(self, descriptor: int) -> None:
+        """Raise Failed unless the open *descriptor* is on this disk's image.
+
+        The shutdown ioctl stops whichever file system it is given. Below an unmounted mount point, that is the host's.
+        """
+        device = os.fstat(descriptor).st_dev
+        backing_file = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
+        if not (
+            os.major(device) == _LOOP_MAJOR
+            and device not in (Path("/").stat().st_dev, self.mount_point.parent.stat().st_dev)
+            and backing_file.exists()
+            and backing_file.read_text().rstrip("\n") == str(self.image.resolve())
+        ):
+            raise Failed(f"{self.mount_point} is not the mounted disk {self.image}")
+
     def free(self) -> int:
         """Return the free space in bytes."""
         state = os.statvfs(self.mount_point)
@@ -105,7 +148,14 @@ class Disk:
 
 def disks_of(lab: str, nodes: tuple[str, ...]) -> tuple[Disk, ...]:
     """Return a :class:`Disk` for each node and each service with a data directory, whether or not it exists."""
-    return tuple(Disk(lab, node, service) for node in nodes for service in SERVICES if service.data)
+    return tuple(Disk(lab, node, service) for node in nodes for service in (STATE, *SERVICES) if service.data)
+
+
+def missing_reason(container: Container, disk: Disk) -> str:
+    """Return why *container* does not use *disk*, or an empty string if it does."""
+    if disk.mounted and disk.volume in {mount.get("Name") for mount in container.attrs.get("Mounts", ())}:
+        return ""
+    return unavailable_reason() or "recreate the lab with `quorate lab down` and `quorate lab up`"
 
 
 def unavailable_reason() -> str:

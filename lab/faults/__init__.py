@@ -34,6 +34,8 @@ FAULTS: tuple[Fault, ...] = (
     Power("power-off", 2),
     Power("power-off", ALL),
     Power("power-off", ALL, _STAGGER),
+    # Only for all nodes: survivors would fence and start a node while its disks are being mounted again.
+    Power("power-loss", ALL),
     Power("pause"),
     Power("pause", 2),
     Power("pause", ALL),

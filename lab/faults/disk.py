@@ -61,10 +61,7 @@ class DiskFull:
         if service(self.service).clone not in lab.clones():
             return f"{self.service} is not in the lab's topology"
         for node in lab.nodes:
-            disk = self._disk(lab, node)
-            mounted_volumes = {mount.get("Name") for mount in lab.container(node).attrs.get("Mounts", ())}
-            if disk.volume not in mounted_volumes or not disk.mounted:
-                reason = disks.unavailable_reason() or "recreate the lab with `quorate lab down` and `quorate lab up`"
+            if reason := disks.missing_reason(lab.container(node), self._disk(lab, node)):
                 return f"{self.service} on {node} has no separate data disk to fill ({reason})"
         return helpers.node_count_problem(lab, self.count)
 

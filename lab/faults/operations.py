@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _ACTION_TIMEOUT = 120.0
 """Seconds to wait for the cluster to carry out a command."""
-_RECOVERY_TIMEOUT = 180.0
+_RECOVERY_TIMEOUT = 400.0
 """Seconds to wait for full recovery before the next node goes into standby."""
 _POLL_INTERVAL = 0.5
 

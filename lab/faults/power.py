@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.lab.docker import disks
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import ENGINE_ERRORS, healed_by
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
 KINDS = {
     "power-off": "power off {nodes}{apart}, until fencing or healing restores power",
+    "power-loss": "cut the power of {nodes}{apart}, losing all writes that were not synced",
     "pause": "freeze all processes on {nodes}{apart}",
     "reset": "hard-reset {nodes}{apart}",
     "reboot": "cleanly reboot {nodes}{apart}",
@@ -49,6 +51,9 @@ class Power:
         return KINDS[self.kind].format(nodes=helpers.describe_nodes(self.which), apart=apart)
 
     def unavailable_reason(self, lab: Lab) -> str:
+        for disk in disks.disks_of(lab.name, lab.nodes) if self.kind == "power-loss" else ():
+            if reason := disks.missing_reason(lab.container(disk.node), disk):
+                return f"{disk.node} has no disks of its own ({reason})"
         return helpers.node_count_problem(lab, self.which)
 
     @contextmanager
@@ -103,6 +108,12 @@ class Power:
             return f"shut down in {elapsed:.1f} s and restarted"
         lab.power_off(node)
         helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
+        if self.kind == "power-loss":
+            # Docker releases the volumes before it reports the exit.
+            container.wait(timeout=_STATE_CHANGE_TIMEOUT)
+            for disk in disks.disks_of(lab.name, (node,)):
+                disk.drop_unsynced_writes()
+            return "powered off, unsynced writes dropped"
         if self.kind == "reset":
             try:
                 lab.power_on(node)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import socket
-from dataclasses import dataclass
+import time
+from dataclasses import dataclass, field
 
 import pika
 import pika.exceptions
@@ -24,6 +25,7 @@ ERRORS = (pika.exceptions.AMQPError, AMQPConnectorException, OSError)
 class _Client:
     connection: pika.BlockingConnection
     channel: BlockingChannel | None = None
+    used_at: float = field(default_factory=time.monotonic)
 
     def socket(self) -> socket.socket | None:
         """Return pika's private socket. Shutting it down is the only way to wake a thread blocked in pika."""
@@ -48,7 +50,9 @@ class ChannelPool:
             try:
                 # Process pending frames, to detect a connection that the broker has closed.
                 client.connection.process_data_events(0)
-                if client.channel is not None and client.channel.is_open:
+                # An idle client sends no heartbeats, so the broker may close its connection during the next operation.
+                idle, client.used_at = time.monotonic() - client.used_at, time.monotonic()
+                if client.channel is not None and client.channel.is_open and idle < HEARTBEAT:
                     return client.channel
             except ERRORS:
                 pass

@@ -26,7 +26,7 @@ PREFIX = "chaos-"
 SETTLE_TIMEOUT = 90.0
 """Seconds after the load for builds and deletions to finish. Nova gives up on an RPC call after 60 s."""
 _SETTLE_INTERVAL = 2.0
-_MAX_BUILDING = 6
+_MAX_BUILDING = 2
 """No server is created while this many are building, so that the backlog of an outage cannot overload the host."""
 
 
@@ -35,7 +35,7 @@ class Servers:
 
     service = "nova-api"
     pure = frozenset({LIST, ALLOCATIONS})
-    profile = LoadProfile(rate=1, workers=3, deadline=30)
+    profile = LoadProfile(rate=0.5, workers=2, deadline=30)
 
     def __init__(self, *, strict: bool = False) -> None:
         self.name = "servers-strict" if strict else "servers"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import errno
+import os
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -68,3 +69,31 @@ def test_data_survives_a_remount(disk: disks.Disk) -> None:
     disk.mount()
     disk.mount()
     assert (disk.data / "kept").read_text() == "here"
+
+
+def test_power_loss_keeps_only_synced_writes(disk: disks.Disk) -> None:
+    with (disk.data / "synced").open("wb", buffering=0) as file:
+        file.write(b"kept")
+        os.fsync(file.fileno())
+        file.write(b" and lost")
+    disk.drop_unsynced_writes()
+    assert (disk.data / "synced").read_bytes() == b"kept"
+
+
+def test_guard_refuses_every_other_file_system(disk: disks.Disk) -> None:
+    """Only the guard is called: if it were broken, the ioctl would stop this machine's file system."""
+
+    def guard(subject: disks.Disk, path: Path) -> None:
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            subject.require_own_file_system(descriptor)
+        finally:
+            os.close(descriptor)
+
+    guard(disk, disk.mount_point)
+    with pytest.raises(Failed):
+        guard(dataclasses.replace(disk, node="n2"), disk.mount_point)
+    disk.unmount()
+    for path in (disk.mount_point, Path("/"), Path("/proc")):
+        with pytest.raises(Failed):
+            guard(disk, path)
