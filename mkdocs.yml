@@ -27,6 +27,7 @@ nav:
       - guides/migrate.md
       - guides/configure.md
       - guides/doctor.md
+      - guides/troubleshooting.md
       - guides/upgrade.md
       - guides/check-cib.md
       - guides/change-cib.md
@@ -55,6 +56,7 @@ nav:
       - results/recovery.md
       - results/chaos.md
       - results/cloud.md
+      - results/incidents.md
       - results/migration.md
       - results/ndb.md
       - results/overhead.md
