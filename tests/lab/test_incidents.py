@@ -12,6 +12,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from quorate.agents.status.report import Report, Row, Verdict
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, VALID
