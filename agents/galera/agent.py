@@ -90,7 +90,8 @@ class Galera(Clustered):
             "true",
             shortdesc="Move clients away before a stop",
             longdesc="Before a planned stop, reject new connections to the client port with iptables, and close each "
-            "open one between two transactions. Otherwise clients get error 1047 for about two seconds.",
+            "open one between two transactions. Otherwise clients get error 1047 for about two seconds. Without "
+            "iptables they can reconnect to this server, and still get that error.",
             reloadable=True,
         ),
         check_timeout_parameter(),

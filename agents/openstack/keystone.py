@@ -35,11 +35,15 @@ class Keystone(ApiService):
         if self._validation_status(address) != INTERNAL_ERROR:
             return
         problem = "Token validation fails with HTTP 500"
-        peers = sorted(self.host.attributes.members() - {self.node()})
+        try:
+            peers = sorted(self.host.attributes.members() - {self.node()})
+        except OcfError:
+            # Without a comparison, the cause may be common to all nodes, and a restart would not help.
+            peers = []
         if any(self._validation_status(peer) in REJECTED for peer in peers):
             # A stopped instance leaves the load balancer and the alias. Keystone does not start without its keys.
             raise OcfError(ERR_GENERIC, f"{problem} only on this node: check its Fernet keys")
-        raise OcfError(DEGRADED, f"{problem}, and no other node does better: check the Fernet keys and the cache")
+        raise OcfError(DEGRADED, f"{problem}, and no working peer was found: check the Fernet keys and the cache")
 
     def _validation_status(self, address: str) -> int:
         """Return the HTTP status with which the Keystone at *address* answers an invalid token, or 0 for none."""

@@ -160,7 +160,7 @@ def test_power_loss_loses_nothing(lab: Lab, tmp_path: Path) -> None:
 
 @pytest.mark.xfail(strict=True, reason="no row is lost, and the cause is unknown: see docs/results/incidents.md")
 def test_power_loss_catches_unsynced_commits(lab: Lab, tmp_path: Path) -> None:
-    """The control: it shows that the lab's power loss really drops writes. The restart resets the variable."""
+    """The control: unsynced commits must be lost, or the scenario proves nothing. A restart resets the settings."""
     # Without buffering, the redo log is written with O_DIRECT, past the page cache.
     settings = "innodb_flush_log_at_trx_commit=2, innodb_log_file_buffering=ON, innodb_flush_log_at_timeout=60"
     for node in lab.nodes:
