@@ -59,6 +59,33 @@ DATABASE_ABSENT_NODE_TIMEOUT = absent_node_timeout_parameter(
 )
 
 
+TRANSFER_WAIT = Parameter(
+    "transfer_wait",
+    "time",
+    "10s",
+    shortdesc="Time that a start waits for a state transfer",
+    minimum=0,
+    maximum=86400,
+    longdesc="Pacemaker recovers no other resource while a start runs. So a start that is still receiving data from a "
+    "running peer after this time returns, and the monitor reports degraded until the transfer ends. The transfer may "
+    "take longer than the start timeout.",
+    reloadable=True,
+)
+REPAIR_LIMIT = Parameter(
+    "repair_limit",
+    "integer",
+    "3",
+    shortdesc="Automatic repairs of damaged data",
+    minimum=0,
+    maximum=100,
+    longdesc="If the service cannot read its files while a majority of the peers is running, the agent moves the data "
+    "aside and gets a new copy from them. It stops doing so once this many damaged copies exist on the node, until you "
+    "delete one. 0 disables the repair, and so does an invalid value.",
+    reloadable=True,
+    safest="0",
+)
+
+
 def parse_peers(text: str) -> dict[str, str]:
     """Parse the ``peers`` parameter into ``{node: address}``, keeping its order. Raises OcfError(ERR_CONFIGURED)."""
     peers: dict[str, str] = {}

@@ -5,6 +5,8 @@ from __future__ import annotations
 from quorate.agents.common.clustered import (
     DATABASE_ABSENT_NODE_TIMEOUT,
     PEERS,
+    REPAIR_LIMIT,
+    TRANSFER_WAIT,
     Clustered,
     disconnection_timeout_parameter,
 )
@@ -27,7 +29,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import Process
+from quorate.lib.system.process import Process, age
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -50,8 +52,9 @@ class Galera(Clustered):
         "Runs MariaDB with Galera replication as an anonymous (not promotable) clone. If no primary component exists, "
         "every node publishes its UUID and seqno, the most advanced node bootstraps, and the others join it. A node "
         "never bootstraps while another is running or bootstrapping. It also waits for any absent node that may have "
-        "newer data, unless an operator overrides this with quorate-recover. The agent never deletes the data "
-        "directory. The monitor queries the wsrep status over the local socket with unix_socket authentication, or "
+        "newer data, unless an operator overrides this with quorate-recover. A long state transfer continues "
+        "after the start has returned. Damaged data is replaced only from a running majority. "
+        "The monitor queries the wsrep status over the local socket with unix_socket authentication, or "
         "with the password in credentials_file."
     )
     parameters = (
@@ -113,6 +116,18 @@ class Galera(Clustered):
             reloadable=True,
         ),
         DATABASE_ABSENT_NODE_TIMEOUT,
+        TRANSFER_WAIT,
+        Parameter(
+            "transfer_stall_timeout",
+            "time",
+            "10m",
+            shortdesc="Time allowed without progress in a state transfer",
+            minimum=10,
+            maximum=86400,
+            longdesc="The monitor fails if an SST or IST changes no file in the data directory for this long.",
+            reloadable=True,
+        ),
+        REPAIR_LIMIT,
         log_parameter("/var/log/mysql/error.log", "The server's error log"),
     )
     actions = (
@@ -291,14 +306,14 @@ class Galera(Clustered):
         self.store().mark_connected(NodeState(RUN, uuid).encode())
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        """Report only an unresponsive server. The monitor handles one that is non-primary or not ready."""
+        """Report only an unresponsive server. The monitor handles one that is joining, non-primary or not ready."""
         self._healthy = False
         try:
             self.client().require_serving(deadline)
         except NotServing:
             return ""
         except HealthCheckError as error:
-            return "" if self.diagnose(error).rc == DEGRADED else error.detail
+            return "" if self.datadir().joining or self.diagnose(error).rc == DEGRADED else error.detail
         self._healthy = True
         return ""
 
@@ -308,9 +323,14 @@ class Galera(Clustered):
         deep_check(self.client(), self.store(), self.log, self.check_deadline())
 
     def inspect(self) -> str:
-        from quorate.agents.galera.monitor import inspect
+        from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS, inspect
 
-        return inspect(self.client(), self.check_deadline())
+        try:
+            return inspect(self.client(), self.check_deadline())
+        except HealthCheckError:
+            if self.datadir().joining:
+                raise OcfError(DEGRADED, TRANSFER_IN_PROGRESS) from None
+            raise
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         if self.context.action == "start":
@@ -323,7 +343,17 @@ class Galera(Clustered):
         overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
         if overloaded or isinstance(error, (NotReady, mysql.LoginRefused)):
             return OcfError(DEGRADED, error.detail)
-        processes = self.service_processes()
-        if error.refused and any(process.comm.startswith("wsrep_sst") for process in processes):
-            return OcfError(DEGRADED, "State snapshot transfer (SST) in progress")
-        return super().diagnose(error)
+        return self._diagnose_transfer(error) or super().diagnose(error)
+
+    def _diagnose_transfer(self, error: HealthCheckError) -> OcfError | None:
+        """Return the monitor's result if the server is receiving a state transfer, and otherwise None."""
+        from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS, follow_transfer
+
+        datadir = self.datadir()
+        if datadir.joining and (main := self.main_process()):
+            idle = min(age(self.host, main), self.host.clock.time() - datadir.last_change())
+            return follow_transfer(self.store(), datadir, self.log, idle, self.params.seconds("transfer_stall_timeout"))
+        # A server that this agent did not start has no marker.
+        if error.refused and any(process.comm.startswith("wsrep_sst") for process in self.service_processes()):
+            return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)
+        return None

@@ -84,13 +84,13 @@ class GaleraClient:
             raise NotReady(f"Server is not ready for queries (wsrep_ready is OFF, state {state})", uuid)
         return uuid
 
-    def is_disconnected(self, deadline: Deadline) -> bool:
-        """Return whether ``wsrep_cluster_status`` is Disconnected, as it is after a failed IST."""
+    def problem(self, deadline: Deadline) -> HealthCheckError | None:
+        """Return the error of :meth:`require_serving`, if any."""
         try:
             self.require_serving(deadline)
         except HealthCheckError as error:
-            return isinstance(error, Disconnected)
-        return False
+            return error
+        return None
 
     def set_suspect_timeout(self, seconds: float, deadline: Deadline) -> None:
         """Set ``evs.suspect_timeout`` and the periods that depend on it. Raises HealthCheckError.

@@ -20,6 +20,8 @@ MIN_FREE_BYTES = 16 * 1024 * 1024
 TC_LOG, TC_LOG_MAGIC = "tc.log", b"\xfe\x23\x05\x74"
 # Directories that mariadb-install-db, or the file system, creates in a datadir.
 SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
+# Galera writes these while it waits for a state transfer, so they show no progress.
+GALERA_FILES = ("galera.cache", "gcache.page.", "gvwstate.dat", "grastate.dat")
 
 
 class Grastate:
@@ -174,6 +176,13 @@ class Datadir:
     def joining(self) -> bool:
         """Whether a join has not finished, so that the data may be an incomplete SST."""
         return self._markers.exists("joining")
+
+    def last_change(self) -> float:
+        """Return when a state transfer last changed a file (Unix time), or 0 if that is unknown."""
+        try:
+            return self._files.newest(self.path, ignore=GALERA_FILES)
+        except OSError:
+            return 0.0
 
     def begin_join(self, uuid: str) -> None:
         """Prepare the files for joining cluster *uuid*."""

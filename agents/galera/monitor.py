@@ -1,9 +1,9 @@
-"""Monitor logic beyond the basic status query: diagnosis of a non-primary node, and the depth-10 check."""
+"""Monitor logic beyond the basic status query: diagnosis of a joining or non-primary node, and the depth-10 check."""
 
 from __future__ import annotations
 
 from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotServing
-from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, UNREACHABLE, WAIT, GaleraStore, NodeState
+from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, TRANSFER, UNREACHABLE, WAIT, GaleraStore, NodeState
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
@@ -26,6 +26,25 @@ DEGRADING_SETTINGS = {
 }
 # Flow control is reported if it paused replication for this fraction of the time since the last check.
 FLOW_CONTROL_THRESHOLD = 0.1
+TRANSFER_IN_PROGRESS = "State transfer (SST or IST) in progress"
+
+
+def follow_transfer(store: GaleraStore, datadir: Datadir, log: Log, idle: float, timeout: float) -> OcfError:
+    """Return the monitor's result for a joiner whose files last changed *idle* seconds ago.
+
+    That is DEGRADED while the transfer can finish. It is ERR_GENERIC after *timeout* seconds without a change, or if
+    the peers are waiting to elect a bootstrap node.
+    """
+    if idle > timeout:
+        return OcfError(ERR_GENERIC, f"State transfer stalled for {idle:.0f} s: check the donor and the SST port")
+    try:
+        # attrd forgets the state when Pacemaker restarts.
+        store.publish(NodeState(TRANSFER, datadir.last_cluster()).encode())
+        if blocks_election(store.node(), store.node_states()):
+            return OcfError(ERR_GENERIC, "State transfer cannot finish: no donor is running")
+    except OcfError as error:
+        log.warning(f"monitor: {error.reason}")
+    return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)
 
 
 def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir, log: Log, timeout: float) -> OcfError:
@@ -55,7 +74,7 @@ def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir
 
 
 def blocks_election(me: str, states: dict[str, NodeState]) -> bool:
-    """Return whether a starting peer is waiting for the position of *me*, which is running non-primary.
+    """Return whether a starting peer is waiting for the position of *me*, which is joining or non-primary.
 
     The primary component cannot recover by itself then, because that peer was a member and is stopped.
     """

@@ -28,7 +28,11 @@ INTERRUPTED_EXIT_CODES = (TIMED_OUT, -SIGKILL, 126, 127)
 
 
 class UnreadableData(OcfError):
-    """``--wsrep-recover`` exited by itself without reporting a position."""
+    """``--wsrep-recover`` exited by itself without reporting a position. *log* holds the lines that it printed."""
+
+    def __init__(self, reason: str, log: list[str]) -> None:
+        super().__init__(ERR_GENERIC, reason)
+        self.log = log
 
 
 def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Log) -> NodeState:
@@ -101,5 +105,6 @@ def _parse_recovery(result: Result, cluster: str) -> tuple[str, int]:
             ERR_GENERIC,
             f"InnoDB crash recovery did not finish ({result.last_line()}): increase the start timeout or the memory",
         )
-    cause = first_error(result.err.splitlines()) or result.last_line()
-    raise UnreadableData(ERR_GENERIC, f"--wsrep-recover found no position: {cause[:200]} (cluster {cluster})")
+    lines = result.err.splitlines()
+    cause = first_error(lines) or result.last_line()
+    raise UnreadableData(f"--wsrep-recover found no position: {cause[:200]} (cluster {cluster})", lines)

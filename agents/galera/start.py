@@ -9,9 +9,10 @@ from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
 from quorate.agents.galera import election
-from quorate.agents.galera.client import GaleraClient
+from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
 from quorate.agents.galera.datadir import Datadir
 from quorate.agents.galera.position import UnreadableData, read_position
+from quorate.agents.galera.repair import discard_if_damaged
 from quorate.agents.galera.state import (
     BOOT,
     CONDITIONS,
@@ -25,6 +26,7 @@ from quorate.agents.galera.state import (
     SAFE_TO_BOOTSTRAP,
     STANDALONE,
     SYNC,
+    TRANSFER,
     UNKNOWN,
     WAIT,
     GaleraStore,
@@ -53,6 +55,8 @@ NO_PRIMARY_TIMEOUT = 20.0
 JOIN_TURN_TIMEOUT = 4.0
 # A joiner that has become Disconnected never recovers, so it is restarted after this time.
 DISCONNECTED_TIMEOUT = 2.0
+# Lines of the error log that are searched for signs of damage.
+LOG_LINES = 500
 
 
 class Server(Protocol):
@@ -68,6 +72,7 @@ class Server(Protocol):
     def on_running(self) -> None: ...
     def abort_start(self) -> None: ...
     def log_excerpt(self) -> str: ...
+    def boot_log(self, lines: int) -> list[str]: ...
 
 
 class Start:
@@ -83,6 +88,7 @@ class Start:
         client: GaleraClient,
         server: Server,
     ) -> None:
+        self._context = context
         self._host = context.host
         self._log = context.log
         self._instance = context.instance
@@ -147,7 +153,7 @@ class Start:
             joining = decision.action is Step.JOIN
             own = self._follow_leaders(own, states, joining=joining)
             if joining and self._ready_to_join(running, states):
-                if self.join(own, states[running[0]].uuid):
+                if self._join_or_repair(own, states[running[0]].uuid):
                     return
                 self._join_turn_ends.clear()
                 # The failed join may have changed the data.
@@ -341,6 +347,18 @@ class Start:
                 return False
         return True
 
+    def _join_or_repair(self, own: NodeState, cluster: str) -> bool:
+        """Like :meth:`join`, but also return False if the server exited on damaged data that an SST will replace."""
+        try:
+            return self.join(own, cluster)
+        except OcfError:
+            if self._server_is_alive() or not self._discard_if_damaged(self._server.boot_log(LOG_LINES)):
+                raise
+        return False
+
+    def _discard_if_damaged(self, log: list[str]) -> bool:
+        return discard_if_damaged(self._context, self._params, self._store, self._datadir, log)
+
     def join(self, own: NodeState, cluster: str) -> bool:
         """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
         server, clock = self._server, self._host.clock
@@ -352,17 +370,18 @@ class Start:
         start_position = () if own.condition in (INTERRUPTED_DDL, RECOVERED) else _start_position_option(own)
         server.spawn(server.server_command(self._cluster_address(), *start_position))
         primary_seen_at = connected_at = clock.monotonic()
-        entered_view = False
+        entered_view_at: float | None = None
         while True:
-            if not entered_view and self._datadir.members():
-                entered_view = True
+            if entered_view_at is None and self._datadir.members():
+                entered_view_at = clock.monotonic()
                 self._publish(NodeState(SYNC, own.uuid))
             problem = self._joiner_problem()
             if not problem:
                 server.on_running()
                 return True
             now = clock.monotonic()
-            if not entered_view or not self._client.is_disconnected(server.check_deadline()):
+            error = None if entered_view_at is None else self._client.problem(server.check_deadline())
+            if not isinstance(error, Disconnected):
                 connected_at = now
             elif now - connected_at > DISCONNECTED_TIMEOUT:
                 self._log.warning(f"start: restarting the server, which disconnected after joining: {problem}")
@@ -371,6 +390,8 @@ class Start:
             states = self._store.node_states()
             if any(state.phase in (RUN, BOOT) for name, state in states.items() if name != self._me):
                 primary_seen_at = now
+                if not isinstance(error, NotPrimary) and self._leave_transfer_to_monitor(cluster, entered_view_at):
+                    return True
             timeout = DEAD_PEER_TIMEOUT if election.peer_needs_recovery(self._me, states) else NO_PRIMARY_TIMEOUT
             if now - primary_seen_at > timeout:
                 self._log.warning(f"start: no primary component is left to join; repeating the election: {problem}")
@@ -381,6 +402,15 @@ class Start:
                     ERR_GENERIC, f"Join timed out after {self._deadline.length:.0f} s: {problem}{server.log_excerpt()}"
                 )
             self._wait_for_next_poll()
+
+    def _leave_transfer_to_monitor(self, cluster: str, began: float | None) -> bool:
+        """Return whether the start ends here, because the transfer that *began* then (monotonic time) is a long one."""
+        if began is None or self._host.clock.monotonic() - began < self._params.seconds("transfer_wait"):
+            return False
+        self._store.mark_publish_pending()
+        self._publish(NodeState(TRANSFER, cluster))
+        self._log.info("start: the state transfer continues; the monitor reports degraded until it ends")
+        return True
 
     def _cluster_address(self) -> str:
         group_port = self._params.number("group_port")
@@ -400,7 +430,7 @@ class Start:
     # --- reading the position
 
     def _read_and_report(self) -> NodeState:
-        """Read the position, discard the data if the operator has approved that, and publish the report."""
+        """Read the position, discard data that is damaged or that the operator has given up, and publish the report."""
         failure = None
         try:
             own = self.position()
@@ -413,6 +443,8 @@ class Start:
         self._recovery.publish(
             self._recovery.empty_state() if own.empty and own.condition == NORMAL else _data_state(own)
         )
+        if failure and self._discard_if_damaged(failure.log):
+            return self._read_and_report()
         if failure:
             raise failure
         own.failures = self._store.failed_bootstraps()

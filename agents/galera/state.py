@@ -6,6 +6,7 @@ The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one val
 * ``boot:UUID:SEQNO:CONDITION[/VIEW][:FAILURES]``: the node won the election and is bootstrapping a primary component.
 * ``join:UUID``: the server was started as a joiner, so its position is changing.
 * ``sync:UUID``: the server is in the primary component and is receiving an IST or SST.
+* ``transfer:UUID``: the same, but the start has returned, and the monitor follows the transfer.
 * ``run:UUID``: the server is a member of the primary component.
 * ``non-primary:UUID``: the server cannot be joined, and its position cannot be read until it is stopped.
 
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
     from quorate.lib.system.host import Files
 
-    Phase = Literal["wait", "boot", "join", "sync", "run", "non-primary", "unreachable"]
+    Phase = Literal["wait", "boot", "join", "sync", "transfer", "run", "non-primary", "unreachable"]
     DatadirCondition = Literal[
         "safe-to-bootstrap",
         "normal",
@@ -56,11 +57,12 @@ WAIT: Final = "wait"
 BOOT: Final = "boot"
 JOIN: Final = "join"
 SYNC: Final = "sync"
+TRANSFER: Final = "transfer"
 RUN: Final = "run"
 NON_PRIMARY: Final = "non-primary"
-# Never published. Readers substitute it for RUN if the node's group port does not accept connections.
+# Never published. Readers substitute it for RUN or TRANSFER if the node's group port does not accept connections.
 UNREACHABLE: Final = "unreachable"
-_PUBLISHED_PHASES: tuple[Phase, ...] = (WAIT, BOOT, JOIN, SYNC, RUN, NON_PRIMARY)
+_PUBLISHED_PHASES: tuple[Phase, ...] = (WAIT, BOOT, JOIN, SYNC, TRANSFER, RUN, NON_PRIMARY)
 
 SAFE_TO_BOOTSTRAP: Final = "safe-to-bootstrap"
 NORMAL: Final = "normal"
@@ -155,14 +157,14 @@ class GaleraStore(DatabaseStore):
     """Access to the node attributes, and to the markers in ``/run/quorate``."""
 
     def node_states(self) -> dict[str, NodeState]:
-        """Return the published state of each configured node. RUN is verified by connecting to the group port."""
+        """Return the published state of each configured node. The group port verifies that a server is alive."""
         peers = self.peers()
         states = {}
         for node, text in self.published().items():
             state = NodeState.decode(text)
             if state is None or node not in peers:
                 continue
-            if state.phase == RUN and not self.group_port_accepts(node):
+            if state.phase in (RUN, TRANSFER) and not self.group_port_accepts(node):
                 state = NodeState(UNREACHABLE, state.uuid)
             states[node] = state
         return states

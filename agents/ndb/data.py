@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS
+from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS, REPAIR_LIMIT, TRANSFER_WAIT
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -33,7 +33,7 @@ class NdbData(NdbNode):
     starts_after = ("ndb-mgmd",)
     shortdesc = "Manages the data node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
-        "Runs ndbmtd as an anonymous clone. A node joins running peers, and must catch up within the start timeout. "
+        "Runs ndbmtd as an anonymous clone. A node joins running peers, and may catch up after its start has returned. "
         "After a total outage, the nodes publish their last global checkpoint and start together, provided that "
         "Pacemaker has quorum. They start without an absent node only if their system files prove that it has no "
         "newer data, or an operator confirms it with quorate-recover. A new cluster is created only if all nodes are "
@@ -71,6 +71,8 @@ class NdbData(NdbNode):
             longdesc="How many data nodes store each row. Must match parameter replicas of ndb-mgmd.",
         ),
         DATABASE_ABSENT_NODE_TIMEOUT,
+        TRANSFER_WAIT,
+        REPAIR_LIMIT,
         CERTIFICATES,
         Parameter(
             "certificate_days",

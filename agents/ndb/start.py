@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from typing import Protocol
 
+from quorate.agents.common import repair
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.recovery import Condition, DataState
@@ -16,6 +18,7 @@ from quorate.agents.ndb.state import EMPTY, RUN, UNREACHABLE, UNREADABLE, WAIT, 
 from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.supervisors.base import Supervisor
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -28,11 +31,19 @@ PEER_START_TIMEOUT = 15.0
 MIN_ABSENT_WAIT = 8.0
 # After this start phase, NDB has all the nodes that it needs.
 LAST_WAITING_PHASE = 1
+# NDB's classes of file system errors (https://dev.mysql.com/doc/ndb-internals/en/ndbd-error-classifications.html). It
+# checks much of what it reads only with assertions, so a failed one counts too.
+DAMAGE = re.compile(
+    r"(?<=Caused by error ).*(?:file system (?:inconsistency )?error|failed ndbrequire).*", re.IGNORECASE
+)
+LOG_LINES = 500
 
 
 class DataNode(Protocol):
     """The identity and process control that a start needs. See :class:`quorate.lib.ocf.daemon.Daemon`."""
 
+    @property
+    def supervisor(self) -> Supervisor: ...
     def own_id(self) -> int: ...
     def groups(self) -> tuple[tuple[str, ...], ...]: ...
     def node_command(self, without: tuple[str, ...]) -> Command: ...
@@ -74,7 +85,7 @@ class Start:
         self._recovery = store.recovery()
 
     def run(self) -> None:
-        """Join or bootstrap. Return once the data node is started, or raise OcfError or OSError."""
+        """Join or bootstrap. Return once the data node is started or is copying data, or raise OcfError or OSError."""
         clock = self._host.clock
         self._publish_position()
         last_logged = ""
@@ -100,7 +111,7 @@ class Start:
                 raise self._recovery.needs_operator(decision.reason)
             if decision.action is not Step.WAIT:
                 self._choose_timeline(decision, states)
-                if self._launch(decision):
+                if self._launch_or_repair(decision):
                     return
                 last_progress_at = clock.monotonic()
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
@@ -223,11 +234,36 @@ class Start:
 
     # --- running the data node
 
+    def _launch_or_repair(self, decision: Decision) -> bool:
+        """Like :meth:`_launch`, but also return False if the node exited on damaged data, which was moved aside."""
+        try:
+            return self._launch(decision)
+        except OcfError:
+            damage = repair.find_damage(self._data_node.supervisor.output(LOG_LINES), DAMAGE)
+            if not (damage and decision.action is Step.JOIN and self._peers_have_all_data()):
+                raise
+        path = f"{self._params.text('datadir')}/ndb_{self._data_node.own_id()}_fs"
+        target = repair.next_copy(self._host, f"{path}.damaged-", self._params.number("repair_limit"), damage)
+        repair.require_room(self._host, path, self._params.text("user"), damage)
+        self._data_node.abort_start()
+        self._host.files.rename(path, target)
+        self._log.warning(
+            f"start: copying the data from the peers, because it is damaged ({damage}); moved to {target}"
+        )
+        self._publish_position()
+        return False
+
+    def _peers_have_all_data(self) -> bool:
+        """Return whether a majority is running, with a node of every group. A diverged node is never launched."""
+        running = {node for node, state in self._read_states().items() if node != self._me and state.phase == RUN}
+        groups = self._data_node.groups()
+        return repair.is_majority(len(running), len(self._peers)) and all(map(running.intersection, groups))
+
     def _launch(self, decision: Decision) -> bool:
         """Start the data node. Return False, with the node stopped, if the election must be repeated."""
         data_node, clock = self._data_node, self._host.clock
         data_node.spawn(data_node.node_command(decision.without))
-        last_progress_at = clock.monotonic()
+        last_progress_at = last_waiting_at = clock.monotonic()
         while True:
             problem = data_node.startup_problem()
             if not problem:
@@ -243,6 +279,17 @@ class Start:
                 # One failed Pacemaker command must not abort a node restart.
                 self._log.info(f"start: cannot read the peers' states: {error.reason}")
                 current = decision
+            if self._is_waiting_for_nodes() or current.action is not Step.JOIN:
+                last_waiting_at = now
+            elif now - last_waiting_at >= self._params.seconds("transfer_wait"):
+                # NDB's own heartbeats and watchdog end a node restart that hangs or loses its source.
+                self._adopt_cluster_timeline()
+                self._record_configuration()
+                self._store.mark_publish_pending()
+                # Until it has started, peers read this as UNREACHABLE, and so do not wait for it.
+                self._store.publish(RUN)
+                self._log.info(f"start: the node restart continues; the monitor reports degraded until then: {problem}")
+                return True
             if not self._is_waiting_for_nodes() or not launch_is_obsolete(decision, current):
                 last_progress_at = now
             if now - last_progress_at > PEER_START_TIMEOUT:

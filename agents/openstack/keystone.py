@@ -26,11 +26,56 @@ class Keystone(ApiService):
         "database. At depth 10 it also logs in to the database with Keystone's credentials, and checks that "
         "Keystone can validate tokens, which fails without the Fernet keys. If only the database is "
         "down, the service is reported as degraded, because a restart would not help. All nodes must share the Fernet "
-        "keys and the database."
+        "keys and the database. An instance whose keys do not match those of the majority fails, and does not start."
     )
+
+    def prepare(self) -> None:
+        try:
+            self._compare_keys()
+        except OcfError as error:
+            if error.rc != DEGRADED:
+                raise
+        super().prepare()
+
+    def after_stop(self, *, was_running: bool) -> None:
+        super().after_stop(was_running=was_running)
+        # Only running instances have a vote.
+        if self.context.node:
+            self.host.attributes.clear(self._keys_attribute())
 
     def deep_check(self) -> None:
         super().deep_check()
+        self._check_validation()
+        self._compare_keys()
+
+    def _keys_attribute(self) -> str:
+        return f"quorate-{self.context.instance}-keys"
+
+    def _compare_keys(self) -> None:
+        """Raise OcfError if this instance and another reject each other's tokens. Only the minority fails."""
+        from quorate.agents.openstack import fernet
+
+        attributes = self.host.attributes
+        try:
+            node, own = self.node(), fernet.key_digests(self.host.files, self.params.text("config"))
+            published = attributes.all(self._keys_attribute())
+            changed = published.get(node) != ",".join(own)
+            # Not for a manual call or quorate status, which must change nothing.
+            if self.context.node and own and changed:
+                attributes.set(self._keys_attribute(), ",".join(own))
+        except (OSError, OcfError) as error:
+            self.log.info(f"{self.context.action}: cannot compare the Fernet keys with the peers': {error}")
+            return
+        digests = {name: value.split(",") for name, value in published.items() if value} | {node: own}
+        if own and (others := ", ".join(sorted(digests.keys() - fernet.compatible_nodes(node, digests)))):
+            if fernet.is_outvoted(node, digests):
+                # If the keys were replaced everywhere, the peers need one monitor interval to publish theirs.
+                rc = DEGRADED if changed and self.context.action != "start" else ERR_GENERIC
+                raise OcfError(rc, f"Fernet keys differ from those on {others}: copy them to this node")
+            if not any(fernet.is_outvoted(name, digests) for name in digests):
+                raise OcfError(DEGRADED, f"Fernet keys differ from those on {others}: use the same keys on all nodes")
+
+    def _check_validation(self) -> None:
         address, _ = self.listens_on()
         if self._validation_status(address) != INTERNAL_ERROR:
             return

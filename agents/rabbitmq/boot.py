@@ -6,6 +6,8 @@ values described in :mod:`quorate.agents.rabbitmq.state`. A paused broker is one
 
 from __future__ import annotations
 
+import re
+
 from quorate.agents.rabbitmq.state import PAUSED, RUN, Candidate, encode_boot_request
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -25,6 +27,14 @@ HUNG_PEER_CHECK_DELAY = 12.0
 # Seconds for which a peer must be unresponsive to count as hung.
 HUNG_PEER_THRESHOLD = 5.0
 AMQP_HANDSHAKE_TIMEOUT = 1.0
+
+# A crash with a stack frame in a module that reads stored state, or Mnesia's and RabbitMQ's own reports of a bad file.
+DAMAGE = re.compile(
+    r"\b(?:ra_log|ra_snapshot|rabbit_msg_store|rabbit_queue_index|rabbit_classic_queue_(?:index|store)"
+    r"|rabbit_recovery_terms|rabbit_version)\w*[:,]\w+[/,]\d+"
+    r"|corrupt_log_file|cannot_read_serial_file|Unable to (?:recover|initialize) vhost"
+    r"|feature_flags_file_read_error"
+)
 
 _TABLES_SYNCED = "Successfully synced tables"
 

@@ -33,6 +33,7 @@ class DataDirectory:
         self._env = env
         self._user = user
         self.path = env.directory
+        self.feature_flags_path = f"{env.base}/{env.name}-feature_flags"
 
     def has_data(self) -> bool:
         """Whether the directory contains anything. Raises OcfError if it cannot be listed."""
@@ -44,7 +45,12 @@ class DataDirectory:
 
     def uses_khepri(self) -> bool:
         """Whether the metadata store is Khepri, which has no Mnesia schema and no cluster status files."""
-        return b"khepri_db" in self._read(f"{self._env.base}/{self._env.name}-feature_flags")
+        return b"khepri_db" in self._read(self.feature_flags_path)
+
+    def has_corrupt_feature_flags(self) -> bool:
+        """Whether the list of enabled feature flags, which is beside the directory, exists but is incomplete."""
+        path = self.feature_flags_path
+        return self._host.files.exists(path) and not self._read(path).rstrip().endswith(b"].")
 
     def members(self) -> frozenset[str]:
         """The Erlang names of the cluster's members; empty if unknown."""

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS, absent_node_timeout_parameter, disconnection_timeout_parameter
+from quorate.agents.common.clustered import (
+    PEERS,
+    REPAIR_LIMIT,
+    absent_node_timeout_parameter,
+    disconnection_timeout_parameter,
+)
 from quorate.agents.common.parameters import supervision_parameters
 from quorate.lib.ocf.declare import Parameter
 
@@ -129,6 +134,7 @@ PARAMETERS = (
         "and boots first. The cluster loses queues and messages that only the absent node had. When that node "
         "returns, its data is moved aside and it joins as a new member. 0 waits forever."
     ),
+    REPAIR_LIMIT,
     disconnection_timeout_parameter(
         "pause_timeout",
         "Time a broker may stay paused",

@@ -83,3 +83,5 @@ def set_data_aside(broker: Broker) -> None:
     if directory.has_data():
         new_path = directory.set_aside(directory.path)
         broker.log.warning(f"start: this node's data directory was moved to {new_path}")
+    if directory.has_corrupt_feature_flags():
+        directory.set_aside(directory.feature_flags_path)

@@ -6,11 +6,13 @@ decisions. All durations are in seconds.
 
 from __future__ import annotations
 
+from quorate.agents.common import repair
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.rabbitmq import boot, definitions, election, removal
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.cluster_status import members_of
 from quorate.agents.rabbitmq.ctl import ControlError
+from quorate.agents.rabbitmq.datadir import SET_ASIDE
 from quorate.agents.rabbitmq.election import Decision, StartAction
 from quorate.agents.rabbitmq.state import (
     DATA,
@@ -50,6 +52,7 @@ if TYPE_CHECKING:
 
 
 POLL_INTERVAL = 0.5
+READY_POLL_INTERVAL = 0.2
 # How long to wait for a peer that is not being started. Then this start fails, and Pacemaker starts both together.
 PEER_START_TIMEOUT = 12.0
 # The same for a paused peer while a node with data is booting, which will let it resume.
@@ -63,7 +66,7 @@ LATE_PUBLISH_WINDOW = 10.0
 BOOT_STAGGER = 2.0
 # A broker with a running peer normally has its tables by then. The check costs a second of CPU time.
 COOKIE_CHECK_DELAY = 8.0
-LOG_LINES = 400
+LOG_LINES = 1000
 
 # Actions that only one node may take at a time.
 EXCLUSIVE = (StartAction.FORCE_BOOT, StartAction.FORGET_ABSENT, StartAction.UNPAUSE)
@@ -209,6 +212,15 @@ class Coordinator:
         self._membership.record_removal(self._me)
         self.removed = True
 
+    def can_repair(self, damage: str) -> bool:
+        """Return whether a running majority can replace this node's data. Raises OcfError if a limit prevents it."""
+        if self.query_own_membership() is None:
+            return False
+        params, path = self._broker.params, self._data.path
+        repair.next_copy(self._host, f"{path}{SET_ASIDE}", params.number("repair_limit"), damage)
+        repair.require_room(self._host, path, params.text("user"), damage)
+        return True
+
     def query_own_membership(self) -> bool | None:
         """Poll, then ask a running peer whether this broker is a member. Return None without a running majority."""
         running = [node for node, value in self.poll().items() if value == RUN and node != self._me]
@@ -336,7 +348,7 @@ class Coordinator:
     def _replace_damaged_database(self) -> None:
         """Arrange to join as a new member if a majority of the peers is running. Otherwise raise OcfError."""
         problem = f"{self._data.path}/schema.DAT is missing or corrupt"
-        if self.query_own_membership() is None:
+        if not self.can_repair(problem):
             raise OcfError(ERR_GENERIC, f"{problem}: restore it, or start a majority of the brokers without this node")
         self.mark_removed(problem)
 
@@ -375,6 +387,7 @@ class Start:
         self._hung_peers = boot.HungPeerDetector(broker.host, self._others, broker.params.number("port"))
         self._collided = False
         self._cookie_checked = False
+        self._damage_seen = False
 
     def run(self) -> StartAction:
         """Start the broker, and return the action that succeeded once it serves clients. Raises OcfError."""
@@ -475,15 +488,48 @@ class Start:
         try:
             if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
                 return False
-            self._server.wait_until_ready(self._deadline)
+            damage = self._watch_for_damage() if action in USES_PEER_TABLES else ""
         except OcfError:
             if action not in USES_PEER_TABLES:
                 raise
-            if boot.suggests_removal(self._boot_log()) and coordinator.query_own_membership() is False:
+            log = self._boot_log()
+            if boot.suggests_removal(log) and coordinator.query_own_membership() is False:
                 coordinator.mark_removed("this broker is no longer a cluster member")
-            elif not self._record_first_collision(self._boot_log()):
+            elif not (self._record_first_collision(log) or self._repair(repair.find_damage(log, boot.DAMAGE))):
                 raise
             return False
+        try:
+            if self._repair(damage):
+                return False
+        except OcfError as error:
+            # A broker with one damaged queue is better than none.
+            if self._server.startup_problem():
+                raise
+            self._log.warning(f"start: {error.reason}")
+        self._server.wait_until_ready(self._deadline)
+        return True
+
+    def _watch_for_damage(self) -> str:
+        """Wait until the broker serves, or logs damage, which may hang its boot. Return the damage, or ""."""
+        while True:
+            ready = not self._server.startup_problem()
+            damage = repair.find_damage(self._boot_log(), boot.DAMAGE)
+            if ready or damage or self._deadline.passed():
+                return damage
+            self._clock.sleep(READY_POLL_INTERVAL)
+
+    def _repair(self, damage: str) -> bool:
+        """Return whether to boot again because of *damage*: first with the same data, then as a new member.
+
+        Queues without a replica leave the cluster with the data directory, so one crash is not enough evidence.
+        """
+        if not (damage and self._coordinator.can_repair(damage)):
+            return False
+        if self._damage_seen:
+            self._coordinator.mark_removed(f"the data is damaged ({damage})")
+        else:
+            self._log.warning(f"start: booting again to confirm that the data is damaged: {damage}")
+        self._damage_seen = True
         return True
 
     def _wait_for_tables(self, action: StartAction) -> bool:

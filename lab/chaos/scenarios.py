@@ -14,6 +14,7 @@ from quorate.lab import faults
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
+from quorate.lab.faults import incidents
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.operations import Ban
 from quorate.lab.faults.power import Power
@@ -43,6 +44,9 @@ _EVICTION_HOLD = 25.0
 """Galera suspects a silent peer after 5 s and evicts it after 15 s."""
 _DISK_FULL_HOLD = 25.0
 """Two monitors run while nothing can be written."""
+
+_INCIDENT_HOLD = 90.0
+"""Longer than the 60 s after which a healthy status with failing clients is a violation."""
 
 _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
@@ -203,6 +207,12 @@ def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
     yield _for_fault(Ban(service, nodes), load, _DETECTION_HOLD, _LONG_RECOVERY)
 
 
+def _incident(fault: incidents.Incident) -> Scenario:
+    hold = _INCIDENT_HOLD if fault.correction else _NO_HOLD
+    scenario = _for_fault(fault, LOADS.get(fault.service, _APIS), hold, _LONG_RECOVERY)
+    return replace(scenario, samples_status=bool(hold))
+
+
 GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "all": ("every scenario above", SCENARIOS),
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
@@ -215,6 +225,14 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
             if each not in BASE_SERVICES
             for verb, hold in (("kill", _NO_HOLD), ("term", _NO_HOLD), ("hang", _HANG_HOLD))
         ),
+    ),
+    "incidents": (
+        "configuration mistakes, overload and a slow SST",
+        tuple(map(_incident, incidents.INCIDENTS)),
+    ),
+    "damaged-files": (
+        "truncate, zero and delete each kind of state file on one node",
+        tuple(map(_incident, incidents.DAMAGED_FILES)),
     ),
     "subset": (
         "one scenario per kind of fault",

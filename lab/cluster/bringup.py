@@ -18,7 +18,7 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
-from quorate.lab.cluster import cloud, iptables, provision, state
+from quorate.lab.cluster import cloud, health, iptables, provision, state
 from quorate.lab.cluster.config import gateway_files, node_files, server_files
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.lab import Lab
@@ -307,7 +307,7 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
         with progress.step(f"starting {' and '.join(stateful) or 'the cluster'}"):
             stateless = [service.clone for service in present if service.name not in stateful]
             lab.load_cib(remove_clones(xml, [*stateless, *aliases]))
-            lab.wait_healthy(START_TIMEOUT)
+            health.wait_serving(lab, START_TIMEOUT)
         provision.create_databases(lab, names, progress, loaded)
         if "keystone" in names:
             # The services of a profile log in to Keystone when they start.

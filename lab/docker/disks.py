@@ -89,9 +89,9 @@ class Disk:
             _command("umount", str(self.mount_point))
 
     def drop_unsynced_writes(self) -> None:
-        """Discard what has not reached the disk, as a power loss does, and mount it again. The node must be off.
+        """Discard what has not reached the disk, as a power loss does. All I/O then fails until :meth:`remount`.
 
-        Raises Failed if the disk is not mounted, or if it cannot be written afterwards.
+        Raises Failed if the disk is not mounted.
         """
         try:
             descriptor = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
@@ -100,13 +100,19 @@ class Disk:
                 fcntl.ioctl(descriptor, _SHUTDOWN, _NO_LOG_FLUSH)
             finally:
                 os.close(descriptor)
+        except OSError as error:
+            raise Failed(f"cannot drop the unsynced writes of {self.mount_point}: {error}") from error
+
+    def remount(self) -> None:
+        """Mount the disk again. The node must be off. Raises Failed if the disk cannot be written afterwards."""
+        try:
             self.unmount()
             self.mount()
             # If another mount namespace still holds the disk, mount returns the file system that was shut down.
             (self.mount_point / _FILL).touch()
             self.unfill()
         except OSError as error:
-            raise Failed(f"cannot drop the unsynced writes of {self.mount_point}: {error}") from error
+            raise Failed(f"cannot mount {self.mount_point} again: {error}") from error
 
     def require_own_file_system(self, descriptor: int) -> None:
         """Raise Failed unless the open *descriptor* is on this disk's image.

@@ -106,14 +106,11 @@ class Power:
                 raise NotInjected(f"node {node} did not shut down cleanly within {_SHUTDOWN_TIMEOUT} s")
             lab.power_on(node)
             return f"shut down in {elapsed:.1f} s and restarted"
+        if self.kind == "power-loss":
+            _cut_power(lab, node)
+            return "powered off, unsynced writes dropped"
         lab.power_off(node)
         helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
-        if self.kind == "power-loss":
-            # Docker releases the volumes before it reports the exit.
-            container.wait(timeout=_STATE_CHANGE_TIMEOUT)
-            for disk in disks.disks_of(lab.name, (node,)):
-                disk.drop_unsynced_writes()
-            return "powered off, unsynced writes dropped"
         if self.kind == "reset":
             try:
                 lab.power_on(node)
@@ -124,3 +121,18 @@ class Power:
             )
             return "reset"
         return "powered off"
+
+
+def _cut_power(lab: Lab, node: str) -> None:
+    """Stop the disks of a frozen node, then kill it. Killing it first would give the kernel seconds to write back."""
+    own = disks.disks_of(lab.name, (node,))
+    helpers.freeze(lab, node)
+    try:
+        for disk in own:
+            disk.drop_unsynced_writes()
+    finally:
+        lab.power_off(node)
+        # Docker releases the volumes before it reports the exit.
+        lab.container(node).wait(timeout=_STATE_CHANGE_TIMEOUT)
+        for disk in own:
+            disk.remount()

@@ -16,7 +16,8 @@ _ERROR_PREFIX = re.compile(
 _BARE_ERROR = re.compile(r"(?:[\w.]+(?:Error|Exception): |AH00526: |\S+: Syntax error |bind\(\): )")
 # Headings and consequences, which say nothing about the cause.
 _UNINFORMATIVE = re.compile(
-    r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*)"
+    r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
+    r"|Exception during startup:|errorContext: .*)"
 )
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 

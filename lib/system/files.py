@@ -168,14 +168,14 @@ class RealFiles:
         with resolve(f"{path}/") as directory:
             return _list(directory)
 
-    def newest(self, directory: str) -> float:
+    def newest(self, directory: str, ignore: tuple[str, ...] = ()) -> float:
         remaining = MAX_ENTRIES
 
         def scan(found: Resolved, depth: int) -> float:
             nonlocal remaining
             if not stat.S_ISDIR(found.status.st_mode):
                 return found.status.st_mtime if depth else 0.0
-            names = _list(found)
+            names = [name for name in _list(found) if not name.startswith(ignore)]
             remaining -= len(names)
             if remaining < 0 or depth > MAX_DEPTH:
                 raise UnsafePathError(directory, "the directory tree is too large")

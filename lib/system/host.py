@@ -87,8 +87,11 @@ if TYPE_CHECKING:
         def free(self, path: str) -> int:
             """Return the bytes available to unprivileged users on the file system of *path*."""
 
-        def newest(self, directory: str) -> float:
-            """Return the latest modification time (Unix time) of any file below *directory*, or 0 if it has none."""
+        def newest(self, directory: str, ignore: tuple[str, ...] = ()) -> float:
+            """Return the latest modification time (Unix time) of any file below *directory*, or 0 if it has none.
+
+            Names that begin with one of *ignore* are skipped.
+            """
 
     class Attributes(Protocol):
         """Transient attributes of the cluster's nodes, and the membership that this node sees."""

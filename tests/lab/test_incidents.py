@@ -5,6 +5,7 @@ docs/results/incidents.md has the outcomes. Run with ``-s`` to see what ``quorat
 
 from __future__ import annotations
 
+import random
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,36 +21,22 @@ from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.status import status
+from quorate.lab.faults import incidents
+from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service
+from tests.support.lab.recovery import wait_until
 
-BAD_OPTION = "/etc/mysql/mariadb.conf.d/99-incident.cnf"
-LOGINS = """
-import json, sys, threading, time, urllib.request
-user = {"name": "admin", "domain": {"id": "default"}, "password": sys.stdin.read()}
-body = json.dumps({"auth": {"identity": {"methods": ["password"], "password": {"user": user}}}}).encode()
-url, end = "http://127.0.0.1:5000/v3/auth/tokens", time.monotonic() + 75
-def log_in():
-    while time.monotonic() < end:
-        request = urllib.request.Request(url, body, {"Content-Type": "application/json"})
-        try:
-            urllib.request.urlopen(request, timeout=max(1, end - time.monotonic())).read()
-        except OSError:
-            time.sleep(0.1)
-for _ in range(50):
-    threading.Thread(target=log_in).start()
-"""
+# Longer than the start timeout.
+SST_SECONDS = 310
 
 
 @contextmanager
-def incident(lab: Lab, node: str, cause: str, repair: str) -> Iterator[None]:
-    """Run the script *cause* on *node*. Afterwards run *repair*, from which the lab must recover."""
-    try:
-        lab.exec(node, ["sh", "-ec", cause])
+def incident(lab: Lab, fault: Incident) -> Iterator[None]:
+    """Inject *fault*. The lab must recover once its cause has been corrected."""
+    with fault.inject(lab, random.Random(0)):
         yield
-    finally:
-        lab.exec(node, ["sh", "-ec", repair])
-    health.wait_serving(lab)
+    health.wait_serving(lab, 240)
     lab.cleanup()
 
 
@@ -84,66 +71,84 @@ def await_reason(lab: Lab, node: str, text: str, timeout: float = 120) -> None:
 
 
 def test_misspelled_option_on_the_elected_node(lab: Lab) -> None:
-    with incident(lab, "n1", f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{BAD_OPTION}", f"rm {BAD_OPTION}"):
-        crash(lab, "galera", *lab.nodes)
+    with incident(lab, incidents.MISSPELLED_OPTION):
         await_reason(lab, "n1", "innodb_bufer_pool_size")
         await_status(lab, lambda report: usable(report, "galera") == {"n2", "n3"})
+        time.sleep(10)
+        assert lab.exec("n1", ["find", "/var/lib", "-maxdepth", "1", "-name", "mysql.damaged-*"]).out == ""
 
 
 def test_zeroed_redo_log_counts_as_an_absent_node(lab: Lab) -> None:
-    damage = "pkill -STOP mariadbd; dd if=/dev/zero of=/var/lib/mysql/ib_logfile0 bs=4096 count=3 conv=notrunc"
-    with incident(lab, "n3", damage, "true"):
-        crash(lab, "galera", *lab.nodes)
+    with incident(lab, incidents.ZEROED_REDO_LOG):
         await_reason(lab, "n3", "InnoDB")
         await_reason(lab, "n1", "quorate-recover galera")
-        lab.exec("n1", ["quorate-recover", "galera", "--yes"], timeout=200)
-        await_status(lab, lambda report: usable(report, "galera") >= {"n1", "n2"})
-        lab.exec("n3", ["quorate-recover", "galera", "--discard", "n3", "--yes"], timeout=200)
 
 
 def test_wrong_erlang_cookie(lab: Lab) -> None:
-    cookie = "/var/lib/rabbitmq/.erlang.cookie"
-    with incident(lab, "n2", f"cp -p {cookie} /root/cookie; printf WRONG >{cookie}", f"cat /root/cookie >{cookie}"):
-        crash(lab, "rabbitmq", "n2")
+    with incident(lab, incidents.WRONG_COOKIE):
         await_reason(lab, "n2", "Erlang cookie")
 
 
-def test_deleted_fernet_keys(lab: Lab) -> None:
-    keys = "/etc/keystone/fernet-keys"
-    with incident(lab, "n2", f"mkdir /root/keys; mv {keys}/* /root/keys", f"mv /root/keys/* {keys}; rmdir /root/keys"):
+@pytest.mark.parametrize("fault", [incidents.DELETED_KEYS, incidents.DIFFERENT_KEYS], ids=lambda fault: fault.name)
+def test_unusable_fernet_keys(lab: Lab, fault: Incident) -> None:
+    with incident(lab, fault):
         assert usable(status(lab), "keystone") == {"n1", "n3"}
         await_reason(lab, "n2", "keys", 150)
-        report = await_status(lab, lambda report: not rows(report, "keystone")["n2"].answers)
+        report = await_status(lab, lambda report: not rows(report, "keystone")["n2"].answers, 150)
         assert usable(report, "keystone") == {"n1", "n3"}
 
 
 def test_too_many_connections(lab: Lab) -> None:
-    fill = """
-        mariadb -e 'SET GLOBAL max_connections=10'
-        for _ in $(seq 10); do mariadb -e 'SELECT SLEEP(600)' >/dev/null 2>&1 & sleep 0.2; done
-        # Root may also take the reserved connection.
-        while ! mariadb -e 'SELECT 1'; do kill "$(pgrep -nxf 'mariadb -e SELECT SLEEP.600.')"; sleep 6; done
-    """
-    with incident(
-        lab, "n3", fill, "mariadb -e 'SET GLOBAL max_connections=4096'; pkill -xf 'mariadb -e SELECT SLEEP.600.'"
-    ):
+    with incident(lab, incidents.TOO_MANY_CONNECTIONS):
         await_status(lab, lambda report: "1040" in rows(report, "galera")["n3"].cause, 30)
 
 
-def test_overloaded_keystones_are_not_restarted(lab: Lab) -> None:
-    def pids() -> list[str]:
-        return [lab.exec(node, ["cat", "/run/quorate/keystone.pid"]).out for node in lab.nodes]
+def recovery_time(lab: Lab, name: str, node: str) -> float:
+    """Kill the service, and return the seconds until it answers again."""
+    crash(lab, name, node)
+    began = time.monotonic()
+    wait_until(f"{name} answers", lambda: not service(name).connection_problem(lab.address(node)), 90)
+    return time.monotonic() - began
 
-    def load(node: str) -> None:
-        lab.exec(node, ["python3", "-c", LOGINS], stdin=lab.secrets.admin_password, timeout=150)
+
+def test_slow_sst_blocks_no_other_recovery(lab: Lab) -> None:
+    usual = {name: recovery_time(lab, name, "n1") for name in ("keystone", "rabbitmq")}
+    health.wait_serving(lab)
+    with incident(lab, incidents.SLOW_SST):
+        await_reason(lab, "n3", "State transfer")
+        began, joiner = time.monotonic(), lab.exec("n3", ["cat", "/run/quorate/galera.pid"]).out
+        for name, seconds in usual.items():
+            print(f"{name}: {recovery_time(lab, name, 'n1'):.1f} s during the SST, {seconds:.1f} s without")
+        # The donor keeps serving.
+        for node in ("n1", "n2"):
+            lab.exec(node, ["mariadb", "-e", "SET wsrep_sync_wait=1; SELECT COUNT(*) FROM keystone.user"], timeout=10)
+        time.sleep(max(0.0, began + SST_SECONDS - time.monotonic()))
+        report = await_status(lab, lambda report: usable(report, "galera") == {"n1", "n2"}, 30)
+        assert "State transfer" in rows(report, "galera")["n3"].cause
+    assert lab.exec("n3", ["cat", "/run/quorate/galera.pid"]).out == joiner
+
+
+def test_cluster_restarts_after_a_crash_during_an_sst(lab: Lab) -> None:
+    with incident(lab, incidents.SLOW_SST):
+        await_reason(lab, "n3", "State transfer")
+        crash(lab, "galera", "n1", "n2")
+        await_status(lab, lambda report: usable(report, "galera") == {"n1", "n2"}, 200)
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [(incidents.LOGIN_OVERLOAD, "Overloaded"), (incidents.ROOT_PASSWORD, "login refused")],
+    ids=["overload", "root-password"],
+)
+def test_working_instances_are_not_restarted(lab: Lab, fault: Incident, reason: str) -> None:
+    def pids() -> list[str]:
+        return [lab.exec(node, ["cat", f"/run/quorate/{fault.service}.pid"]).out for node in lab.nodes]
 
     before = pids()
-    with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        list(pool.map(load, lab.nodes))
-    await_reason(lab, "n1", "Overloaded", 30)
-    health.wait_serving(lab)
+    with incident(lab, fault):
+        await_reason(lab, "n1", reason)
+        time.sleep(40)
     assert pids() == before
-    lab.cleanup()
 
 
 def power_loss(lab: Lab, folder: Path, *workloads: str) -> dict[str, str]:
@@ -158,7 +163,6 @@ def test_power_loss_loses_nothing(lab: Lab, tmp_path: Path) -> None:
     assert power_loss(lab, tmp_path) == {}
 
 
-@pytest.mark.xfail(strict=True, reason="no row is lost, and the cause is unknown: see docs/results/incidents.md")
 def test_power_loss_catches_unsynced_commits(lab: Lab, tmp_path: Path) -> None:
     """The control: unsynced commits must be lost, or the scenario proves nothing. A restart resets the settings."""
     # Without buffering, the redo log is written with O_DIRECT, past the page cache.

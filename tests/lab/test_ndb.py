@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import statistics
 import time
 from collections.abc import Iterator
@@ -18,7 +19,9 @@ from quorate.lab.cluster import bringup, health, ndb
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
 from quorate.lab.docker.archive import File
+from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
+from quorate.lab.services import service
 from quorate.lib.admin.ndb_schema import durable
 from quorate.lib.admin.ndb_schema.convert import Conversion, convert
 from quorate.lib.admin.ndb_schema.live import alters
@@ -28,6 +31,7 @@ from quorate.lib.admin.ndb_schema.schema import Table
 from quorate.lib.admin.ndb_schema.source import read_source
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
+from tests.support.lab.damage import assert_rejoins
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.tables import prepare_database
@@ -73,11 +77,39 @@ def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("name", ["kill-ndb-data", "kill-ndb-sql"])
+@pytest.mark.parametrize("name", ["kill-ndb-data", "kill-ndb-sql", "power-loss-on-all"])
 def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -> None:
     outcome = runner.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
     assert outcome.error == ""
     assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
+
+
+@pytest.mark.parametrize("fault", [each for each in DAMAGED_FILES if each.service == "ndb-data"], ids=lambda f: f.name)
+def test_damaged_data_node_rejoins(cluster: Lab, fault: Incident) -> None:
+    assert_rejoins(cluster, fault, 300)
+
+
+def test_slow_node_restart_blocks_no_other_recovery(cluster: Lab) -> None:
+    """Copy a table to an empty data node over a throttled link, and kill Keystone meanwhile."""
+    numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 999)"
+    rows = f"{numbers} SELECT i, REPEAT('x', 8000) FROM n"
+    table = "CREATE DATABASE slow; CREATE TABLE slow.t (i INT PRIMARY KEY, v VARBINARY(8000)) ENGINE=ndbcluster"
+    query(cluster, "n1", f"{table}; INSERT INTO slow.t {rows}")
+    rule = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000: -m limit --limit 8/s -j ACCEPT"
+    drop = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000: -j DROP"
+    cause = f"iptables -I {drop}; iptables -I {rule}; pkill -KILL ndbmtd; rm -r {config.DATA_DIR}/ndb_13_fs"
+    slow = Incident("slow", "", "ndb-data", 3, cause, f"iptables -D {drop}; iptables -D {rule}")
+    with slow.inject(cluster, random.Random(0)):
+        wait_for_exit_reason(cluster, "has not finished starting")
+        joiner, began = cluster.exec("n3", ["cat", "/run/quorate/ndb-data.pid"]).out, time.monotonic()
+        cluster.exec("n1", ["pkill", "-KILL", "-u", "keystone"])
+        wait_until("Keystone answers", lambda: not service("keystone").connection_problem(cluster.address("n1")), 40)
+        print(f"Keystone recovered after {time.monotonic() - began:.0f} s")
+        assert ndb.health_problems(cluster)
+    health.wait_serving(cluster, 400)
+    assert cluster.exec("n3", ["cat", "/run/quorate/ndb-data.pid"]).out == joiner
+    query(cluster, "n1", "DROP DATABASE slow")
+    cluster.cleanup()
 
 
 @pytest.mark.timeout(900)

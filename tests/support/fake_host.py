@@ -178,8 +178,9 @@ class FakeFiles:
     def free(self, path: str) -> int:
         return self.free_bytes
 
-    def newest(self, directory: str) -> float:
-        return max((time for path, time in self.times.items() if path.startswith(f"{directory}/")), default=0.0)
+    def newest(self, directory: str, ignore: tuple[str, ...] = ()) -> float:
+        below = [path for path in self.times if path.startswith(f"{directory}/")]
+        return max((self.times[path] for path in below if not path.rpartition("/")[2].startswith(ignore)), default=0.0)
 
 
 class FakeSocket:

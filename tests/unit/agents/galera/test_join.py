@@ -1,9 +1,12 @@
-"""A joiner that becomes Disconnected after a failed IST."""
+"""Joining a running cluster: a failed IST, a long state transfer, and damaged data."""
 
 from __future__ import annotations
 
-from quorate.agents.galera.state import RUN, NodeState
-from quorate.lib.rc import SUCCESS
+import pytest
+
+from quorate.agents.galera.state import RUN, WAIT, NodeState
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster
 from tests.support.galera_node import GaleraNode, U
 
@@ -23,7 +26,9 @@ def joining(*components: str) -> GaleraNode:
     def on_spawn(process: object) -> None:
         node.host.files.put("/var/lib/mysql/gvwstate.dat", VIEW)
         component = remaining.pop(0)
-        node.set_status(component, "ON" if component == "Primary" else "OFF")
+        # The server does not listen during an SST.
+        if component != "SST":
+            node.set_status(component, "ON" if component == "Primary" else "OFF")
 
     node.host.on_spawn = on_spawn
     return node
@@ -44,3 +49,94 @@ def test_non_primary_joiner_is_not_restarted() -> None:
     assert rc != SUCCESS
     assert "non-Primary" in reason
     assert len(node.host.spawned) == 1
+
+
+def transferring() -> GaleraNode:
+    node = joining("SST")
+    node.host.files.put("/proc/uptime", "1000000 0")
+    before = node.host.clock.monotonic()
+    assert node.act("start", timeout=300) == (SUCCESS, "")
+    assert node.host.clock.monotonic() - before < 20
+    node.host.files.times["/var/lib/mysql/sst_in_progress"] = node.host.clock.time()
+    return node
+
+
+def test_monitor_follows_an_sst_beyond_the_start_timeout() -> None:
+    node = transferring()
+    for _ in range(10):
+        node.host.clock.sleep(300)
+        node.host.files.times["/var/lib/mysql/.sst/ibdata1"] = node.host.clock.time() - 5
+        assert node.act("monitor")[0] == DEGRADED
+        assert node.published_state() == f"transfer:{U}"
+    node.set_status()
+    assert node.act("monitor") == (SUCCESS, "")
+    assert node.published_state() == f"run:{U}"
+    assert not node.host.files.exists("/var/lib/mysql.joining")
+
+
+def test_stalled_sst_fails_although_write_sets_keep_arriving() -> None:
+    node = transferring()
+    node.host.clock.sleep(601)
+    node.host.files.times["/var/lib/mysql/galera.cache"] = node.host.clock.time()
+    assert node.act("monitor", transfer_stall_timeout="1h")[0] == DEGRADED
+    assert node.act("monitor")[0] == ERR_GENERIC
+
+
+def test_joiner_fails_if_it_blocks_an_election() -> None:
+    node = transferring()
+    for name in ("n2", "n3"):
+        node.host.cluster.write(name, "quorate-galera", NodeState(WAIT, U, 20).encode())
+    assert node.act("monitor")[0] == ERR_GENERIC
+
+
+CORRUPT = """\
+0 [ERROR] InnoDB: File ./ib_logfile0 was not found
+0 [ERROR] Plugin 'InnoDB' registration as a STORAGE ENGINE failed.
+"""
+
+
+def damaged(log: str = CORRUPT, size: int = 1000) -> GaleraNode:
+    node = joining("Primary")
+    node.grastate(-1, 0)
+    node.host.commands.update(
+        {"/usr/sbin/mariadbd": Result(1, "", log), "du": Result(0, f"{size}\t.", ""), "find": Result(0, "", "")}
+    )
+    return node
+
+
+def is_untouched(node: GaleraNode) -> bool:
+    return not node.host.spawned and U in node.host.files.read("/var/lib/mysql/grastate.dat").decode()
+
+
+@pytest.mark.parametrize(("size", "moved"), [(1000, True), (1 << 60, False)])
+def test_damaged_data_is_replaced_and_kept_if_it_fits(size: int, moved: bool) -> None:
+    node = damaged(size=size)
+    assert node.act("start") == (SUCCESS, "")
+    assert not [word for word in node.host.spawned[0] if "start-position" in word]
+    assert node.host.ran_as.get("find") == ("mysql" if moved else None)
+
+
+@pytest.mark.parametrize(
+    "cause",
+    ["InnoDB: Cannot allocate memory", "Permission denied", "unknown variable 'x=1'", "Unable to lock ./ibdata1"],
+)
+def test_a_problem_of_the_host_is_not_damage(cause: str) -> None:
+    node = damaged(f"0 [ERROR] {cause}\n{CORRUPT}")
+    rc, reason = node.act("start")
+    assert (rc, cause in reason, is_untouched(node)) == (ERR_GENERIC, True, True)
+
+
+@pytest.mark.parametrize("peer", [None, NodeState(WAIT, U, 20), NodeState(RUN, U.replace("6b", "7c"))])
+def test_no_repair_without_a_majority_of_the_same_cluster(peer: NodeState | None) -> None:
+    node = damaged()
+    node.host.cluster.write("n3", "quorate-galera", peer.encode() if peer else None)
+    assert (node.act("start")[0], is_untouched(node)) == (ERR_GENERIC, True)
+
+
+@pytest.mark.parametrize("limit", ["0", "2", "many"])
+def test_repairs_are_limited(limit: str) -> None:
+    node = damaged()
+    for number in (1, 2):
+        node.host.files.put(f"/var/lib/mysql.damaged-{number}/ibdata1")
+    rc, reason = node.act("start", repair_limit=limit)
+    assert (rc, "repair_limit" in reason, is_untouched(node)) == (ERR_GENERIC, True, True)

@@ -519,3 +519,49 @@ def test_start_fails_without_the_ndbcluster_engine(site: Site) -> None:
     host.on_spawn = lambda process: set_ready_data_nodes(host, "")
     rc, reason = site.act(NdbSql, "start", timeout=10)
     assert (rc, "storage engine is not enabled" in reason) == (ERR_GENERIC, True)
+
+
+# --- long node restarts and damaged data
+
+
+def joins_running_peers(site: Site, monkeypatch: pytest.MonkeyPatch) -> FakeHost:
+    """Return n1, whose data node will be in a start phase that copies data."""
+    monkeypatch.setattr("quorate.agents.ndb.start.LAST_WAITING_PHASE", -1)
+    site.states.update({12: "STARTED", 13: "STARTED"})
+    site.write_sysfile("n1", 40)
+    return site.hosts["n1"]
+
+
+def test_start_returns_during_a_long_node_restart(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    host = joins_running_peers(site, monkeypatch)
+    assert site.act(NdbData, "start") == (SUCCESS, "")
+    assert site.act(NdbData, "monitor")[0] == DEGRADED
+    host.clock.sleep(20)
+    assert site.act(NdbData, "monitor") == (SUCCESS, "")
+    assert host.attributes.all("quorate-ndb-data")["n1"].startswith("run:")
+
+
+@pytest.mark.parametrize(
+    ("error", "n3", "repaired"),
+    [
+        ("2310: 'Error while reading the REDO log(Ndbd file system inconsistency error", "STARTED", True),
+        ("2310: 'Error while reading the REDO log(Ndbd file system inconsistency error", "NO_CONTACT", False),
+        ("2327: 'Memory allocation failure, please decrease some configuration parameters", "STARTED", False),
+    ],
+)
+def test_only_damage_is_repaired_and_only_from_a_majority(
+    site: Site, monkeypatch: pytest.MonkeyPatch, error: str, n3: str, repaired: bool
+) -> None:
+    host = joins_running_peers(site, monkeypatch)
+    site.states[13] = n3
+
+    def start(process: FakeProcess) -> None:
+        if len(host.spawned) > 1:
+            site.start_data_node("n1", process)
+            return
+        host.files.put("/var/log/quorate/ndb-data.out", f"[ndbd] ALERT -- Node 11: Caused by error {error}")
+        host.kill(process.pid, 9)
+
+    host.on_spawn = start
+    assert site.act(NdbData, "start")[0] == (SUCCESS if repaired else ERR_GENERIC)
+    assert any("_fs.damaged-" in path for path in host.files.content) == repaired

@@ -77,6 +77,7 @@ def test_power_loss_keeps_only_synced_writes(disk: disks.Disk) -> None:
         os.fsync(file.fileno())
         file.write(b" and lost")
     disk.drop_unsynced_writes()
+    disk.remount()
     assert (disk.data / "synced").read_bytes() == b"kept"
 
 

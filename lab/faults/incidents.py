@@ -1,0 +1,233 @@
+"""Faults from operators' reports: damaged files, configuration mistakes and exhausted limits."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from quorate.lab.faults import helpers
+from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.process import Processes
+from quorate.lab.healing import healed_by
+from quorate.lab.services import service
+
+if TYPE_CHECKING:
+    from quorate.lab.cluster.lab import Lab
+
+_SCRIPT_TIMEOUT = 120.0
+"""Seconds allowed for the script that causes or corrects an incident."""
+
+
+@dataclass(frozen=True)
+class Incident:
+    """Run the shell script *cause* on one node, and *correction* when the fault is healed.
+
+    Attributes:
+        position: The node's position in the lab, counted from 1.
+        crash: The nodes on which *service* is killed after *cause*, if any.
+    """
+
+    name: str
+    description: str
+    service: str
+    position: int
+    cause: str
+    correction: str = ""
+    crash: helpers.NodeSelection | None = None
+
+    def unavailable_reason(self, lab: Lab) -> str:
+        if service(self.service).clone not in lab.clones():
+            return f"{self.service} is not in the lab's topology"
+        return helpers.node_count_problem(lab, (self.position,))
+
+    @contextmanager
+    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+        node = lab.nodes[self.position - 1]
+        crashed = () if self.crash is None else helpers.choose(lab, rng, self.crash)
+        kill = partial(Processes.of(service(self.service)).send_signal, lab, signal="KILL", respawn_window=0)
+        with healed_by(partial(lab.exec, node, ["sh", "-ec", self.correction], timeout=_SCRIPT_TIMEOUT)):
+            result = lab.exec(node, ["sh", "-ec", self.cause], timeout=_SCRIPT_TIMEOUT, check=False)
+            if result.rc:
+                raise NotInjected(f"node {node}: {self.name}: {result.err.strip() or f'exit code {result.rc}'}")
+            with ThreadPoolExecutor(len(lab.nodes)) as pool:
+                list(pool.map(kill, crashed))
+            yield Injected(crashed or (node,), f"{node}: {self.description}")
+
+
+_BROKER = "/var/lib/rabbitmq/mnesia/rabbit@$(uname -n)"
+_NDB = "/var/lib/mysql-cluster/data/ndb_??_fs"
+STATE_FILES = {
+    "galera": {
+        "redo-log": "/var/lib/mysql/ib_logfile0",
+        "system-tablespace": "/var/lib/mysql/ibdata1",
+        "aria-control": "/var/lib/mysql/aria_log_control",
+        "aria-log": "/var/lib/mysql/aria_log.0*",
+        "grant-table": "/var/lib/mysql/mysql/db.frm",
+        "gcache": "/var/lib/mysql/galera.cache",
+        "grastate": "/var/lib/mysql/grastate.dat",
+        "gvwstate": "/var/lib/mysql/gvwstate.dat",
+    },
+    "rabbitmq": {
+        "wal": f"{_BROKER}/quorum/*/*.wal",
+        "segment": f"{_BROKER}/quorum/*/*/*.segment",
+        "raft-metadata": f"{_BROKER}/quorum/*/*.dets",
+        "schema": f"{_BROKER}/schema.DAT",
+        "mnesia-tables": f"{_BROKER}/*.DCD {_BROKER}/*.LOG",
+        "vhost-config": f"{_BROKER}/msg_stores/vhosts/*/.config",
+        "message-store": f"{_BROKER}/msg_stores/vhosts/*/msg_store_persistent/*.rdq",
+        "feature-flags": f"{_BROKER}-feature_flags",
+    },
+    "ndb-data": {
+        "redo-log": f"{_NDB}/D*/DBLQH/S*.FragLog",
+        "checkpoint": f"{_NDB}/LCP/*/*.ctl {_NDB}/LCP/*/*.Data",
+        "system-file": f"{_NDB}/D?/DBDIH/P0.sysfile",
+        "schema": f"{_NDB}/D?/DBDICT/P0.SchemaLog",
+    },
+}
+"""Shell patterns for each kind of state file, by service."""
+DAMAGES = {
+    "truncate": 'truncate -s $((size / 2)) "$file"',
+    "zero": 'truncate -s 0 "$file"; truncate -s "$size" "$file"',
+    "delete": 'rm "$file"',
+}
+_DAMAGE_SCRIPT = """
+set -- $(ls -d {files} 2>/dev/null || true)
+test $# -gt 0 || {{ echo 'there is no such file' >&2; exit 1; }}
+pkill -STOP -x {command}
+for file; do size=$(stat -c %s "$file"); {damage}; done
+pkill -KILL -x {command}
+"""
+
+
+def damaged(name: str, kind: str, damage: str) -> Incident:
+    """Return the fault that kills the service *name* on the third node and leaves its files of one *kind* damaged."""
+    command = service(name).commands[0]
+    script = _DAMAGE_SCRIPT.format(files=STATE_FILES[name][kind], command=command, damage=DAMAGES[damage])
+    description = f"kill {name} on one node, and {damage} its {kind.replace('-', ' ')}"
+    # The agents keep damaged copies and limit their number, so earlier runs would prevent this repair.
+    copies = f"/var/lib/mysql.damaged-* {_BROKER}*.set-aside-* {_NDB}.damaged-*"
+    return Incident(f"{damage}-{name}-{kind}", description, name, 3, f"rm -rf {copies}{script}")
+
+
+DAMAGED_FILES = tuple(
+    damaged(name, kind, damage) for name, kinds in STATE_FILES.items() for kind in kinds for damage in DAMAGES
+)
+
+_OPTION_FILE = "/etc/mysql/mariadb.conf.d/99-incident.cnf"
+_COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
+_KEYS = "/etc/keystone/fernet-keys"
+_SLEEPER = "mariadb -e SELECT SLEEP.600."
+_SLOW_SST = "INPUT -p tcp --dport 4444 -m hashlimit --hashlimit-name sst --hashlimit-above 200kb/s -j DROP"
+_MOVE_KEYS = f"mkdir /root/keys; mv {_KEYS}/* /root/keys"
+_RESTORE_KEYS = f"rm -f {_KEYS}/*; mv /root/keys/* {_KEYS}; rmdir /root/keys; crm_resource --cleanup -r keystone"
+
+MISSPELLED_OPTION = Incident(
+    "misspelled-option",
+    "add an unknown option to my.cnf on the node that wins a tie, and kill galera on all nodes",
+    "galera",
+    1,
+    f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{_OPTION_FILE}",
+    f"rm -f {_OPTION_FILE}",
+    helpers.ALL,
+)
+WRONG_COOKIE = Incident(
+    "wrong-cookie",
+    "change the Erlang cookie on one node, and kill its broker",
+    "rabbitmq",
+    2,
+    f"cp -p {_COOKIE} /root/cookie; printf WRONG >{_COOKIE}",
+    f"cat /root/cookie >{_COOKIE}; rm /root/cookie",
+    (2,),
+)
+DELETED_KEYS = Incident(
+    "deleted-fernet-keys", "delete the Fernet keys on one node", "keystone", 2, _MOVE_KEYS, _RESTORE_KEYS
+)
+DIFFERENT_KEYS = Incident(
+    "different-fernet-keys",
+    "generate new Fernet keys on one node",
+    "keystone",
+    2,
+    f"{_MOVE_KEYS}; for index in 0 1; do head -c 32 /dev/urandom | basenc --base64url | tr -d '\\n' "
+    f"| install -o keystone -g keystone -m 600 /dev/stdin {_KEYS}/$index; done",
+    _RESTORE_KEYS,
+)
+TOO_MANY_CONNECTIONS = Incident(
+    "too-many-connections",
+    "use up max_connections on one Galera node",
+    "galera",
+    3,
+    f"""
+    mariadb -Ne 'SELECT @@max_connections' >/root/max_connections
+    mariadb -e 'SET GLOBAL max_connections=10'
+    for _ in $(seq 10); do mariadb -e 'SELECT SLEEP(600)' >/dev/null 2>&1 & sleep 0.2; done
+    # Root may also take the reserved connection.
+    while ! mariadb -e 'SELECT 1'; do kill "$(pgrep -nxf '{_SLEEPER}')"; sleep 6; done
+    """,
+    f"""mariadb -e "SET GLOBAL max_connections=$(cat /root/max_connections)"; pkill -xf '{_SLEEPER}'""",
+)
+SLOW_SST = Incident(
+    "slow-sst",
+    "force an SST to one node, and throttle it",
+    "galera",
+    3,
+    f"iptables -I {_SLOW_SST}; rm /var/lib/mysql/grastate.dat",
+    f"iptables -D {_SLOW_SST}",
+    (3,),
+)
+ZEROED_REDO_LOG = Incident(
+    "zeroed-redo-log",
+    "zero the head of ib_logfile0 on one node and kill galera on all nodes, until an operator runs quorate-recover",
+    "galera",
+    3,
+    "pkill -STOP mariadbd; dd if=/dev/zero of=/var/lib/mysql/ib_logfile0 bs=4096 count=3 conv=notrunc",
+    'quorate-recover galera --yes; quorate-recover galera --discard "$(crm_node --name)" --yes',
+    helpers.ALL,
+)
+ROOT_PASSWORD = Incident(
+    "root-password",
+    "replace the socket authentication of the database's root account with a password",
+    "galera",
+    1,
+    "mariadb -e \"ALTER USER root@localhost IDENTIFIED BY 'incident'\"",
+    "MYSQL_PWD=incident mariadb -e 'ALTER USER root@localhost IDENTIFIED VIA unix_socket'",
+)
+# Keystone hashes a wrong password too.
+_LOGINS = """
+import json, sys, threading, time, urllib.request
+user = {"name": "admin", "domain": {"id": "default"}, "password": "wrong"}
+body = json.dumps({"auth": {"identity": {"methods": ["password"], "password": {"user": user}}}}).encode()
+def log_in(node):
+    while True:
+        url = f"http://{node}:5000/v3/auth/tokens"
+        request = urllib.request.Request(url, body, {"Content-Type": "application/json"})
+        try:
+            urllib.request.urlopen(request).read()
+        except OSError:
+            time.sleep(0.1)
+for node in sys.argv[1:] * 50:
+    threading.Thread(target=log_in, args=[node]).start()
+"""
+LOGIN_OVERLOAD = Incident(
+    "login-overload",
+    "run 50 password-login loops against each Keystone",
+    "keystone",
+    1,
+    f"python3 -c '{_LOGINS}' $(crm_node --partition) >/dev/null 2>&1 & echo $! >/run/logins.pid",
+    "pkill --pidfile /run/logins.pid",
+)
+INCIDENTS = (
+    MISSPELLED_OPTION,
+    ZEROED_REDO_LOG,
+    ROOT_PASSWORD,
+    TOO_MANY_CONNECTIONS,
+    SLOW_SST,
+    WRONG_COOKIE,
+    DELETED_KEYS,
+    DIFFERENT_KEYS,
+    LOGIN_OVERLOAD,
+)
