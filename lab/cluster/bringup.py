@@ -307,7 +307,10 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
         with progress.step(f"starting {' and '.join(stateful) or 'the cluster'}"):
             stateless = [service.clone for service in present if service.name not in stateful]
             lab.load_cib(remove_clones(xml, [*stateless, *aliases]))
-            health.wait_serving(lab, START_TIMEOUT)
+            lab.wait_healthy(START_TIMEOUT)
+            if not lab.on_ndb:
+                # An SST may outlast its start. NDB's check needs a table that does not exist yet.
+                health.wait_serving(lab, START_TIMEOUT)
         provision.create_databases(lab, names, progress, loaded)
         if "keystone" in names:
             # The services of a profile log in to Keystone when they start.
@@ -326,7 +329,7 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
             lab.cleanup()  # resources that reached migration-threshold are not retried otherwise
     if lab.health_problems():
         with progress.step("waiting for all resources to start"):
-            lab.wait_healthy(START_TIMEOUT)
+            health.wait_serving(lab, START_TIMEOUT)
     if not record.provisioned:
         if HYPERVISOR in lab.layout.servers:
             cloud.provision(lab, progress)

@@ -11,10 +11,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.cib.safe_xml import parse_xml
+from quorate.lab.cluster import health
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by, retry
-from quorate.lab.services import SERVICES, service
+from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -86,8 +87,7 @@ class RollingRestart:
                 await_state(f"node {node} in standby without services", partial(self._is_drained, lab, node, clones))
                 self._leave_standby(lab, node)
                 try:
-                    lab.wait_healthy(_RECOVERY_TIMEOUT)
-                    _wait_for_services(lab, clones)
+                    health.wait_serving(lab, _RECOVERY_TIMEOUT)
                 except Failed as failure:
                     message = (
                         f"{_describe_restarts(durations)}; no recovery after {node}: {str(failure).splitlines()[0]}"
@@ -110,24 +110,6 @@ class RollingRestart:
 
 def _describe_restarts(durations: dict[str, float]) -> str:
     return "restarted in turn: " + (", ".join(f"{node} {seconds} s" for node, seconds in durations.items()) or "none")
-
-
-def _wait_for_services(lab: Lab, clones: tuple[str, ...]) -> None:
-    """Wait until every service answers clients on every node, which can be later than its start."""
-    deadline = time.monotonic() + _RECOVERY_TIMEOUT
-    while True:
-        problems = [
-            f"{each.name} on {node} {problem}"
-            for each in SERVICES
-            if each.clone in clones
-            for node in lab.nodes
-            if (problem := each.connection_problem(lab.address(node)))
-        ]
-        if not problems:
-            return
-        if time.monotonic() > deadline:
-            raise Failed("; ".join(problems))
-        time.sleep(_POLL_INTERVAL)
 
 
 @dataclass(frozen=True)

@@ -50,7 +50,7 @@ def poweroff_lab(lab: Lab) -> Iterator[Lab]:
             lab.power_on(node)
         lab.exec("n1", ["crm_attribute", "--name", "stonith-action", "--delete"])
         lab.cleanup()
-        lab.wait_healthy(300)
+        health.wait_serving(lab, 300)
         health.wait_serving(lab)
 
 
@@ -135,7 +135,7 @@ def test_galera_does_not_wait_for_a_node_that_left_before_the_outage(poweroff_la
     assert found == 200
     assert cluster_uuid(lab, "n1") == before
     lab.power_on(ABSENT)
-    lab.wait_healthy(300)
+    health.wait_serving(lab, 300)
     assert rows(lab, ABSENT, password) == 200
     assert_one_primary_component(lab)
 
@@ -169,7 +169,7 @@ def test_galera_bootstraps_after_absent_node_timeout(poweroff_lab: Lab, password
         write(lab, "n1", password, 50)
         # The absent node has no extra transactions, so it can rejoin.
         lab.power_on(ABSENT)
-        lab.wait_healthy(300)
+        health.wait_serving(lab, 300)
         assert rows(lab, ABSENT, password) == 200
         assert_one_primary_component(lab)
     finally:
@@ -213,7 +213,7 @@ def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) 
             grep_log(lab, node, "removing absent member") for node in SURVIVORS
         )
         lab.power_on(ABSENT)
-        lab.wait_healthy(300)
+        health.wait_serving(lab, 300)
         assert {queue: message_count(lab, ABSENT, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
         assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
         remove_set_aside_data(lab)
@@ -234,7 +234,7 @@ def test_member_removed_by_the_forget_command_joins_as_new(poweroff_lab: Lab) ->
     assert "the agent moves its data directory aside" in done.output, done
     assert members(lab, "n1", "quorum-queue") == list(SURVIVORS)
     lab.power_on(ABSENT)
-    lab.wait_healthy(300)
+    health.wait_serving(lab, 300)
     remove_set_aside_data(lab)
     assert_one_broker_cluster(lab)
     assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
@@ -256,7 +256,7 @@ def test_member_with_obsolete_or_missing_data_joins_as_new(poweroff_lab: Lab, ca
     else:
         lab.exec("n1", ["rabbitmqctl", "-q", "forget_cluster_node", f"rabbit@{ABSENT}"], timeout=60)
     lab.power_on(ABSENT)
-    lab.wait_healthy(300)
+    health.wait_serving(lab, 300)
     if cause != "a new disk":
         remove_set_aside_data(lab)
     assert_one_broker_cluster(lab)
@@ -294,7 +294,7 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     assert set(found.values()) == {30}, found
     if not returns:
         lab.power_on("n1")
-        lab.wait_healthy(300)
+        health.wait_serving(lab, 300)
         assert {queue: message_count(lab, "n1", queue) for queue in (*queues, "new")} == dict.fromkeys(
             (*queues, "new"), 30
         )
@@ -308,7 +308,7 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     replaced = grep_log(lab, "n1", "replaced the failed local member")
     kill(lab, "n1", name="rabbitmq")
     await_brokers(lab, ("n1",), 120)
-    lab.wait_healthy(120)
+    health.wait_serving(lab, 120)
     assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
     assert grep_log(lab, "n1", "replaced the failed local member") == replaced
 
@@ -337,5 +337,5 @@ def test_galera_recovers_from_a_total_outage_during_ddl(lab: Lab, password: str)
     print(f"all databases killed during DDL ({', '.join(interrupted)} interrupted): back after {elapsed:.1f} s")
     assert interrupted, "test setup failed: no server was killed during DDL"
     assert found == 200
-    lab.wait_healthy(240)
+    health.wait_serving(lab, 240)
     assert_one_primary_component(lab)

@@ -73,7 +73,7 @@ def test_backup_survives_the_failure_of_another_member(lab: Lab, password: str) 
             assert "completed OK!" in done.result()
         assert "completed OK!" in run(lab, backup_node, f"mariabackup --prepare --target-dir={BACKUP} 2>&1", 120)
         assert int(run(lab, backup_node, COUNT_BACKUP_ROWS)) >= ROWS * len(lab.nodes)
-        lab.wait_healthy(120)
+        health.wait_serving(lab, 120)
         assert_one_primary_component(lab)
     finally:
         run(lab, backup_node, f"rm -rf {BACKUP}")

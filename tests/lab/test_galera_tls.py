@@ -35,13 +35,9 @@ ssl_ca = {TLS_DIR}/ca.pem
 ssl_cert = {TLS_DIR}/node.pem
 ssl_key = {TLS_DIR}/node.key
 wsrep_provider_options = "{PROVIDER}"
-wsrep_sst_method = mariabackup
-wsrep_sst_auth = mysql:
 
 [sst]
 encrypt = 3
-# The nodes have no syslog daemon, and logging to it would fail the SST.
-sst-syslog = -1
 """
 
 
@@ -53,14 +49,14 @@ def encrypted(lab: Lab) -> Iterator[Lab]:
             certificates.issue(lab)
             for node in lab.nodes:
                 lab.put(node, [File(CONFIG, SETTINGS.encode())])
-        lab.wait_healthy(180)
+        health.wait_serving(lab, 180)
         yield lab
     finally:
         with stopped(lab):
             certificates.remove(lab)
             for node in lab.nodes:
                 lab.exec(node, ["rm", "-f", CONFIG])
-        lab.wait_healthy(180)
+        health.wait_serving(lab, 180)
         health.wait_serving(lab)
 
 
@@ -84,7 +80,7 @@ def test_replication_clients_and_sst_are_encrypted(encrypted: Lab, tmp_path: Pat
         lab.exec(joiner, ["truncate", "--size=0", LOG])
     finally:
         lab.exec(joiner, [*ban, "--clear"])
-    lab.wait_healthy(300)
+    health.wait_serving(lab, 300)
     log = lab.exec(joiner, ["cat", LOG]).out
     assert "mariabackup" in log
     assert "Using openssl based encryption" in log

@@ -313,7 +313,7 @@ def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab) -> N
             lab.exec(host, [f"{PROGRAMS}/ndb_restore", connect_option, *part, step], timeout=600)
             restored.append((step, host))
     assert restored == [("--restore-meta", first), *(("--restore-data", node) for node in lab.nodes if node != absent)]
-    lab.wait_healthy(600)
+    health.wait_serving(lab, 600)
     for node in lab.nodes:
         assert query(lab, node, "SELECT COUNT(*), SUM(LENGTH(words)) FROM saved.t").split() == ["50", "45000"]
     query(lab, first, "DROP DATABASE saved")
@@ -348,7 +348,7 @@ def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> No
         lab.power_on(absent)
         lab.wait_online(120)
         lab.exec(others[0], ["crm_attribute", "--name", "stonith-action", "--delete"])
-        lab.wait_healthy(600)
+        health.wait_serving(lab, 600)
     for node in lab.nodes:
         assert query(lab, node, "SELECT id FROM kept.rows_written ORDER BY id").split() == ["1", "2", "3", "4"]
     query(lab, absent, "DROP DATABASE kept")
@@ -408,7 +408,7 @@ def test_running_cluster_switches_to_tls(cluster: Lab) -> None:
     await_transporters(lab, total, len(lab.nodes) ** 2)
     for node in lab.nodes:
         lab.exec(node, ["crm_resource", "--restart", "--resource", "ndb-sql-clone", "--node", node], timeout=300)
-        lab.wait_healthy(300)
+        health.wait_serving(lab, 300)
     set_tls_mode(lab, "require")
     await_transporters(lab, total, total)
 

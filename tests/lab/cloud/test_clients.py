@@ -20,7 +20,8 @@ from quorate.lab.docker import archive
 from quorate.lab.faults.operations import await_state
 from tests.support.lab.sandbox import Sandbox
 
-pytestmark = pytest.mark.cloud
+# The first test also creates the lab.
+pytestmark = [pytest.mark.cloud, pytest.mark.timeout(2700)]
 
 CREATE = f"openstack server create --wait --image {cloud.IMAGE} --flavor {cloud.FLAVOR} --network {cloud.NETWORK}"
 BROWSER = Path(__file__).with_name("browser.py")

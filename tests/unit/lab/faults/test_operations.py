@@ -7,6 +7,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from quorate.lab.cluster import health
 from quorate.lab.faults import operations
 from quorate.lib.errors import Failed
 
@@ -15,7 +16,8 @@ from quorate.lib.errors import Failed
 def lab(monkeypatch: pytest.MonkeyPatch) -> MagicMock:
     monkeypatch.setattr(operations, "await_state", lambda *_: None)
     lab = MagicMock(nodes=("n1", "n2"))
-    lab.wait_healthy.side_effect = Failed("no quorum")
+    monkeypatch.setattr(health, "wait_serving", lab.wait_serving)
+    lab.wait_serving.side_effect = Failed("no quorum")
     return lab
 
 
@@ -27,4 +29,4 @@ def test_strict_rolling_restart_raises(lab: MagicMock) -> None:
 def test_rolling_restart_ends_early_and_counts_as_injected(lab: MagicMock) -> None:
     with operations.RollingRestart().inject(lab, random.Random()) as injected:
         assert "no quorum" in injected.message
-    lab.wait_healthy.assert_called_once()
+    lab.wait_serving.assert_called_once()
