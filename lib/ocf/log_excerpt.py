@@ -19,6 +19,7 @@ _UNINFORMATIVE = re.compile(
     r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
     r"|Exception during startup:|errorContext: .*)"
 )
+_REMOTE = re.compile(r"^\[(?:remote|client) [^\]]*\] *")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
@@ -37,5 +38,9 @@ def first_error(lines: list[str]) -> str:
 
 def _message(line: str) -> str:
     if match := _ERROR_PREFIX.search(line):
-        return line[match.end() :].strip()
+        line = line[match.end() :].strip()
+        # mod_wsgi logs everything that the application prints as an error, including Python's warnings.
+        if not match[0].startswith("[wsgi:error]"):
+            return line
+        line = _REMOTE.sub("", line)
     return line if _BARE_ERROR.match(line) else ""

@@ -26,6 +26,9 @@ Traceback (most recent call last):
   File "/usr/bin/keystone-wsgi-public", line 6, in <module>
 ModuleNotFoundError: No module named 'keystone'
 *** no app loaded. GAME OVER ***"""
+APACHE = """\
+[Sat Dec 26 05:35:40.1 2026] [wsgi:error] [pid 7:tid 8] /usr/lib/python3/dist-packages/a.py:6: FutureWarning: old
+[Sat Dec 26 05:35:41.1 2026] [wsgi:error] [pid 7:tid 8] [remote 10.0.0.1:4000] ImportError: no settings"""
 
 
 @pytest.mark.parametrize(
@@ -35,9 +38,10 @@ ModuleNotFoundError: No module named 'keystone'
         (RABBITMQ, "Error parsing configuration: - unknown variable: listener.tcp"),
         (OSLO, "Unhandled error: ConfigFileValueError: workers"),
         (UWSGI, "ModuleNotFoundError: No module named 'keystone'"),
+        (APACHE, "ImportError: no settings"),
         ("[Note] log_error is set\n[Warning] no error here", ""),
     ],
-    ids=["mariadb", "rabbitmq", "oslo", "uwsgi", "none"],
+    ids=["mariadb", "rabbitmq", "oslo", "uwsgi", "apache", "none"],
 )
 def test_cause_is_preferred_to_headings_and_consequences(log: str, expected: str) -> None:
     assert first_error(log.splitlines()) == expected
