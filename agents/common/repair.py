@@ -28,7 +28,7 @@ _HOST_PROBLEM = re.compile(
     r"\b(?:eacces|eperm|enospc|edquot|erofs|emfile|enfile|enomem|eaddrinuse|eaddrnotavail)\b"
     r"|permission denied|access rights|operation not permitted|no space left|disk (?:is )?full|quota exceeded"
     r"|read-only file system|too many open files|cannot allocate|out of memory|memory allocation fail"
-    r"|(?:unable to|can't) lock|address already in use|unknown (?:variable|option)|invalid configuration"
+    r"|(?:unable to|can't) lock|address already in use|unknown (?:variable|option)"
     r"|unable to parse|invalid value|innodb_page_size|encryption (?:plugin|key)|can't open shared library",
     re.IGNORECASE,
 )

@@ -163,6 +163,21 @@ class NdbData(NdbNode):
             store.clear()
             raise
 
+    def boot_log(self, lines: int) -> list[str]:
+        record = self.pid_record()
+        return self.errors_of(record.pid) if record else []
+
+    def errors_of(self, pid: int) -> list[str]:
+        """Return the error on which the data node with this *pid* exited, if any, as a log line."""
+        from quorate.agents.ndb.error_log import find_error
+
+        try:
+            text = self.host.files.read(f"{self.params.text('datadir')}/ndb_{self.own_id()}_error.log")
+        except OSError:
+            return []
+        error = find_error(text.decode("utf-8", "replace"), pid)
+        return [f"ERROR -- {error}"] if error else []
+
     def on_running(self) -> None:
         self.store().publish_running()
 

@@ -18,10 +18,10 @@ from quorate.agents.ndb.state import EMPTY, RUN, UNREACHABLE, UNREADABLE, WAIT, 
 from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.supervisors.base import Supervisor
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import PidRecord
 
 # All times are in seconds. Each poll runs several Pacemaker commands.
 POLL_INTERVAL = 0.5
@@ -33,17 +33,12 @@ MIN_ABSENT_WAIT = 8.0
 LAST_WAITING_PHASE = 1
 # NDB's classes of file system errors (https://dev.mysql.com/doc/ndb-internals/en/ndbd-error-classifications.html). It
 # checks much of what it reads only with assertions, so a failed one counts too.
-DAMAGE = re.compile(
-    r"(?<=Caused by error ).*(?:file system (?:inconsistency )?error|failed ndbrequire).*", re.IGNORECASE
-)
-LOG_LINES = 500
+DAMAGE = re.compile(r"file system (?:inconsistency )?error|initial node restart|failed ndbrequire", re.IGNORECASE)
 
 
 class DataNode(Protocol):
     """The identity and process control that a start needs. See :class:`quorate.lib.ocf.daemon.Daemon`."""
 
-    @property
-    def supervisor(self) -> Supervisor: ...
     def own_id(self) -> int: ...
     def groups(self) -> tuple[tuple[str, ...], ...]: ...
     def node_command(self, without: tuple[str, ...]) -> Command: ...
@@ -53,6 +48,8 @@ class DataNode(Protocol):
     def announce_running(self) -> None: ...
     def abort_start(self) -> None: ...
     def log_excerpt(self) -> str: ...
+    def pid_record(self) -> PidRecord | None: ...
+    def errors_of(self, pid: int) -> list[str]: ...
 
 
 class Start:
@@ -236,22 +233,35 @@ class Start:
 
     def _launch_or_repair(self, decision: Decision) -> bool:
         """Like :meth:`_launch`, but also return False if the node exited on damaged data, which was moved aside."""
+        # Reading a large redo log takes longer than a start waits, so the previous process may have found the damage.
+        damage = self._repairable_damage(decision, self._store.unfinished_restart())
         try:
-            return self._launch(decision)
+            if not damage:
+                self._store.forget_restart()
+                return self._launch(decision)
         except OcfError:
-            damage = repair.find_damage(self._data_node.supervisor.output(LOG_LINES), DAMAGE)
-            if not (damage and decision.action is Step.JOIN and self._peers_have_all_data()):
+            if not (damage := self._repairable_damage(decision, self._pid())):
                 raise
         path = f"{self._params.text('datadir')}/ndb_{self._data_node.own_id()}_fs"
         target = repair.next_copy(self._host, f"{path}.damaged-", self._params.number("repair_limit"), damage)
         repair.require_room(self._host, path, self._params.text("user"), damage)
         self._data_node.abort_start()
         self._host.files.rename(path, target)
+        self._store.forget_restart()
         self._log.warning(
             f"start: copying the data from the peers, because it is damaged ({damage}); moved to {target}"
         )
         self._publish_position()
         return False
+
+    def _pid(self) -> int:
+        record = self._data_node.pid_record()
+        return record.pid if record else 0
+
+    def _repairable_damage(self, decision: Decision, pid: int | None) -> str:
+        """Return the damage on which process *pid* exited, or "" if there is none or the peers cannot repair it."""
+        damage = repair.find_damage(self._data_node.errors_of(pid), DAMAGE) if pid else ""
+        return damage if damage and decision.action is Step.JOIN and self._peers_have_all_data() else ""
 
     def _peers_have_all_data(self) -> bool:
         """Return whether a majority is running, with a node of every group. A diverged node is never launched."""
@@ -285,6 +295,7 @@ class Start:
                 # NDB's own heartbeats and watchdog end a node restart that hangs or loses its source.
                 self._adopt_cluster_timeline()
                 self._record_configuration()
+                self._store.record_restart(self._pid())
                 self._store.mark_publish_pending()
                 # Until it has started, peers read this as UNREACHABLE, and so do not wait for it.
                 self._store.publish(RUN)

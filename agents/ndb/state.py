@@ -8,6 +8,7 @@ A data node publishes its :class:`NodeState` as one value of the private attribu
 Markers in ``/run/quorate``:
 
 * ``RESOURCE.config`` (data node): that digest.
+* ``RESOURCE.restarting`` (data node): its pid, if its start returned before it had started.
 * ``RESOURCE.no-data-nodes`` (SQL node): the monotonic time since which it has reached no data node.
 
 See also :mod:`quorate.agents.common.state`.
@@ -95,9 +96,23 @@ class DataNodeStore(DatabaseStore):
 
     def publish_running(self) -> None:
         """Reset the absent-node timers, then publish the timeline and RUN."""
+        self.forget_restart()
         self.absent().reset()
         self.recovery().mark_running()
         self.publish(f"{RUN}:{self.config_digest()}")
+
+    def record_restart(self, pid: int) -> None:
+        self._host.files.write(self._marker("restarting"), b"%d" % pid)
+
+    def unfinished_restart(self) -> int | None:
+        """Return the pid of the last data node, if it was left to the monitor and never seen started."""
+        try:
+            return parse_integer(self._host.files.read(self._marker("restarting")).decode("ascii", "replace"))
+        except OSError:
+            return None
+
+    def forget_restart(self) -> None:
+        self._host.files.remove(self._marker("restarting"))
 
     def nodes_running_with(self, digest: str) -> set[str]:
         """Return the nodes that were started with configuration *digest*."""

@@ -91,16 +91,25 @@ STATE_FILES = {
 }
 """Shell patterns for each kind of state file, by service."""
 DAMAGES = {
-    "truncate": 'truncate -s $((size / 2)) "$file"',
-    "zero": 'truncate -s 0 "$file"; truncate -s "$size" "$file"',
-    "delete": 'rm "$file"',
+    "truncate": "os.truncate(path, size // 2)",
+    "zero": "os.truncate(path, 0); os.truncate(path, size)",
+    "delete": "os.unlink(path)",
 }
+# One process damages all files, because Pacemaker restarts a suspended service within seconds.
 _DAMAGE_SCRIPT = """
 set -- $(ls -d {files} 2>/dev/null || true)
 test $# -gt 0 || {{ echo 'there is no such file' >&2; exit 1; }}
-pkill -STOP -x {command}
-for file; do size=$(stat -c %s "$file"); {damage}; done
-pkill -KILL -x {command}
+python3 -IS - "$(pgrep -x {command})" "$@" <<'EOF'
+import os, signal, sys
+pids = [int(pid) for pid in sys.argv[1].split()]
+for pid in pids:
+    os.kill(pid, signal.SIGSTOP)
+for path in filter(os.path.exists, sys.argv[2:]):
+    size = os.path.getsize(path)
+    {damage}
+for pid in pids:
+    os.kill(pid, signal.SIGKILL)
+EOF
 """
 
 

@@ -544,9 +544,9 @@ def test_start_returns_during_a_long_node_restart(site: Site, monkeypatch: pytes
 @pytest.mark.parametrize(
     ("error", "n3", "repaired"),
     [
-        ("2310: 'Error while reading the REDO log(Ndbd file system inconsistency error", "STARTED", True),
-        ("2310: 'Error while reading the REDO log(Ndbd file system inconsistency error", "NO_CONTACT", False),
-        ("2327: 'Memory allocation failure, please decrease some configuration parameters", "STARTED", False),
+        ("Error while reading the REDO log (Ndbd file system inconsistency error)", "STARTED", True),
+        ("Error while reading the REDO log (Ndbd file system inconsistency error)", "NO_CONTACT", False),
+        ("Memory allocation failure, please decrease some configuration parameters", "STARTED", False),
     ],
 )
 def test_only_damage_is_repaired_and_only_from_a_majority(
@@ -559,9 +559,20 @@ def test_only_damage_is_repaired_and_only_from_a_majority(
         if len(host.spawned) > 1:
             site.start_data_node("n1", process)
             return
-        host.files.put("/var/log/quorate/ndb-data.out", f"[ndbd] ALERT -- Node 11: Caused by error {error}")
+        host.files.put(f"{DATA}/ndb_11_error.log", f"Message: {error}\nPid: {process.pid} thr: 2\n***EOM***")
         host.kill(process.pid, 9)
 
     host.on_spawn = start
     assert site.act(NdbData, "start")[0] == (SUCCESS if repaired else ERR_GENERIC)
     assert any("_fs.damaged-" in path for path in host.files.content) == repaired
+
+
+def test_damage_found_after_the_start_has_returned_is_repaired(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    host = joins_running_peers(site, monkeypatch)
+    assert site.act(NdbData, "start") == (SUCCESS, "")
+    (pid,) = host.processes
+    host.files.put(f"{DATA}/ndb_11_error.log", f"Message: Invalid LCP (Ndbd file system error)\nPid: {pid}\n***EOM***")
+    host.kill(pid, 9)
+    assert site.act(NdbData, "stop") == (SUCCESS, "")
+    assert site.act(NdbData, "start") == (SUCCESS, "")
+    assert any("_fs.damaged-" in path for path in host.files.content)
