@@ -7,7 +7,7 @@ import os
 from quorate.agents.common.state import StateStore
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, parse_host
 
 TYPE_CHECKING = False
@@ -84,6 +84,13 @@ REPAIR_LIMIT = Parameter(
     reloadable=True,
     safest="0",
 )
+
+
+class Joining(OcfError):
+    """The instance is still copying data from its peers, and needs nothing but time."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(DEGRADED, reason)
 
 
 def parse_peers(text: str) -> dict[str, str]:

@@ -8,6 +8,7 @@ from quorate.agents.common.clustered import (
     REPAIR_LIMIT,
     TRANSFER_WAIT,
     Clustered,
+    Joining,
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import (
@@ -329,7 +330,7 @@ class Galera(Clustered):
             return inspect(self.client(), self.check_deadline())
         except HealthCheckError:
             if self.datadir().joining:
-                raise OcfError(DEGRADED, TRANSFER_IN_PROGRESS) from None
+                raise Joining(TRANSFER_IN_PROGRESS) from None
             raise
 
     def diagnose(self, error: HealthCheckError) -> OcfError:

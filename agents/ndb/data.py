@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS, REPAIR_LIMIT, TRANSFER_WAIT
+from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS, REPAIR_LIMIT, TRANSFER_WAIT, Joining
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -225,7 +225,10 @@ class NdbData(NdbNode):
         return super().diagnose(error)
 
     def inspect(self) -> str:
-        super().inspect()
+        try:
+            super().inspect()
+        except StillStarting as error:
+            raise Joining(error.detail) from None
         statuses = self.management_client().data_node_statuses(self.check_deadline()).values()
         return f"{sum(each.status == STARTED for each in statuses)} of {len(statuses)} data nodes started"
 

@@ -6,6 +6,7 @@ import json
 from dataclasses import asdict, dataclass, field
 
 from quorate.agents import registry
+from quorate.agents.common.clustered import Joining
 from quorate.lib.admin import crm_mon
 from quorate.lib.admin.doctor.node import Node, Request
 from quorate.lib.errors import Problem
@@ -31,6 +32,7 @@ class Check:
         problem: Why clients cannot use it, or "".
         replication: The replication state of a usable clustered service.
         peers: Whether the same port of each other node accepts a connection from here.
+        joining: Whether the problem is only that it is still copying data from its peers.
     """
 
     running: bool
@@ -38,6 +40,7 @@ class Check:
     problem: str = ""
     replication: str = ""
     peers: dict[str, bool] = field(default_factory=dict)
+    joining: bool = False
 
 
 @dataclass(frozen=True)
@@ -91,7 +94,7 @@ def check(agent: Daemon, node: Node) -> Check:
     except HealthCheckError as error:
         return Check(True, False, redact(error.detail))
     except OcfError as error:
-        return Check(True, True, redact(error.reason))
+        return Check(True, True, redact(error.reason), joining=isinstance(error, Joining))
     except Exception as error:
         return Check(True, None, redact(f"The check failed: {type(error).__name__}: {error}"))
 

@@ -261,6 +261,8 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
         verdict, cause, step = Verdict.OK, "", ""
     elif answers is None:
         verdict, step = Verdict.UNKNOWN, "run quorate-doctor on that node"
+    elif check and check.joining:
+        step = "wait until it has joined, and stop no other node meanwhile"
     elif answers:
         step = "correct the cause; see the troubleshooting guide"
     else:

@@ -17,7 +17,7 @@ _BARE_ERROR = re.compile(r"(?:[\w.]+(?:Error|Exception): |AH00526: |\S+: Syntax 
 # Headings and consequences, which say nothing about the cause.
 _UNINFORMATIVE = re.compile(
     r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
-    r"|Exception during startup:|errorContext: .*)"
+    r"|Exception during startup:|errorContext: .*|Mnesia.*core dumped to file.*)"
 )
 _REMOTE = re.compile(r"^\[(?:remote|client) [^\]]*\] *")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")

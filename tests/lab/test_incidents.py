@@ -124,7 +124,7 @@ def test_slow_sst_blocks_no_other_recovery(lab: Lab) -> None:
             lab.exec(node, ["mariadb", "-e", "SET wsrep_sync_wait=1; SELECT COUNT(*) FROM keystone.user"], timeout=10)
         time.sleep(max(0.0, began + SST_SECONDS - time.monotonic()))
         report = await_status(lab, lambda report: usable(report, "galera") == {"n1", "n2"}, 30)
-        assert "State transfer" in rows(report, "galera")["n3"].cause
+        assert rows(report, "galera")["n3"].next_step.startswith("wait")
     assert lab.exec("n3", ["cat", "/run/quorate/galera.pid"]).out == joiner
 
 
