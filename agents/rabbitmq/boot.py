@@ -34,7 +34,6 @@ DAMAGE = re.compile(
     r"|rabbit_recovery_terms|rabbit_version)\w*[:,]\w+[/,]\d+"
     r"|corrupt_log_file|FATAL \*\* (?:mnesia_tm crashed|Cannot load|Cannot open)"
     r"|cannot_read_serial_file|Unable to (?:recover|initialize) vhost"
-    r"|feature_flags_file_read_error"
 )
 
 _TABLES_SYNCED = "Successfully synced tables"

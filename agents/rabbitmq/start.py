@@ -112,7 +112,10 @@ class Coordinator:
         self._refresh_membership()
         self.stopped_earlier = self._record_stopped_earlier()
         if not self.removed and self._data.has_lost_schema():
-            self._replace_damaged_database()
+            self._replace_damaged_database(f"{self._data.path}/schema.DAT is missing or corrupt")
+        # RabbitMQ fails on this file before it opens its log.
+        if not self.removed and self._data.has_corrupt_feature_flags():
+            self._replace_damaged_database(f"{self._data.feature_flags_path} is corrupt")
         if self._is_standalone():
             self._require_only_database()
         # Publish before reading: a peer that is about to remove this node either sees our state, or we see its state.
@@ -345,9 +348,8 @@ class Coordinator:
         self._broker.synchronise_membership()
         self.removed = self._membership.is_removed(self._me)
 
-    def _replace_damaged_database(self) -> None:
+    def _replace_damaged_database(self, problem: str) -> None:
         """Arrange to join as a new member if a majority of the peers is running. Otherwise raise OcfError."""
-        problem = f"{self._data.path}/schema.DAT is missing or corrupt"
         if not self.can_repair(problem):
             raise OcfError(ERR_GENERIC, f"{problem}: restore it, or start a majority of the brokers without this node")
         self.mark_removed(problem)

@@ -40,9 +40,9 @@ class RealFiles:
         with resolve(path) as file:
             return _read(file, size)
 
-    def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
+    def tail(self, path: str, lines: int, since: int = 0, *, written_by_root: bool = False) -> list[str]:
         try:
-            with resolve(path) as file:
+            with resolve(path, trust_root_entries=written_by_root) as file:
                 end = file.status.st_size
                 data = _read(file, CHUNK_SIZE, max(end - CHUNK_SIZE, since if since <= end else 0, 0))
         except OSError:

@@ -78,8 +78,11 @@ if TYPE_CHECKING:
         def chown(self, path: str, user: str) -> None:
             """Make *user* and its group the owners of *path*."""
 
-        def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
-            """The last *lines* lines after byte *since*; empty if the file is missing or refused."""
+        def tail(self, path: str, lines: int, since: int = 0, *, written_by_root: bool = False) -> list[str]:
+            """The last *lines* lines after byte *since*; empty if the file is missing or refused.
+
+            With *written_by_root*, accept root's file in another user's directory, as :meth:`read_secret` does.
+            """
 
         def size(self, path: str) -> int:
             """Return the size in bytes, or 0 if the file is missing."""

@@ -167,7 +167,7 @@ class FakeFiles:
             raise KeyError(user)
         self.owners[path] = user
 
-    def tail(self, path: str, lines: int, since: int = 0) -> list[str]:
+    def tail(self, path: str, lines: int, since: int = 0, *, written_by_root: bool = False) -> list[str]:
         text = self.content.get(path, b"")
         text = text[since if since <= len(text) else 0 :]
         return [line for line in text.decode("utf-8", "replace").splitlines() if line.strip()][-lines:]

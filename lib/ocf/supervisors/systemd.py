@@ -174,7 +174,9 @@ class SystemdSupervisor(Supervisor):
         return {os.CLD_EXITED: status, os.CLD_KILLED: -status, os.CLD_DUMPED: -status}.get(code)
 
     def output(self, lines: int) -> list[str]:
-        tails = (self._host.files.tail(path, lines, offset) for path, offset in self._output_offsets.items())
+        # systemd creates these files as root, often in a directory of the service's user.
+        offsets = self._output_offsets.items()
+        tails = (self._host.files.tail(path, lines, offset, written_by_root=True) for path, offset in offsets)
         return [line for tail in tails for line in tail] or self._unit.journal(lines, self._spawned_at, JOURNAL_TIMEOUT)
 
     # --- state

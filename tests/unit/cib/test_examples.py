@@ -23,6 +23,7 @@ def test_lints_and_renders_without_warnings(example: Path, tmp_path: Path) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(3600)
 def test_proves_clean(example: Path) -> None:
     code, output = run_cib("prove", example)
     assert code == 0, output

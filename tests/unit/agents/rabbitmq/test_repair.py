@@ -76,3 +76,10 @@ def test_no_repair_without_room_for_the_new_copy() -> None:
 def test_the_limit_does_not_stop_a_working_broker(outcome: str, expected: int) -> None:
     node = crashing(outcome=outcome)
     assert (node.act("start", repair_limit="0")[0], copies(node)) == (expected, 0)
+
+
+def test_corrupt_feature_flags_are_moved_aside_with_the_data() -> None:
+    node = crashing(boots=0)
+    node.host.files.put(f"{node.data}-feature_flags", "\0" * 148)
+    assert (node.act("start"), copies(node)) == ((SUCCESS, ""), 1)
+    assert not node.host.files.exists(f"{node.data}-feature_flags")
