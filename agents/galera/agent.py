@@ -42,6 +42,8 @@ if TYPE_CHECKING:
 LOCK_FILES = ("aria_log_control", "ibdata1")
 # The fraction of its remaining time for which a start retries a refused login: IST may still bring a new password.
 LOGIN_SHARE = 0.1
+# Seconds to wait until a state transfer is on disk.
+SYNC_TIMEOUT = 5.0
 
 
 class Galera(Clustered):
@@ -241,10 +243,20 @@ class Galera(Clustered):
         store = self.store()
         store.absent().reset()
         store.forget_failed_bootstraps()
+        if self.datadir().joining:
+            self._sync_datadir()
         self.datadir().mark_running(uuid)
         store.recovery().mark_running()
         store.publish(NodeState(RUN, uuid).encode())
         self.reload()
+
+    def _sync_datadir(self) -> None:
+        """Write the files of an SST to disk. mariabackup does not, so a power loss would leave them empty."""
+        argv = ["sync", "--file-system", "--", self.params.text("datadir")]
+        # After a timeout, the kernel still completes the work.
+        result = self.host.run(argv, timeout=self.deadline.at_most(SYNC_TIMEOUT), user=self.params.text("user"))
+        if result.rc:
+            self.log.warning(f"{self.context.action}: cannot sync the data directory: {result.last_line()}")
 
     def reload(self) -> None:
         """Apply ``suspect_timeout``. A failure is only logged, because the server still works."""

@@ -72,6 +72,7 @@ def test_monitor_follows_an_sst_beyond_the_start_timeout() -> None:
     assert node.act("monitor") == (SUCCESS, "")
     assert node.published_state() == f"run:{U}"
     assert not node.host.files.exists("/var/lib/mysql.joining")
+    assert ["sync", "--file-system", "--", "/var/lib/mysql"] in node.host.ran
 
 
 def test_stalled_sst_fails_although_write_sets_keep_arriving() -> None:
