@@ -80,7 +80,8 @@ REPAIR_LIMIT = Parameter(
     maximum=100,
     longdesc="If the service cannot read its files while a majority of the peers is running, the agent moves the data "
     "aside and gets a new copy from them. It stops doing so once this many damaged copies exist on the node, until you "
-    "delete one. 0 disables the repair, and so does an invalid value.",
+    "delete one. Galera overwrites data that is too large to keep, and counts that too. 0 disables the repair, and so "
+    "does an invalid value.",
     reloadable=True,
     safest="0",
 )

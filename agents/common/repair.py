@@ -5,7 +5,8 @@ Invariants:
 * Only an error in the service's own files counts as damage. A new copy would not fix a mistake in the configuration or
   a lack of disk space, memory or permissions, so any sign of these prevents the repair.
 * The agents repair only from a running majority, and never delete a damaged copy. The number of copies is limited,
-  which bounds both the attempts and the disk use, also across reboots.
+  which bounds both the attempts and the disk use, also across reboots. Galera's SST overwrites data that is too large
+  to keep, and an empty directory counts that attempt.
 """
 
 from __future__ import annotations

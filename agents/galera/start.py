@@ -110,7 +110,7 @@ class Start:
         self._join_turn_ends: dict[str, float] = {}
 
     def run(self) -> None:
-        """Bootstrap or join. Return once the server is in the primary component, or raise OcfError or OSError."""
+        """Bootstrap or join. Return once the server is ready or in a long transfer. Raises OcfError or OSError."""
         try:
             self._elect(self._publish_initial_state())
         except (OcfError, OSError):

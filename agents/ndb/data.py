@@ -164,6 +164,7 @@ class NdbData(NdbNode):
             raise
 
     def boot_log(self, lines: int) -> list[str]:
+        """Return the error log's entry for the current process, which is the only place that says why it exited."""
         record = self.pid_record()
         return self.errors_of(record.pid) if record else []
 

@@ -32,7 +32,7 @@ AMQP_HANDSHAKE_TIMEOUT = 1.0
 DAMAGE = re.compile(
     r"\b(?:ra_log|ra_snapshot|rabbit_msg_store|rabbit_queue_index|rabbit_classic_queue_(?:index|store)"
     r"|rabbit_recovery_terms|rabbit_version)\w*[:,]\w+[/,]\d+"
-    r"|corrupt_log_file|FATAL \*\* (?:mnesia_tm crashed|Cannot load|Cannot open)"
+    r"|corrupt_log_file|FATAL \*\* mnesia_tm crashed"
     r"|cannot_read_serial_file|Unable to (?:recover|initialize) vhost"
 )
 
