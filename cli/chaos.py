@@ -139,8 +139,9 @@ def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
             raise click.UsageError(f"--duration applies only to the scenario {schedule.NAME}")
         return 0.0
     seconds = (milliseconds("10m" if duration is None else duration) or 0) / 1000
-    if not 30 <= seconds <= 86400:
-        raise click.UsageError(f"--duration must be a time between 30s and 24h, not {duration!r}")
+    # The workloads' tokens expire after four hours.
+    if not 30 <= seconds <= 3 * 3600:
+        raise click.UsageError(f"--duration must be a time between 30s and 3h, not {duration!r}")
     return seconds
 
 

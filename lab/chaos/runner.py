@@ -222,6 +222,7 @@ class _Run:
                     fault.close()
                     if self.injection_confirmed:
                         self.log.mark(history.HEALED)
+                        _record_events(self.log, injected.events)
         self.interrupts.check()
         with self.progress.step("waiting for the cluster to recover"):
             self._wait_for_recovery(scenario.recovery, self.progress.detail)
@@ -339,6 +340,11 @@ def _run(
     return Outcome(scenario, seed, folder, recorded, verdicts, error, bool(caught.received))
 
 
+def _record_events(log: HistoryLog, found: Sequence[events.Event]) -> None:
+    for event in found:
+        log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
+
+
 def _collect_evidence(
     lab: Lab,
     log: HistoryLog,
@@ -350,8 +356,7 @@ def _collect_evidence(
     """Add the cluster's events to the history, and save the final CIB and the logs."""
     with progress.step("collecting logs"):
         try:
-            for event in events.cluster_events(lab, began):
-                log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
+            _record_events(log, events.cluster_events(lab, began))
             (folder / "cib-after.xml").write_text(lab.cib(), encoding="utf-8")
         except (Failed, OSError, docker.errors.DockerException) as failure:
             log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")

@@ -17,6 +17,7 @@ from quorate.lab.faults.base import Fault, Injected, NotInjected
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
+from quorate.lab.logs.events import FAULT, Event
 from quorate.lib.errors import Failed
 
 NAME = "random"
@@ -89,14 +90,16 @@ class Schedule:
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         began, ended = time.monotonic(), threading.Event()
+        schedule = Injected(lab.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
 
         def run(step: Step) -> bool:
             if ended.wait(began + step.at - time.monotonic()):
                 return False
-            injected = None
+            injected, wall = None, time.time()
             try:
                 with step.fault.inject(lab, random.Random(step.seed)) as injected:
                     self.notify(f"{step}: {injected.message}")
+                    schedule.events.extend(Event(wall, FAULT, node, step.fault.name) for node in injected.nodes)
                     ended.wait(step.hold)
             except Failed as failure:
                 if injected:
@@ -108,7 +111,7 @@ class Schedule:
         with ThreadPoolExecutor(len(self.steps)) as pool:
             results = [pool.submit(run, step) for step in self.steps]
             try:
-                yield Injected(lab.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
+                yield schedule
             finally:
                 ended.set()
         injected_count = sum(each.result() for each in results)

@@ -26,7 +26,13 @@ class FalseGreen:
             return Verdict(self.name, UNKNOWN, "the status was not sampled")
         runs = (list(run) for healthy, run in groupby(samples, lambda mark: mark.detail["healthy"]) if healthy)
         periods = [(run[0].t, run[-1].t) for run in runs]
-        metrics = {"samples": len(samples), "healthy samples": sum(mark.detail["healthy"] for mark in samples)}
+        edges = [samples[0].t, *(t for period in periods for t in period), samples[-1].t]
+        metrics = {
+            "samples": len(samples),
+            "healthy samples": sum(mark.detail["healthy"] for mark in samples),
+            "OK periods above the limit": sum(ended - began > self.limit for began, ended in periods),
+            "longest period not OK (s)": round(max(b - a for a, b in zip(edges[::2], edges[1::2], strict=True))),
+        }
         for began, ended in periods:
             for workload in history.workloads:
                 ops = [op for op in history.of(workload) if began <= op.began <= ended]

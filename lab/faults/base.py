@@ -12,6 +12,7 @@ from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
+    from quorate.lab.logs.events import Event
 
 
 class NotInjected(Failed):
@@ -20,11 +21,15 @@ class NotInjected(Failed):
 
 @dataclass(frozen=True)
 class Injected:
-    """A confirmed fault: the affected *nodes*, a *message* for the report, and JSON-compatible *facts* such as pids."""
+    """A confirmed fault: the affected *nodes*, a *message* for the report, and JSON-compatible *facts* such as pids.
+
+    A fault that consists of several steps appends to *events* until it is healed.
+    """
 
     nodes: tuple[str, ...]
     message: str
     facts: Mapping[str, Any] = field(default_factory=dict)
+    events: list[Event] = field(default_factory=list)
 
 
 class Fault(Protocol):

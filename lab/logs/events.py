@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 LOST, JOINED = "membership-lost", "membership-joined"
 FENCING, FENCED, FAILED, DEGRADED = "fencing", "fenced", "failed", "degraded"
 DC, QUORUM, MAINTENANCE, DAEMON = "dc", "quorum", "maintenance", "daemon"
+FAULT = "fault"
+"""A step of a fault schedule. The lab reports it, not the cluster."""
 
 PACEMAKER = "/var/log/pacemaker/pacemaker.log"
 COROSYNC = "/var/log/corosync/corosync.log"

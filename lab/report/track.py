@@ -21,6 +21,7 @@ _MERGE_DISTANCE = 5.0
 
 # Event kind: (CSS class, SVG path centred on the origin, label priority with 0 as the highest).
 _SYMBOLS: dict[str, tuple[str, str, int]] = {
+    "fault": ("bad", "M1-6L-3 1h5L-1 6", 0),
     "fencing": ("bad", "M-5-5L5 5M5-5L-5 5", 0),
     "fenced": ("bad", "M-5-5h10v10h-10z", 0),
     "membership-lost": ("bad", "M-5-4h10L0 5z", 0),

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 PORT = 8774
 _KEEP = 8
 """Objects of each kind to keep before deleting the oldest. The quota is 100 key pairs per user."""
+_SETTLED = 60.0
+"""Seconds after which a request that failed or timed out is assumed to have no further effect."""
 _CYCLE = ("create", "list", "delete")
 _SETUP_TIMEOUT = 20.0
 LAG = 1.0
@@ -45,6 +47,10 @@ class _Catalogue:
     token: str = ""
     created: list[str] = field(default_factory=list)
     """Names whose create was acknowledged and whose delete has not been requested."""
+    unsettled: dict[str, float] = field(default_factory=dict)
+    """When the last create or delete ended, by name, if it did not succeed."""
+    leftovers: list[str] = field(default_factory=list)
+    """Names that were listed after such a request. In a long run they would exhaust the quota."""
 
     def body(self, name: str) -> str:
         if self.kind == "keypair":
@@ -99,6 +105,8 @@ class NovaApi:
                         yield Call(f"create-{kind}", f"{kind[0]}{number}")
                     elif step == "delete" and len(catalogue.created) > _KEEP:
                         yield Call(f"delete-{kind}", catalogue.created.pop(0))
+                    elif step == "list" and catalogue.leftovers:
+                        yield Call(f"delete-{kind}", catalogue.leftovers.pop())
                     else:
                         yield Call(f"list-{kind}s")
             number += 1
@@ -110,8 +118,16 @@ class NovaApi:
 
     def ended(self, op: Op) -> None:
         verb, _, kind = op.f.partition("-")
-        if verb == "create" and op.outcome == OK:
-            self._catalogues[kind].created.append(op.value)
+        catalogue = self._catalogues[kind.removesuffix("s")]
+        if verb != "list" and op.outcome != OK:
+            catalogue.unsettled[op.value] = op.ended
+        elif verb == "create":
+            catalogue.created.append(op.value)
+        elif verb == "list" and op.outcome == OK:
+            for name in [name for name, ended in catalogue.unsettled.items() if op.began - ended > _SETTLED]:
+                del catalogue.unsettled[name]
+                if name in op.result:
+                    catalogue.leftovers.append(name)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (CatalogueChecker(self.name, lag=LAG),)

@@ -101,6 +101,19 @@ def test_only_acknowledged_objects_are_deleted_each_once() -> None:
     assert 10 < len(created) - len(deleted) <= 2 * 9
 
 
+def test_objects_left_by_failed_requests_do_not_exhaust_the_quota() -> None:
+    load = NovaApi()
+    existing: set[str] = set()
+    for index, call in enumerate(itertools.islice(load.ops(), 6000)):
+        outcome = INFO if index % 200 < 40 else OK
+        if call.f == "create-keypair":
+            existing.add(call.value)
+        elif call.f == "delete-keypair" and outcome == OK:
+            existing.remove(call.value)
+        load.ended(completed(index, call, outcome, result=list(existing)))
+        assert len(existing) < 40
+
+
 def test_tokens_are_validated_elsewhere_and_revoked_once() -> None:
     load = Keystone()
     load._nodes = ("n1", "n2", "n3")
