@@ -8,11 +8,13 @@ from quorate.agents.common.state import StateStore
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
+from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, parse_host
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.rc import Rc
+    from quorate.lib.system.deadline import Deadline
 
 PEERS = Parameter(
     "peers",
@@ -156,6 +158,16 @@ class Clustered(Daemon):
     def before_stop(self) -> None:
         # Clear the state first, so that no peer joins a service that is about to stop.
         StateStore(self.context).clear()
+
+    def terminate(self, deadline: Deadline | None = None) -> None:
+        # A suspended member must not resume, even to shut down. A broker that boots at that moment would copy its
+        # outdated tables and lose messages. Galera's survivors would disagree on whether it is alive, and then
+        # exclude each other, which ends the primary component.
+        process = self.main_process()
+        if process and process.stopped:
+            self.log.warning(f"{self.context.action}: killing {processes.describe([process])}: suspended by a signal")
+            self.host.kill(process.pid, processes.SIGKILL)
+        super().terminate(deadline)
 
     def mark_publish_pending(self) -> None:
         StateStore(self.context).mark_publish_pending()

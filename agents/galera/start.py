@@ -51,10 +51,13 @@ FAST_POLL_INTERVAL, FAST_POLL_PERIOD = 0.2, 10.0
 PEER_START_TIMEOUT = 15.0
 # A joiner with no primary component left to join is stopped after this time, and the election is repeated.
 NO_PRIMARY_TIMEOUT = 20.0
-# Time that an earlier joiner gets to enter the primary component.
-JOIN_TURN_TIMEOUT = 4.0
+# Time that an earlier joiner gets to launch its server, and then to finish or to begin a long transfer.
+LAUNCH_TURN_TIMEOUT, JOIN_TURN_TIMEOUT = 4.0, 20.0
 # A joiner that has become Disconnected never recovers, so it is restarted after this time.
 DISCONNECTED_TIMEOUT = 2.0
+# One that has left the primary component, e.g. after a failed IST, may not either. Its start fails after this time,
+# so that Pacemaker can monitor the peers and recover other resources.
+NON_PRIMARY_TIMEOUT = 5.0
 # Lines of the error log that are searched for signs of damage.
 LOG_LINES = 500
 
@@ -105,9 +108,9 @@ class Start:
         self._published_as_starting = False
         self._primary_exists = False
         self._last_logged = ""
-        # Monotonic times: when this start last had a way forward, and when each earlier joiner's turn ends.
+        # Monotonic times: when this start last had a way forward, and when each earlier joiner's turn began.
         self._last_progress_at = 0.0
-        self._join_turn_ends: dict[str, float] = {}
+        self._join_turns: dict[str, float] = {}
 
     def run(self) -> None:
         """Bootstrap or join. Return once the server is ready or in a long transfer. Raises OcfError or OSError."""
@@ -155,7 +158,7 @@ class Start:
             if joining and self._ready_to_join(running, states):
                 if self._join_or_repair(own, states[running[0]].uuid):
                     return
-                self._join_turn_ends.clear()
+                self._join_turns.clear()
                 # The failed join may have changed the data.
                 own = self._read_and_report()
                 self._publish(own)
@@ -340,10 +343,12 @@ class Start:
             return False
         now = self._host.clock.monotonic()
         for name in election.earlier_joiners(self._me, self._peers, states):
-            if name not in self._join_turn_ends:
+            if name not in self._join_turns:
                 self._log.info(f"start: waiting for {name} to join first")
-                self._join_turn_ends[name] = now + JOIN_TURN_TIMEOUT
-            if now < self._join_turn_ends[name]:
+                self._join_turns[name] = now
+            if now - self._join_turns[name] < (
+                LAUNCH_TURN_TIMEOUT if states[name].phase == WAIT else JOIN_TURN_TIMEOUT
+            ):
                 return False
         return True
 
@@ -369,7 +374,7 @@ class Start:
         # Without a start position the server requests an SST, as an operator who deletes grastate.dat expects.
         start_position = () if own.condition in (INTERRUPTED_DDL, RECOVERED) else _start_position_option(own)
         server.spawn(server.server_command(self._cluster_address(), *start_position))
-        primary_seen_at = connected_at = clock.monotonic()
+        primary_seen_at = connected_at = in_primary_at = clock.monotonic()
         entered_view_at: float | None = None
         while True:
             if entered_view_at is None and self._datadir.members():
@@ -387,9 +392,12 @@ class Start:
                 self._log.warning(f"start: restarting the server, which disconnected after joining: {problem}")
                 server.abort_start()
                 return False
+            in_primary_at = in_primary_at if isinstance(error, NotPrimary) else now
             states = self._store.node_states()
             if any(state.phase in (RUN, BOOT) for name, state in states.items() if name != self._me):
                 primary_seen_at = now
+                if now - in_primary_at > NON_PRIMARY_TIMEOUT:
+                    raise OcfError(ERR_GENERIC, f"Left the primary component while joining{server.log_excerpt()}")
                 if not isinstance(error, NotPrimary) and self._leave_transfer_to_monitor(cluster, entered_view_at):
                     return True
             timeout = DEAD_PEER_TIMEOUT if election.peer_needs_recovery(self._me, states) else NO_PRIMARY_TIMEOUT

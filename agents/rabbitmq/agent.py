@@ -10,7 +10,6 @@ from quorate.agents.rabbitmq.state import RUN, NodeState
 from quorate.lib.ocf.declare import Action, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, SUCCESS, OcfError, Rc
-from quorate.lib.system import process as processes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -174,15 +173,6 @@ class RabbitMQ(Clustered):
             from quorate.agents.rabbitmq.stop import wait_for_replicas
 
             wait_for_replicas(self.broker, self.pid_record())
-
-    def terminate(self, deadline: Deadline | None = None) -> None:
-        # A suspended broker must not resume, even to shut down. A peer that boots at that moment would copy its
-        # outdated tables and lose the messages confirmed in the meantime.
-        process = self.main_process()
-        if process and process.stopped:
-            self.log.warning(f"{self.context.action}: killing {processes.describe([process])}: suspended by a signal")
-            self.host.kill(process.pid, processes.SIGKILL)
-        super().terminate(deadline)
 
     def servers_on_data(self) -> list[Process]:
         return self.broker.find_processes()

@@ -42,7 +42,8 @@ class ControlError(OcfError):
         if refusal:
             reason = f"{refusal[1]} rejects this node's Erlang cookie or TLS settings: compare them with quorate doctor"
         else:
-            reason = f"{command}: {result.last_line()}"
+            before_advice = re.search(r"(Error\b.+)\n[\s\S]*(?:DIAGNOSTICS|Usage)", result.err + result.out)
+            reason = f"{command}: {before_advice[1][:200] if before_advice else result.last_line()}"
         super().__init__(ERR_GENERIC, reason)
 
 

@@ -20,6 +20,8 @@ from quorate.lib.redact import redact
 
 _CHECKED_AGENTS = frozenset(QUORATE + name for name in registry.SERVICE_CLASSES)
 _CLUSTER = "(cluster)"
+# Pacemaker's exit reason for crm_resource --fail, although the failure is real.
+_REPORTED = "Simulated failure"
 
 
 class Verdict(IntEnum):
@@ -223,7 +225,9 @@ def _check_of(observations: Mapping[str, Observation], resource: str, node: str)
     own = checks.get(node)
     reached = {name: each.peers[node] for name, each in checks.items() if name != node and node in each.peers}
     if own and own.peers and reached and not any(reached.values()):
-        return Check(True, True, f"It answers locally, but not to {' or '.join(reached)}: check the firewall")
+        # The checks are not simultaneous, so the service may also have just started.
+        peers = " or ".join(reached)
+        return Check(True, True, f"It answers locally, but not to {peers}: if this lasts, check the firewall")
     return own
 
 
@@ -235,7 +239,8 @@ def _not_checked(resource: str, node: str, state: str, observation: Observation 
 
 def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
     failures = [each for each in view.failures if each.resource == resource and node in ("", each.node)]
-    return redact(failures[-1].reason or str(failures[-1])) if failures else ""
+    reason = redact(failures[-1].reason or str(failures[-1])) if failures else ""
+    return "Failure reported by the sentinel or an operator; see pacemaker.log" if reason == _REPORTED else reason
 
 
 def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) -> Row:

@@ -372,5 +372,8 @@ def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ..
         *([FalseGreen()] if scenario.samples_status else []),
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),
-        *(Availability(workload.name, uninterrupted=workload.name in scenario.uninterrupted) for workload in loads),
+        *(
+            Availability(workload.name, scenario.max_gap, uninterrupted=workload.name in scenario.uninterrupted)
+            for workload in loads
+        ),
     )

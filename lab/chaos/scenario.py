@@ -31,6 +31,7 @@ class Scenario:
         steady_load: Seconds of load between warm-up and fault, and again after the recovery.
         audit: Whether to audit the cluster after the recovery.
         uninterrupted: Workloads in which no request that starts after the injection may fail.
+        max_gap: The most seconds that any workload may go without a success, or None for no limit.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
     """
@@ -46,6 +47,7 @@ class Scenario:
     steady_load: float = 5.0
     audit: bool = True
     uninterrupted: tuple[str, ...] = ()
+    max_gap: float | None = None
     requires_fencing: bool = False
     samples_status: bool = False
 

@@ -213,6 +213,23 @@ def _incident(fault: incidents.Incident) -> Scenario:
     return replace(scenario, samples_status=bool(hold))
 
 
+REGRESSIONS = (
+    # The stop resumed the server during its eviction, and the other two then excluded each other.
+    replace(
+        _scenario("hang-galera", _SQL, _HANG_HOLD),
+        name="hang-galera-without-outage",
+        description="hang-galera; the other nodes must keep committing",
+        max_gap=10.0,
+    ),
+    # The third node got an incomplete IST from the second, and its start then blocked Pacemaker for five minutes.
+    replace(
+        _scenario("kill-galera-on-all", _SQL, _NO_HOLD, 60.0),
+        name="kill-galera-on-all-without-stall",
+        description="kill-galera-on-all; no start may run into its timeout",
+    ),
+)
+"""The bugs that ``chaos run random`` has found."""
+
 GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "all": ("every scenario above", SCENARIOS),
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
@@ -234,6 +251,7 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
         "truncate, zero and delete each kind of state file on one node",
         tuple(map(_incident, incidents.DAMAGED_FILES)),
     ),
+    "regressions": ("the bugs that random faults have found", REGRESSIONS),
     "subset": (
         "one scenario per kind of fault",
         tuple(each for name in SUBSET for each in SCENARIOS if each.name == name),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
+from operator import itemgetter
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, quote
 from quorate.lab.history import OK, STATUS, History, Op
@@ -14,6 +15,7 @@ from quorate.lab.history import OK, STATUS, History, Op
 class FalseGreen:
     """Invalid if a workload's requests to one node, or to all, only failed for over *limit* seconds of OK samples.
 
+    The OK periods add up as long as the failures continue, so that another fault in between hides nothing.
     A connection that a node refuses is retried on another one, so only requests that reached an instance count.
     """
 
@@ -30,18 +32,28 @@ class FalseGreen:
         metrics = {
             "samples": len(samples),
             "healthy samples": sum(mark.detail["healthy"] for mark in samples),
-            "OK periods above the limit": sum(ended - began > self.limit for began, ended in periods),
             "longest period not OK (s)": round(max(b - a for a, b in zip(edges[::2], edges[1::2], strict=True))),
         }
-        for began, ended in periods:
-            for workload in history.workloads:
-                ops = [op for op in history.of(workload) if began <= op.began <= ended]
-                for failures in _failure_runs(ops):
-                    if (seconds := failures[-1].began - failures[0].began) > self.limit:
-                        nodes = ", ".join(sorted({op.node or "no node" for op in failures}))
-                        message = f"the status was OK while {workload} failed at {nodes} for {seconds:.0f} s"
-                        return Verdict(self.name, INVALID, message, metrics, quote(failures))
+        seconds, failures = max(
+            (
+                (_overlap(failures, periods), failures)
+                for workload in history.workloads
+                for failures in _failure_runs([op for op in history.of(workload) if not op.final])
+            ),
+            key=itemgetter(0),
+            default=(0.0, []),
+        )
+        metrics["longest failure while OK (s)"] = round(seconds)
+        if seconds > self.limit:
+            nodes = ", ".join(sorted({op.node or "no node" for op in failures}))
+            message = f"the status was OK while {failures[0].workload} failed at {nodes} for {seconds:.0f} s"
+            return Verdict(self.name, INVALID, message, metrics, quote(failures))
         return Verdict(self.name, VALID, f"no false OK in {len(samples)} samples", metrics)
+
+
+def _overlap(failures: Sequence[Op], periods: Sequence[tuple[float, float]]) -> float:
+    """Return for how many seconds the run of *failures* coincides with the *periods*."""
+    return sum(max(0.0, min(ended, failures[-1].began) - max(began, failures[0].began)) for began, ended in periods)
 
 
 def _failure_runs(ops: Sequence[Op]) -> Iterator[list[Op]]:

@@ -128,6 +128,7 @@ DAMAGED_FILES = tuple(
 )
 
 _OPTION_FILE = "/etc/mysql/mariadb.conf.d/99-incident.cnf"
+_BROKER_OPTION_FILE = "/etc/rabbitmq/conf.d/99-incident.conf"
 _COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 _KEYS = "/etc/keystone/fernet-keys"
 _SLEEPER = "mariadb -e SELECT SLEEP.600."
@@ -143,6 +144,15 @@ MISSPELLED_OPTION = Incident(
     f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{_OPTION_FILE}",
     f"rm -f {_OPTION_FILE}",
     helpers.ALL,
+)
+MISSPELLED_BROKER_OPTION = Incident(
+    "misspelled-broker-option",
+    "add an unknown option to RabbitMQ's configuration on one node, and kill its broker",
+    "rabbitmq",
+    2,
+    f"install -Dm 644 /dev/stdin {_BROKER_OPTION_FILE} <<EOF\nheartbeet = 30\nEOF",
+    f"rm -f {_BROKER_OPTION_FILE}",
+    (2,),
 )
 WRONG_COOKIE = Incident(
     "wrong-cookie",
@@ -235,6 +245,7 @@ INCIDENTS = (
     ROOT_PASSWORD,
     TOO_MANY_CONNECTIONS,
     SLOW_SST,
+    MISSPELLED_BROKER_OPTION,
     WRONG_COOKIE,
     DELETED_KEYS,
     DIFFERENT_KEYS,

@@ -195,8 +195,7 @@ class Daemon(Supervised):
         if process is None:
             return NOT_RUNNING
         self._take_over()
-        if process.stopped:
-            raise OcfError(ERR_GENERIC, f"{process.comm} (pid {process.pid}) is suspended by SIGSTOP or a debugger")
+        _require_not_suspended(process)
         try:
             self._check_health(self.check_deadline())
         except HealthCheckError as error:
@@ -423,10 +422,15 @@ class Daemon(Supervised):
             self.host.clock.sleep(min(POLL_INTERVAL, deadline.remaining() + 0.01))
 
     def startup_problem(self) -> str:
-        """Return why the service is not ready, or "" if it is ready or degraded. Raises OcfError if it has exited."""
+        """Return why the service is not ready, or "" if it is ready or degraded.
+
+        Raises OcfError if it has exited or is suspended.
+        """
         record = self.pid_record()
-        if record is None or processes.read_recorded_process(self.host, record) is None:
+        process = processes.read_recorded_process(self.host, record) if record else None
+        if process is None:
             raise self._exit_error(record.pid if record else 0)
+        _require_not_suspended(process)
         try:
             self._check_health(self.check_deadline())
         except HealthCheckError as error:
@@ -434,3 +438,8 @@ class Daemon(Supervised):
                 return ""
             return error.detail
         return ""
+
+
+def _require_not_suspended(process: processes.Process) -> None:
+    if process.stopped:
+        raise OcfError(ERR_GENERIC, f"{process.comm} (pid {process.pid}) is suspended by SIGSTOP or a debugger")

@@ -84,6 +84,11 @@ def test_zeroed_redo_log_counts_as_an_absent_node(lab: Lab) -> None:
         await_reason(lab, "n1", "quorate-recover galera")
 
 
+def test_misspelled_broker_option(lab: Lab) -> None:
+    with incident(lab, incidents.MISSPELLED_BROKER_OPTION):
+        await_reason(lab, "n2", "heartbeet")
+
+
 def test_wrong_erlang_cookie(lab: Lab) -> None:
     with incident(lab, incidents.WRONG_COOKIE):
         await_reason(lab, "n2", "Erlang cookie")
@@ -151,16 +156,21 @@ def test_working_instances_are_not_restarted(lab: Lab, fault: Incident, reason: 
     assert pids() == before
 
 
-def power_loss(lab: Lab, folder: Path, *workloads: str) -> dict[str, str]:
-    scenario = scenarios.find("power-loss-on-all")
+def failed_checks(lab: Lab, folder: Path, name: str, *workloads: str) -> dict[str, str]:
+    scenario = scenarios.find(name)
     outcome = runner.run(replace(scenario, workloads=workloads or scenario.workloads), lab, folder)
     print(*(f"{each.checker}: {each.message}" for each in outcome.verdicts), sep="\n")
     assert outcome.error == ""
     return {each.checker: each.value for each in outcome.verdicts if each.value != VALID}
 
 
+@pytest.mark.parametrize("name", [each.name for each in scenarios.REGRESSIONS])
+def test_bugs_found_by_random_faults(lab: Lab, tmp_path: Path, name: str) -> None:
+    assert failed_checks(lab, tmp_path, name) == {}
+
+
 def test_power_loss_loses_nothing(lab: Lab, tmp_path: Path) -> None:
-    assert power_loss(lab, tmp_path) == {}
+    assert failed_checks(lab, tmp_path, "power-loss-on-all") == {}
 
 
 def test_power_loss_catches_unsynced_commits(lab: Lab, tmp_path: Path) -> None:
@@ -169,4 +179,4 @@ def test_power_loss_catches_unsynced_commits(lab: Lab, tmp_path: Path) -> None:
     settings = "innodb_flush_log_at_trx_commit=2, innodb_log_file_buffering=ON, innodb_flush_log_at_timeout=60"
     for node in lab.nodes:
         lab.exec(node, ["mariadb", "-e", f"SET GLOBAL {settings}"])
-    assert INVALID in power_loss(lab, tmp_path, "sql-set").values()
+    assert INVALID in failed_checks(lab, tmp_path, "power-loss-on-all", "sql-set").values()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+from signal import SIGKILL, SIGSTOP
 from typing import NoReturn
 
 import pytest
@@ -69,16 +70,17 @@ def test_node_with_older_data_waits_and_joins(cluster: FakeCluster) -> None:
     assert node.published_state() == f"run:{U}"
 
 
-@pytest.mark.parametrize(("inside_after", "spawned_after"), [(2.0, 2.0), (60.0, 4.0)], ids=["in time", "too slow"])
-def test_nodes_join_one_at_a_time(cluster: FakeCluster, inside_after: float, spawned_after: float) -> None:
-    """Servers that join at the same time block each other."""
+@pytest.mark.parametrize(("joined_after", "spawned_after"), [(6.0, 6.0), (60.0, 20.0)], ids=["in time", "too slow"])
+def test_nodes_join_one_at_a_time(cluster: FakeCluster, joined_after: float, spawned_after: float) -> None:
+    """Servers that join at the same time block each other, and one can then get an incomplete IST."""
     node = GaleraNode(cluster, "n2")
     node.grastate(10, 0)
     cluster.write("n1", "quorate-galera", f"join:{U}")
     cluster.write("n3", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.3", 4567))
     began = cluster.clock.now
-    cluster.clock.at(inside_after, lambda: cluster.write("n1", "quorate-galera", f"sync:{U}"))
+    cluster.clock.at(1, lambda: cluster.write("n1", "quorate-galera", f"sync:{U}"))
+    cluster.clock.at(joined_after, lambda: cluster.write("n1", "quorate-galera", f"run:{U}"))
     spawned: list[float] = []
     node.host.on_spawn = lambda process: (spawned.append(cluster.clock.now - began), node.set_status())
     assert node.act("start") == (SUCCESS, "")
@@ -100,6 +102,25 @@ def test_joiner_publishes_sync_on_entering_the_primary_component(cluster: FakeCl
     assert node.act("start") == (SUCCESS, "")
     expected = [value for _, name, value in cluster.history[1:] if name == "quorate-galera"]
     assert expected == [f"wait:{U}:10:normal", f"join:{U}", f"sync:{U}", f"run:{U}"]
+
+
+def test_suspended_server_is_killed_without_resuming(cluster: FakeCluster) -> None:
+    """If it woke up during its eviction, the other two would exclude each other."""
+    node = started(cluster)
+    (server,) = node.host.processes.values()
+    server.signalled(SIGSTOP)
+    assert node.act("stop") == (SUCCESS, "")
+    assert server.signals[1] == SIGKILL
+
+
+def test_start_fails_at_once_if_the_server_is_suspended(cluster: FakeCluster) -> None:
+    node = GaleraNode(cluster)
+    node.grastate(10, 0)
+    others_run(cluster, node)
+    node.host.on_spawn = lambda process: process.signalled(SIGSTOP)
+    before = cluster.clock.now
+    assert node.act("start", timeout=300)[0] == ERR_GENERIC
+    assert cluster.clock.now - before < 5
 
 
 def test_failed_start_names_the_missing_peers(cluster: FakeCluster) -> None:

@@ -137,7 +137,8 @@ def test_peers_not_starting(states: dict[str, NodeState], expected: bool) -> Non
         ({"n1": wait(1), "n3": RUNS}, ("n1",)),
         ({"n1": RUNS, "n3": NodeState(JOIN, U)}, ("n3",)),
         ({"n1": wait(1), "n3": NodeState(JOIN, U)}, ("n1", "n3")),
-        ({"n1": RUNS, "n3": NodeState(SYNC, U)}, ()),
+        ({"n1": RUNS, "n3": NodeState(SYNC, U)}, ("n3",)),
+        ({"n1": RUNS, "n3": NodeState("transfer", U)}, ()),
     ],
 )
 def test_join_order(states: dict[str, NodeState], expected: tuple[str, ...]) -> None:

@@ -43,11 +43,12 @@ def test_disconnected_joiner_is_restarted() -> None:
     assert node.host.clock.monotonic() - before < 15
 
 
-def test_non_primary_joiner_is_not_restarted() -> None:
+def test_non_primary_joiner_fails_the_start_soon() -> None:
+    """A failed IST can also leave it in this state, and a start that waited would block all other recoveries."""
     node = joining("non-Primary")
-    rc, reason = node.act("start", timeout=60)
-    assert rc != SUCCESS
-    assert "non-Primary" in reason
+    before = node.host.clock.monotonic()
+    assert node.act("start", timeout=300)[0] != SUCCESS
+    assert node.host.clock.monotonic() - before < 15
     assert len(node.host.spawned) == 1
 
 

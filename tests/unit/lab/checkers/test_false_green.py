@@ -12,7 +12,12 @@ from tests.support.histories import HistoryBuilder
 
 @pytest.mark.parametrize(
     ("failing", "unhealthy_at", "expected"),
-    [(range(10, 100), None, INVALID), (range(10, 60), None, VALID), (range(10, 100), 60, VALID)],
+    [
+        (range(10, 100), None, INVALID),
+        (range(10, 60), None, VALID),
+        (range(10, 100), 60, VALID),
+        (range(120), 60, INVALID),
+    ],
 )
 def test_one_node_fails_while_the_others_work(failing: range, unhealthy_at: int | None, expected: str) -> None:
     built = HistoryBuilder()
