@@ -6,7 +6,7 @@ Nothing is read until it is needed, because a stop must work with an invalid con
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
-from quorate.agents.rabbitmq import code_preload
+from quorate.agents.rabbitmq import code_preload, minority_guard
 from quorate.agents.rabbitmq.ctl import Control
 from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.environment import NodeEnv, resolve
@@ -141,7 +141,7 @@ class Broker:
             alone: Whether no peer can resolve this broker's in-doubt transactions.
         """
         params = self.params
-        env = {**self._variables(), "ERL_AFLAGS": code_preload.flags()}
+        env = {**self._variables(), "ERL_AFLAGS": f"{code_preload.flags()} {minority_guard.flags()}"}
         prefix, _, hostname = self.name().partition("@")
         log = params.text("log").replace("{nodename}", prefix).replace("{node}", hostname)
         argv = [params.text("binary"), "-rabbit", "cluster_partition_handling", params.text("partition_handling")]

@@ -435,7 +435,14 @@ class Start:
             self._log.warning(f"start: {path} was empty, probably after a power loss; restored the default")
         had_data = self._data.has_data()
         self._prepare(decision)
-        if not self._boot(decision):
+        try:
+            booted = self._boot(decision)
+        except OcfError:
+            # Pacemaker stops it only after the peers' starts. They count it as down, and could load its old tables.
+            if not boot.has_tables(self._boot_log()):
+                self._server.abort_start()
+            raise
+        if not booted:
             self._server.abort_start()
             return False
         if action in JOINS and not self._is_clustered_with(decision.peers):

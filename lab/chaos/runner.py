@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -340,7 +340,7 @@ def _run(
     return Outcome(scenario, seed, folder, recorded, verdicts, error, bool(caught.received))
 
 
-def _record_events(log: HistoryLog, found: Sequence[events.Event]) -> None:
+def _record_events(log: HistoryLog, found: Iterable[events.Event]) -> None:
     for event in found:
         log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
 

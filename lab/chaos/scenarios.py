@@ -19,6 +19,7 @@ from quorate.lab.faults.base import Fault
 from quorate.lab.faults.operations import Ban
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
+from quorate.lab.faults.schedule import Schedule, Step
 from quorate.lab.services import BASE_SERVICES, SERVICES
 from quorate.lib.errors import Problem
 
@@ -226,6 +227,24 @@ REGRESSIONS = (
         _scenario("kill-galera-on-all", _SQL, _NO_HOLD, 60.0),
         name="kill-galera-on-all-without-stall",
         description="kill-galera-on-all; no start may run into its timeout",
+    ),
+    # The broker confirmed messages between losing its mirrors and pausing.
+    _for_fault(incidents.ISOLATED_QUEUE_LEADER, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
+    # A failed start left its broker booting, and Mnesia later chose that broker's outdated tables.
+    replace(
+        _for_fault(
+            Schedule(
+                "partition-during-broker-recovery",
+                (
+                    Step(0, Signal("KILL", "rabbitmq", (1, 2)), 0, 0),
+                    Step(18, faults.find("partition-bridge"), 20, 1475216845),
+                ),
+            ),
+            _QUEUES,
+            40.0,
+            _LONG_RECOVERY,
+        ),
+        description="kill two brokers, and partition their nodes while they start",
     ),
 )
 """The bugs that ``chaos run random`` has found."""

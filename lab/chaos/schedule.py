@@ -3,22 +3,16 @@
 from __future__ import annotations
 
 import random
-import threading
-import time
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
 
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.faults.base import Fault, Injected, NotInjected
+from quorate.lab.faults.base import Fault
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import Power
 from quorate.lab.faults.process import Signal
-from quorate.lab.logs.events import FAULT, Event
-from quorate.lib.errors import Failed
+from quorate.lab.faults.schedule import Schedule, Step
 
 NAME = "random"
 DESCRIPTION = "overlapping faults from a seeded schedule, for --duration; also checks `quorate status`"
@@ -27,19 +21,6 @@ SECOND_FAULT_SHARE = 0.7
 SECOND_FAULT_DELAY = (2, 30)
 PAUSE = (60, 120)
 RECOVERY_TIMEOUT = 400.0
-
-
-@dataclass(frozen=True)
-class Step:
-    """Inject *fault* at second *at*, for *hold* seconds. *seed* selects the nodes."""
-
-    at: int
-    fault: Fault
-    hold: float
-    seed: int
-
-    def __str__(self) -> str:
-        return f"{self.at:>5} s  {self.fault.name}" + (f" for {self.hold:g} s" if self.hold else "")
 
 
 def is_eligible(fault: Fault) -> bool:
@@ -72,53 +53,6 @@ def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[St
     return tuple(step for step in steps if step.at < duration)
 
 
-@dataclass(frozen=True)
-class Schedule:
-    """A fault that runs *steps* in the background until it is healed. *notify* gets a line about each."""
-
-    steps: tuple[Step, ...]
-    notify: Callable[[str], None]
-    name: str = NAME
-
-    @property
-    def description(self) -> str:
-        return f"{len(self.steps)} random faults"
-
-    def unavailable_reason(self, lab: Lab) -> str:
-        return ""
-
-    @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        began, ended = time.monotonic(), threading.Event()
-        schedule = Injected(lab.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
-
-        def run(step: Step) -> bool:
-            if ended.wait(began + step.at - time.monotonic()):
-                return False
-            injected, wall = None, time.time()
-            try:
-                with step.fault.inject(lab, random.Random(step.seed)) as injected:
-                    self.notify(f"{step}: {injected.message}")
-                    schedule.events.extend(Event(wall, FAULT, node, step.fault.name) for node in injected.nodes)
-                    ended.wait(step.hold)
-            except Failed as failure:
-                if injected:
-                    raise
-                # An earlier fault may have taken its target down.
-                self.notify(f"{step}: not injected: {failure}")
-            return injected is not None
-
-        with ThreadPoolExecutor(len(self.steps)) as pool:
-            results = [pool.submit(run, step) for step in self.steps]
-            try:
-                yield schedule
-            finally:
-                ended.set()
-        injected_count = sum(each.result() for each in results)
-        if not injected_count:
-            raise NotInjected("none of the scheduled faults could be injected")
-
-
 def random_scenario(lab: Lab, seed: int, duration: float, notify: Callable[[str], None]) -> Scenario:
     """Return the scenario for *lab*, and pass its schedule to *notify*. It depends only on the lab's services."""
     candidates = [each for each in scenarios.SCENARIOS if is_eligible(each.fault) and not each.unavailable_reason(lab)]
@@ -126,5 +60,7 @@ def random_scenario(lab: Lab, seed: int, duration: float, notify: Callable[[str]
     notify(f"Schedule (replay it with: quorate chaos run {NAME} --seed {seed} --duration {duration:g}s)")
     for step in steps:
         notify(str(step))
-    fault = Schedule(steps, notify)
-    return Scenario(NAME, fault.description, fault, hold=duration, recovery=RECOVERY_TIMEOUT, samples_status=True)
+    fault = Schedule(NAME, steps, notify)
+    return Scenario(
+        NAME, f"{len(steps)} random faults", fault, hold=duration, recovery=RECOVERY_TIMEOUT, samples_status=True
+    )

@@ -154,6 +154,15 @@ MISSPELLED_BROKER_OPTION = Incident(
     f"rm -f {_BROKER_OPTION_FILE}",
     (2,),
 )
+_DISTRIBUTION = "INPUT -p tcp -m multiport --ports 25672 ! -i lo -j DROP"
+ISOLATED_QUEUE_LEADER = Incident(
+    "isolated-queue-leader",
+    "cut off the broker that leads the queues, while its clients keep reconnecting",
+    "rabbitmq",
+    1,
+    f"iptables -I {_DISTRIBUTION}",
+    f"iptables -D {_DISTRIBUTION}",
+)
 WRONG_COOKIE = Incident(
     "wrong-cookie",
     "change the Erlang cookie on one node, and kill its broker",

@@ -13,6 +13,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+import pika
+import pika.exceptions
 import pytest
 
 from quorate.agents.status.report import Report, Row, Verdict
@@ -25,6 +27,7 @@ from quorate.lab.faults import incidents
 from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service
+from tests.support.lab import queues
 from tests.support.lab.recovery import wait_until
 
 # Longer than the start timeout.
@@ -87,6 +90,16 @@ def test_zeroed_redo_log_counts_as_an_absent_node(lab: Lab) -> None:
 def test_misspelled_broker_option(lab: Lab) -> None:
     with incident(lab, incidents.MISSPELLED_BROKER_OPTION):
         await_reason(lab, "n2", "heartbeet")
+
+
+def test_isolated_broker_confirms_nothing_on_a_new_channel(lab: Lab) -> None:
+    queues.fill(lab, "n1", "isolated", 1)
+    with incident(lab, incidents.ISOLATED_QUEUE_LEADER):
+        amqp = queues.channel(lab, "n1", heartbeat=0)
+        amqp.confirm_delivery()
+        with pytest.raises(pika.exceptions.AMQPError):
+            amqp.basic_publish("", "isolated", b"", pika.BasicProperties(delivery_mode=2))
+    queues.channel(lab, "n2").queue_delete("isolated")
 
 
 def test_wrong_erlang_cookie(lab: Lab) -> None:

@@ -119,6 +119,7 @@ def test_start_fails_if_an_awaited_peer_is_not_starting(
     assert rc == ERR_GENERIC
     assert reason == f"Broker waited {timeout} s for peers that are not starting: {missing}"
     assert cluster.clock.now - before < timeout + 8
+    assert all(process.gone for process in node.host.processes.values()), "a peer could load its outdated tables"
 
 
 @pytest.mark.parametrize("case", ["it boots slowly", "all are starting", "a peer runs"])
