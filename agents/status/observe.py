@@ -11,6 +11,7 @@ from quorate.lib.admin import crm_mon
 from quorate.lib.admin.doctor.node import Node, Request
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.probes.mysql import SqlError
 from quorate.lib.probes.tcp import HealthCheckError, accepts
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
@@ -92,7 +93,7 @@ def check(agent: Daemon, node: Node) -> Check:
             return Check(True, False, f"{process.comm} (pid {process.pid}) is suspended")
         return Check(True, True, replication=agent.inspect(), peers=_reach_peers(agent, node))
     except HealthCheckError as error:
-        return Check(True, False, redact(error.detail))
+        return Check(True, isinstance(error, SqlError), redact(error.detail))
     except OcfError as error:
         return Check(True, True, redact(error.reason), joining=isinstance(error, Joining))
     except Exception as error:

@@ -118,7 +118,8 @@ def test_unusable_fernet_keys(lab: Lab, fault: Incident) -> None:
 
 def test_too_many_connections(lab: Lab) -> None:
     with incident(lab, incidents.TOO_MANY_CONNECTIONS):
-        await_status(lab, lambda report: "1040" in rows(report, "galera")["n3"].cause, 30)
+        report = await_status(lab, lambda report: "1040" in rows(report, "galera")["n3"].cause, 30)
+        assert rows(report, "galera")["n3"].answers
 
 
 def recovery_time(lab: Lab, name: str, node: str) -> float:
