@@ -75,6 +75,7 @@ class Start:
         self._peers = tuple(store.peers())
         self._names = config.names_by_id(config.FIRST_DATA_ID, self._peers)
         self._own = NodeState(WAIT)
+        self._corrupt_sysfile = ""
         self._started_at = context.host.clock.monotonic()
         # The management nodes' last report, by node id. Empty if none responded.
         self._statuses: dict[int, NodeStatus] = {}
@@ -127,12 +128,14 @@ class Start:
                 ERR_ARGS,
                 f"{directory} contains {foreign[0]}, but this is data node {own_id}: restore the order of peers",
             )
-        attempt = round(self._host.clock.time() * 1000)
+        attempt, self._corrupt_sysfile = round(self._host.clock.time() * 1000), ""
         try:
             system = sysfile.read(self._host.files, directory, own_id)
         except (ValueError, OSError) as error:
             self._log.warning(f"start: cannot determine this node's last global checkpoint: {error}")
             self._own = NodeState(WAIT, UNREADABLE, attempt=attempt)
+            # An OSError may be the host's fault.
+            self._corrupt_sysfile = str(error) if isinstance(error, ValueError) else ""
         else:
             down = {names[node]: system.last[node] for node in system.down if node in names and node != own_id}
             self._own = NodeState(WAIT, system.last.get(own_id, 0), down, attempt=attempt)
@@ -142,7 +145,7 @@ class Start:
             path = f"{directory}/ndb_{own_id}_fs"
             self._host.files.rename(path, f"{path}.discarded-{attempt}")
             self._log.warning(f"start: moved the data to {path}.discarded-{attempt}, as the operator confirmed")
-            self._own = NodeState(WAIT, EMPTY, attempt=attempt)
+            self._own, self._corrupt_sysfile = NodeState(WAIT, EMPTY, attempt=attempt), ""
         self._recovery.publish(self._recovery.empty_state() if self._own.gci == EMPTY else _data_state(self._own))
         self._store.publish(self._own.encode())
 
@@ -259,8 +262,11 @@ class Start:
         return record.pid if record else 0
 
     def _repairable_damage(self, decision: Decision, pid: int | None) -> str:
-        """Return the damage on which process *pid* exited, or "" if there is none or the peers cannot repair it."""
-        damage = repair.find_damage(self._data_node.errors_of(pid), DAMAGE) if pid else ""
+        """Return the damage on which process *pid* exited, or "" if there is none or the peers cannot repair it.
+
+        NDB aborts on corrupt system files without writing its error log, so they count after any exit.
+        """
+        damage = (repair.find_damage(self._data_node.errors_of(pid), DAMAGE) or self._corrupt_sysfile) if pid else ""
         return damage if damage and decision.action is Step.JOIN and self._peers_have_all_data() else ""
 
     def _peers_have_all_data(self) -> bool:
