@@ -32,8 +32,12 @@ MIN_ABSENT_WAIT = 8.0
 # After this start phase, NDB has all the nodes that it needs.
 LAST_WAITING_PHASE = 1
 # NDB's classes of file system errors (https://dev.mysql.com/doc/ndb-internals/en/ndbd-error-classifications.html). It
-# checks much of what it reads only with assertions, so a failed one counts too.
-DAMAGE = re.compile(r"file system (?:inconsistency )?error|initial node restart|failed ndbrequire", re.IGNORECASE)
+# checks much of what it reads only with assertions, so a failed one counts too. It reports a truncated redo log like a
+# changed FragmentLogFileSize, which also needs an initial node restart.
+DAMAGE = re.compile(
+    r"file system (?:inconsistency )?error|initial node restart|failed ndbrequire|invalid file size for redo",
+    re.IGNORECASE,
+)
 
 
 class DataNode(Protocol):

@@ -546,6 +546,7 @@ def test_start_returns_during_a_long_node_restart(site: Site, monkeypatch: pytes
     [
         ("Error while reading the REDO log (Ndbd file system inconsistency error)", "STARTED", True),
         ("Error while reading the REDO log (Ndbd file system inconsistency error)", "NO_CONTACT", False),
+        ("Invalid file size for redo logfile,  size only changable with --initial", "STARTED", True),
         ("Memory allocation failure, please decrease some configuration parameters", "STARTED", False),
     ],
 )
