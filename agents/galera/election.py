@@ -172,8 +172,8 @@ def restore_view(current: NodeState, earlier: NodeState | None) -> NodeState:
 def earlier_joiners(me: str, peers: tuple[str, ...], states: dict[str, NodeState]) -> tuple[str, ...]:
     """Return the nodes that should join before *me*: those already joining, and waiting ones earlier in *peers*.
 
-    Servers that join at the same time block each other for 5 s. And if one enters the view before the other's state
-    transfer has begun, that other later sends an incomplete IST as a donor (both with Galera 26.4.23).
+    Servers that join at the same time block each other for 5 s. The first one may also send an incomplete IST if it
+    then becomes the donor of the second (both with Galera 26.4.23).
     """
     phases = {name: states[name].phase for name in peers if name in states and name != me}
     mine = peers.index(me)

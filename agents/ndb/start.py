@@ -268,9 +268,12 @@ class Start:
     def _repairable_damage(self, decision: Decision, pid: int | None) -> str:
         """Return the damage on which process *pid* exited, or "" if there is none or the peers cannot repair it.
 
-        NDB aborts on corrupt system files without writing its error log, so they count after any exit.
+        NDB aborts on corrupt system files without writing its error log, so they explain an exit without an entry.
         """
-        damage = (repair.find_damage(self._data_node.errors_of(pid), DAMAGE) or self._corrupt_sysfile) if pid else ""
+        if not pid:
+            return ""
+        errors = self._data_node.errors_of(pid)
+        damage = repair.find_damage(errors, DAMAGE) if errors else self._corrupt_sysfile
         return damage if damage and decision.action is Step.JOIN and self._peers_have_all_data() else ""
 
     def _peers_have_all_data(self) -> bool:

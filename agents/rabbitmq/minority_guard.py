@@ -5,8 +5,8 @@ these confirms under ``pause_minority``, but not on a channel that has yet to se
 client which reconnected during the partition. See ``pause_partition_guard`` in
 https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
 
-This is a race: the queue needs a Mnesia transaction first, while the guard needs no other process. The broker would
-close the same connections moments later, when it pauses.
+The guard is no guarantee, because it races with those confirms, which follow the timeout by about 10 ms. The broker
+would close the same connections moments later, when it pauses.
 """
 
 from __future__ import annotations

@@ -438,7 +438,7 @@ class Start:
         try:
             booted = self._boot(decision)
         except OcfError:
-            # Pacemaker stops it only after the peers' starts. They count it as down, and could load its old tables.
+            # Pacemaker stops this broker only after the peers have started. Until then they could load its old tables.
             if not boot.has_tables(self._boot_log()):
                 self._server.abort_start()
             raise

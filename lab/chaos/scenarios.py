@@ -237,6 +237,7 @@ REGRESSIONS = (
                 "partition-during-broker-recovery",
                 (
                     Step(0, Signal("KILL", "rabbitmq", (1, 2)), 0, 0),
+                    # This seed cuts the link between those two nodes.
                     Step(18, faults.find("partition-bridge"), 20, 1475216845),
                 ),
             ),

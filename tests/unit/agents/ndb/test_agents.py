@@ -568,9 +568,9 @@ def test_only_damage_is_repaired_and_only_from_a_majority(
     assert any("_fs.damaged-" in path for path in host.files.content) == repaired
 
 
-@pytest.mark.parametrize("aborts", [True, False])
+@pytest.mark.parametrize("outcome", ["aborts", "starts", "out of memory"])
 def test_unreadable_system_file_is_repaired_if_the_node_aborts(
-    site: Site, monkeypatch: pytest.MonkeyPatch, aborts: bool
+    site: Site, monkeypatch: pytest.MonkeyPatch, outcome: str
 ) -> None:
     """NDB writes no error log then. If it does start, the file is in a format that the agent does not know."""
     host = joins_running_peers(site, monkeypatch)
@@ -578,14 +578,16 @@ def test_unreadable_system_file_is_repaired_if_the_node_aborts(
         host.files.put(f"{DATA}/ndb_11_fs/{disk}/DBDIH/P0.sysfile", "\0" * 100)
 
     def start(process: FakeProcess) -> None:
-        if aborts and len(host.spawned) == 1:
+        if outcome == "out of memory":
+            host.files.put(f"{DATA}/ndb_11_error.log", f"Message: Memory allocation failure\nPid: {process.pid}\n")
+        if outcome != "starts" and len(host.spawned) == 1:
             host.kill(process.pid, 9)
         else:
             site.start_data_node("n1", process)
 
     host.on_spawn = start
-    assert site.act(NdbData, "start") == (SUCCESS, "")
-    assert any("_fs.damaged-" in path for path in host.files.content) == aborts
+    assert site.act(NdbData, "start")[0] == (ERR_GENERIC if outcome == "out of memory" else SUCCESS)
+    assert any("_fs.damaged-" in path for path in host.files.content) == (outcome == "aborts")
 
 
 def test_damage_found_after_the_start_has_returned_is_repaired(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
