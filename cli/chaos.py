@@ -40,8 +40,13 @@ def chaos() -> None:
 
 
 @chaos.command(name="list")
-def list_() -> None:
-    """List the scenarios, scenario groups, faults and workloads."""
+@click.argument("group", required=False, type=click.Choice(list(scenarios.GROUPS)), metavar="[GROUP]")
+def list_(group: str | None) -> None:
+    """List the basic scenarios, scenario groups, faults and workloads, or the scenarios of GROUP."""
+    if group:
+        members = [(each.name, each.description) for each in scenarios.select([group])]
+        chaos_report.print_listing(Console(), {"Scenarios": members})
+        return
     loads = [kind() for kind in workloads.WORKLOADS]
     chaos_report.print_listing(
         Console(),
@@ -69,7 +74,7 @@ def list_() -> None:
     help="New or empty directory for the report.  [default: chaos-DATE-TIME]",
 )
 @click.option("--seed", type=int, default=None, help="Random seed. The same seed selects the same nodes.")
-@click.option("--duration", metavar="TIME", help="Length of the scenario random, such as 90s or 1h.  [default: 10m]")
+@click.option("--duration", metavar="TIME", help="Length of the scenario random, from 30s to 3h.  [default: 10m]")
 @TOPOLOGY
 @click.option(
     "--db",
@@ -141,7 +146,7 @@ def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
     seconds = (milliseconds("10m" if duration is None else duration) or 0) / 1000
     # The workloads' tokens expire after four hours.
     if not 30 <= seconds <= 3 * 3600:
-        raise click.UsageError(f"--duration must be a time between 30s and 3h, not {duration!r}")
+        raise click.UsageError(f"--duration must be between 30s and 3h, in one unit such as 90m, not {duration!r}")
     return seconds
 
 

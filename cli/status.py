@@ -5,13 +5,25 @@ from __future__ import annotations
 import click
 
 from quorate.agents.status.command import DEFAULT_TIMEOUT, collect, show
+from quorate.agents.status.report import Verdict
 
 WATCH = click.option(
     "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."
 )
 
 
-@click.command()
+class MonitoringPlugin(click.Command):
+    """A command whose usage errors exit with UNKNOWN, because a monitoring system takes click's 2 for CRITICAL."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except click.UsageError as error:
+            error.show()
+            ctx.exit(Verdict.UNKNOWN.value)
+
+
+@click.command(cls=MonitoringPlugin)
 @click.argument("hosts", nargs=-1)
 @click.option("--local", is_flag=True, help="Check only this node, and trust Pacemaker for the others.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, one line per report.")

@@ -81,7 +81,7 @@ def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None
                 raise Problem("--watch must be between 1 and 86400 seconds")
             report = get_report()
         except Problem as problem:
-            print(f"{Verdict.UNKNOWN.name}: {problem}")
+            print(Report.of_error(str(problem)).as_json() if as_json else f"{Verdict.UNKNOWN.name}: {problem}")
             return int(Verdict.UNKNOWN)
         if as_json:
             print(report.as_json(), flush=True)

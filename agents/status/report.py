@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import IntEnum
 
 from quorate.agents import registry
@@ -22,6 +22,8 @@ _CHECKED_AGENTS = frozenset(QUORATE + name for name in registry.SERVICE_CLASSES)
 _CLUSTER = "(cluster)"
 # Pacemaker's exit reason for crm_resource --fail, although the failure is real.
 _REPORTED = "Simulated failure"
+_RESTORE_QUORUM = "restore quorum first"
+_CLEAN_UP = "correct the cause, then run: crm_resource --cleanup --resource {resource}"
 
 
 class Verdict(IntEnum):
@@ -45,6 +47,7 @@ class Row:
         pacemaker: Its state according to Pacemaker.
         answers: Whether it responded to the live check. None if it was not checked.
         verdict: WARNING if clients cannot rely on this instance, UNKNOWN if its check did not run.
+        advice: The next step, with the placeholders ``{resource}`` and ``{node}``.
     """
 
     resource: str
@@ -54,7 +57,12 @@ class Row:
     replication: str = ""
     verdict: Verdict = Verdict.OK
     cause: str = ""
-    next_step: str = ""
+    advice: str = ""
+
+    @property
+    def next_step(self) -> str:
+        """What the operator should do, or "" if the row is OK."""
+        return _next_step([self])
 
 
 @dataclass(frozen=True)
@@ -64,6 +72,11 @@ class Report:
     rows: tuple[Row, ...]
     unavailable: tuple[str, ...] = ()
     checked: tuple[str, ...] = ()
+
+    @classmethod
+    def of_error(cls, message: str) -> Report:
+        """Return the UNKNOWN report of a run that could not begin."""
+        return cls((_cluster_row("unknown", Verdict.UNKNOWN, message, "see --help"),))
 
     @property
     def verdict(self) -> Verdict:
@@ -76,26 +89,36 @@ class Report:
         """The rows that are not OK, worst first."""
         return sorted((row for row in self.rows if row.verdict), key=lambda row: _BY_SEVERITY.index(row.verdict))
 
+    def _problems_by_cause(self) -> list[list[Row]]:
+        groups: dict[tuple[str, str], list[Row]] = {}
+        for row in self.problems:
+            groups.setdefault((row.cause, row.advice), []).append(row)
+        return list(groups.values())
+
     @property
     def summary(self) -> str:
         """One line, which monitoring systems display."""
-        if self.unavailable:
+        groups = self._problems_by_cause()
+        # Without quorum, this is the view of a minority, and the resources may be available elsewhere.
+        if self.unavailable and not any(row.verdict is Verdict.CRITICAL for row in self.rows):
             text = f"no usable instance of {', '.join(self.unavailable)}"
-        elif problems := self.problems:
-            text = f"{_label(problems[0])}: {problems[0].cause}" + f" (and {len(problems) - 1} more)" * (
-                len(problems) > 1
-            )
+        elif groups:
+            text = _describe(groups[0]) + (f" (and {len(groups) - 1} more)" if groups[1:] else "")
+        elif not self.checked:
+            text = f"{len(self.rows)} instances according to Pacemaker; none has a live check"
         else:
             text = f"{len(self.rows)} instances, checked on {', '.join(self.checked)}"
         return f"{self.verdict.name}: {text}"
 
     def as_json(self) -> str:
         """Return one line of JSON."""
-        rows = [{**asdict(row), "verdict": row.verdict.name} for row in self.rows]
+        rows = [{**asdict(row), "verdict": row.verdict.name, "next_step": row.next_step} for row in self.rows]
+        for row in rows:
+            del row["advice"]
         return json.dumps({**asdict(self), "verdict": self.verdict.name, "summary": self.summary, "rows": rows})
 
     def as_text(self) -> str:
-        """Return the summary, a table of resources by node, and the cause and next step for each problem."""
+        """Return the summary, a table of resources by node, and each cause with its next step."""
         nodes = sorted({row.node for row in self.rows} - {""})
         cells: dict[str, dict[str, str]] = {}
         for row in self.rows:
@@ -109,15 +132,28 @@ class Report:
         lines = [self.summary, ""]
         if cells:
             lines += ["  ".join(map(str.ljust, line, widths)).rstrip() for line in table]
-        for row in self.problems:
-            lines += ["", f"{_label(row)}: {row.cause}", f"  Next step: {row.next_step}"]
+        for group in self._problems_by_cause():
+            lines += ["", _describe(group), f"  Next step: {_next_step(group)}"]
         return "\n".join(lines)
 
 
-def _label(row: Row) -> str:
-    if row.resource == _CLUSTER:
-        return row.node or "cluster"
-    return f"{row.resource} on {row.node}" if row.node else row.resource
+def _describe(rows: Sequence[Row]) -> str:
+    """Return what *rows* refer to, and their common cause. A node's own row stands for its resources."""
+    resources: dict[str, list[str]] = {}
+    for row in rows:
+        resources.setdefault(row.node, []).append(row.resource)
+    nodes: dict[str, list[str]] = {}
+    for node, names in resources.items():
+        nodes.setdefault("" if _CLUSTER in names else ", ".join(names), []).append(node)
+    labels = (" on ".join(filter(None, (what, ", ".join(filter(None, where))))) for what, where in nodes.items())
+    return f"{'; '.join(labels) or 'cluster'}: {rows[0].cause}"
+
+
+def _next_step(rows: Sequence[Row]) -> str:
+    """Return the common advice of *rows*, with RESOURCE and NODE where they differ."""
+    resources, nodes = {row.resource for row in rows}, {row.node for row in rows}
+    resource = resources.pop() if len(resources) == 1 else "RESOURCE"
+    return rows[0].advice.format(resource=resource, node=nodes.pop() if len(nodes) == 1 else "NODE")
 
 
 def _cell(row: Row) -> str:
@@ -168,32 +204,45 @@ def _instances(view: ClusterStatus, resource: str) -> list[Instance]:
 def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row]:
     for each in observations:
         if each.checks:
-            yield Row(_CLUSTER, each.node, "down", None, "", Verdict.CRITICAL, each.error, "systemctl start pacemaker")
+            yield _cluster_row("down", Verdict.CRITICAL, each.error, "systemctl start pacemaker", each.node)
         else:
-            yield _not_checked(_CLUSTER, each.node, "unknown", each)
+            advice = "name a node that runs Pacemaker, and that ssh can log in to without a prompt"
+            yield replace(_not_checked(_CLUSTER, each.node, "unknown", each), advice=advice)
         for resource, check in each.checks.items():
             yield Row(resource, each.node, "unknown", check.answers, check.replication, cause=check.problem)
 
 
+def _cluster_row(state: str, verdict: Verdict, cause: str, advice: str, node: str = "") -> Row:
+    return Row(_CLUSTER, node, state, verdict=verdict, cause=cause, advice=advice)
+
+
 def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
     if not view.quorate:
-        cause = "No quorum" if view.dc else "No DC has been elected"
-        step = "start or reconnect a majority of the nodes; see corosync-quorumtool"
-        yield Row(_CLUSTER, "", "no quorum", verdict=Verdict.CRITICAL, cause=cause, next_step=step)
+        online = ", ".join(node.name for node in view.nodes if node.online and not node.unclean)
+        cause = f"No quorum in the partition with {online}" if view.dc else "No DC has been elected"
+        advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
+        yield _cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
     for node in view.nodes:
         if problem := _node_problem(node):
-            state, step = problem
-            yield Row(_CLUSTER, node.name, state, verdict=Verdict.WARNING, cause=f"The node is {state}", next_step=step)
+            yield _cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
+    if not view.instances:
+        yield _cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
+    explained = {"", *(node.name for node in view.nodes if node.maintenance)}
+    if unmanaged := {each.resource for each in view.instances if not each.managed and each.node not in explained}:
+        cause = f"Pacemaker does not manage or recover {', '.join(sorted(unmanaged))}"
+        advice = "end the maintenance with 'crm maintenance off' or 'crm resource manage RESOURCE'"
+        yield _cluster_row("unmanaged", Verdict.WARNING, cause, advice)
 
 
 def _node_problem(node: NodeState) -> tuple[str, str] | None:
+    """Return the state and the advice for a node that cannot run resources normally."""
     if node.unclean:
-        return "unclean", f"wait for fencing, which blocks recovery; see stonith_admin --history {node.name}"
+        return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node}"
     if not node.online or node.pending:
         return "offline", "power it on, and start Pacemaker there"
     if node.standby:
-        return "in standby", f"crm node online {node.name}"
-    return ("in maintenance", f"crm node ready {node.name}") if node.maintenance else None
+        return "in standby", "crm node online {node}"
+    return ("in maintenance", "crm node ready {node}") if node.maintenance else None
 
 
 def _resource_rows(
@@ -201,16 +250,20 @@ def _resource_rows(
 ) -> Iterator[Row]:
     instances = _instances(view, resource)
     active = {each.node: each for each in instances if each.node}
+    lost = {each.name: _node_problem(each) for each in view.nodes if each.unclean or not each.online}
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
         checked = instance.agent in _CHECKED_AGENTS and (complete or observation is not None)
         check = _check_of(observations, resource, node)
         row = _active_row(view, instance, check)
-        yield (
-            _not_checked(resource, node, row.pacemaker, observation)
-            if checked and not check and not row.verdict
-            else row
-        )
+        if not check and (problem := lost.get(node)):
+            # Pacemaker shows the resources of a lost node as Started until it has been fenced.
+            state, advice = problem
+            yield Row(resource, node, state, verdict=Verdict.WARNING, cause=f"The node is {state}", advice=advice)
+        elif checked and not check and not row.verdict:
+            yield _not_checked(resource, node, row.pacemaker, observation)
+        else:
+            yield row
     stopped = [each for each in instances if not each.node]
     if stopped:
         # crm_mon does not say where an instance should run. A clone with one per node belongs on the remaining nodes.
@@ -233,14 +286,14 @@ def _check_of(observations: Mapping[str, Observation], resource: str, node: str)
 
 def _not_checked(resource: str, node: str, state: str, observation: Observation | None) -> Row:
     cause = f"Not checked: {observation.error if observation and observation.error else 'the node sent no result'}"
-    step = f"make sure that 'ssh root@{node} quorate-status --local' works without a prompt"
-    return Row(resource, node, state, verdict=Verdict.UNKNOWN, cause=cause, next_step=step)
+    step = "make sure that {node} is up, and that ssh can run quorate-status there without a prompt"
+    return Row(resource, node, state, verdict=Verdict.UNKNOWN, cause=cause, advice=step)
 
 
 def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
     failures = [each for each in view.failures if each.resource == resource and node in ("", each.node)]
     reason = redact(failures[-1].reason or str(failures[-1])) if failures else ""
-    return "Failure reported by the sentinel or an operator; see pacemaker.log" if reason == _REPORTED else reason
+    return "Reported by the sentinel or an operator; see quorate-sentinel status" if reason == _REPORTED else reason
 
 
 def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) -> Row:
@@ -255,8 +308,10 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
         # Between two attempts to start, the last exit reason says more than the missing process.
         problem = reason or problem
     verdict, cause = Verdict.WARNING, problem or reason or f"The instance is {state}"
-    if instance.blocked:
-        step = f"correct the cause, then run: crm_resource --cleanup --resource {resource} --node {node}"
+    if not view.quorate and (problem or state not in crm_mon.ACTIVE_ROLES):
+        step = _RESTORE_QUORUM
+    elif instance.blocked:
+        step = _CLEAN_UP + " --node {node}"
     elif not instance.managed and problem:
         step = "Pacemaker does not manage this resource: repair it manually, or end the maintenance"
     elif state not in crm_mon.ACTIVE_ROLES:
@@ -282,8 +337,12 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
         cause, step = f"The node is {node_problem[0]}", node_problem[1]
     elif instance.disabled:
         cause, step = "Disabled with target-role=Stopped", f"crm resource start {instance.clone or resource}"
+    elif not view.quorate:
+        cause, step = "Not started without quorum", _RESTORE_QUORUM
     elif cause := _last_reason(view, resource, node):
-        step = f"correct the cause, then run: crm_resource --cleanup --resource {resource}"
+        step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
     else:
-        cause, step = "Not started, without a failure of its own", f"quorate cib why {resource} {node}".strip()
-    return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, next_step=step)
+        cause = "Not started, without a failure of its own"
+        step = f"it may wait for another resource; run: ssh root@{view.dc} cibadmin -Q | quorate cib why --cib - "
+        step += "{resource} {node}" if node else "{resource}"
+    return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)

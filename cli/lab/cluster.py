@@ -11,7 +11,7 @@ from rich.console import Console
 
 from quorate.agents.status.command import show
 from quorate.cli.lazy import LazyGroup
-from quorate.cli.status import WATCH
+from quorate.cli.status import WATCH, MonitoringPlugin
 from quorate.lab import layout, paths
 from quorate.lab.cluster import bringup, catalog, cloud, state
 from quorate.lab.cluster.lab import Lab, open_lab
@@ -138,7 +138,7 @@ def down(name: str, images: bool) -> None:
     click.echo(f"lab {name!r} was removed" if existed else f"there was no lab {name!r}")
 
 
-@lab.command()
+@lab.command(cls=MonitoringPlugin)
 @NAME
 @click.option("--json", "as_json", is_flag=True, help="Print the status as JSON.")
 @WATCH

@@ -62,3 +62,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations: {summary: "n1 stalls, so it may be fenced. Check its CPU, memory and disks."}
+  # A failed scrape says nothing about the services.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="quorate-sentinel",instance="n1"}', values: '1x5 0x9'}
+      - {series: 'quorate_sentinel_watched{instance="n1",exported_instance="galera",state="alive"}', values: '1x5 stale'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateClusterUnreachable}
+      - {eval_time: 10m, alertname: QuorateServiceDown}
+      - eval_time: 10m
+        alertname: QuorateClusterUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "No sentinel answers: the cluster is down, or Prometheus cannot reach it."}

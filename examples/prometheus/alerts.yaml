@@ -12,6 +12,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} or its sentinel is down. Run quorate-status."
 
+      - alert: QuorateClusterUnreachable
+        expr: max(up{job="quorate-sentinel"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No sentinel answers: the cluster is down, or Prometheus cannot reach it."
+
       - alert: QuorateInstanceFailing
         expr: max by (instance, exported_instance) (quorate_sentinel_watched{state!="alive"}) > 0
         for: 2m
@@ -19,7 +26,8 @@ groups:
         annotations:
           summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} fails its checks and has not been recovered."
 
-      # A stopped resource is no longer watched, so compare with the recent past. This also fires after a planned removal.
+      # A stopped resource is no longer watched, and looks like one that was removed on purpose. So the next two rules
+      # compare with the last day, and resolve after that day even if the resource is still stopped.
       - alert: QuorateRedundancyLost
         expr: |
           count by (exported_instance) (quorate_sentinel_watched{state="alive"})
@@ -33,6 +41,7 @@ groups:
         expr: |
           count by (exported_instance) (last_over_time(quorate_sentinel_watched{state="alive"}[1d]))
             unless count by (exported_instance) (quorate_sentinel_watched{state="alive"})
+            unless on () max(up{job="quorate-sentinel"}) == 0
         for: 1m
         labels: {severity: critical}
         annotations:

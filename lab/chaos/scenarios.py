@@ -290,7 +290,7 @@ def find(name: str) -> Scenario:
         for scenario in group:
             if scenario.name == name:
                 return scenario
-    raise Problem(f"there is no scenario {name!r}: `quorate chaos list` shows them")
+    raise Problem(f"there is no scenario {name!r}: `quorate chaos list [GROUP]` shows them")
 
 
 def select(names: Sequence[str]) -> list[Scenario]:

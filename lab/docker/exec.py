@@ -12,6 +12,7 @@ import socket
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from http import HTTPStatus
 from urllib.parse import urlsplit
 
 import docker
@@ -66,7 +67,8 @@ def run(
     except TimeoutError:
         raise ExecTimeout(_timeout_message(container, argv, timeout)) from None
     except docker.errors.APIError as error:
-        raise Failed(f"{container}: cannot run {argv[0]}: {error.explanation or error}") from error
+        cause = "it is powered off or paused" if error.status_code == HTTPStatus.CONFLICT else error.explanation
+        raise Failed(f"{container}: cannot run {argv[0]}: {cause or error}") from error
     except (OSError, requests.exceptions.RequestException) as error:
         raise Failed(f"{container}: lost the connection to Docker while running {argv[0]}: {error}") from error
     if rc == 137 and time.monotonic() - started >= timeout:

@@ -404,10 +404,11 @@ def failure_timeout_short(context: Context) -> Iterator[Violation]:
     fix="set failure-timeout to at least the start timeout",
 )
 def failure_timeout_in_start(context: Context) -> Iterator[Violation]:
+    default = milliseconds(value(context.cib.op_defaults, "timeout") or "") or DEFAULT_TIMEOUT
     for primitive in context.cib.services:
         pair = primitive.meta.get("failure-timeout")
         timeout = milliseconds(pair.value) if pair is not None else None
-        longest = max((each.timeout for each in primitive.operations_named("start")), default=0)
+        longest = max((each.timeout for each in primitive.operations_named("start")), default=default)
         if pair and timeout and timeout < longest:
             text = f"failure-timeout={pair.value} is shorter than the start timeout {canonical(longest)}"
             yield Violation(pair.element, f"{primitive.id}: {text}")

@@ -39,6 +39,11 @@ def test_list_shows_all_scenarios_faults_and_workloads() -> None:
     assert {kind().name for kind in workloads.WORKLOADS} <= tokens
 
 
+def test_list_shows_the_scenarios_of_a_group() -> None:
+    result = CliRunner().invoke(quorate_command, ["chaos", "list", "damaged-files"], terminal_width=200)
+    assert "zero-rabbitmq-wal" in result.output.split()
+
+
 def test_unknown_scenario_is_rejected() -> None:
     assert "'kill-everything'" in usage_error("run", "kill-everything")
 

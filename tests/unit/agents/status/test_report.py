@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 
 import pytest
+from click.testing import CliRunner
 
 from quorate.agents.status.command import collect, show
 from quorate.agents.status.observe import Check, Observation
 from quorate.agents.status.report import Report, Verdict, build_report
+from quorate.cli.main import quorate_command
 
 NODES = ("n1", "n2", "n3")
 SYNCED = Check(True, True, replication="Synced, Primary of 3", peers=dict.fromkeys(NODES, True))
@@ -99,3 +101,37 @@ def test_json_has_named_verdicts(capsys: pytest.CaptureFixture[str]) -> None:
     assert show(lambda: report(crm_mon(), n2=DEAD), as_json=True, watch=None) == 1
     document = json.loads(capsys.readouterr().out)
     assert [row["verdict"] for row in document["rows"]] == ["OK", "WARNING", "OK"]
+
+
+def test_cluster_without_resources_is_unknown() -> None:
+    assert report(crm_mon().replace("resources>", "other>")).verdict is Verdict.UNKNOWN
+
+
+def test_unmanaged_instances_are_usable_but_not_green() -> None:
+    found = report(crm_mon().replace('id="db"', 'id="db" managed="false"'))
+    assert (found.verdict, found.unavailable, len(found.problems)) == (Verdict.WARNING, (), 1)
+
+
+def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
+    view = crm_mon(offline="n3").replace('online="false"', 'online="false" unclean="true"')
+    found = build_report([Observation(node, view, {"db": DEAD}) for node in ("n1", "n2")])
+    assert found.unavailable == ("db",)
+    causes = [line for line in found.as_text().splitlines()[4:] if line and not line.startswith(" ")]
+    assert causes == ["n3: The node is unclean", f"db on n1, n2: {DEAD.problem}"]
+
+
+def test_minority_reports_its_quorum_instead_of_an_outage() -> None:
+    found = build_report([Observation("n1", crm_mon(("n1",), quorum=False), {"db": DEAD})], complete=False)
+    assert found.summary.startswith("CRITICAL: cluster: No quorum")
+    assert all("quorum" in row.next_step for row in found.problems)
+
+
+@pytest.mark.parametrize("command", [["status"], ["lab", "status"]])
+@pytest.mark.parametrize("options", [["--bogus"], ["--watch", "n1"]])
+def test_usage_error_is_unknown(command: list[str], options: list[str]) -> None:
+    assert CliRunner().invoke(quorate_command, command + options).exit_code == Verdict.UNKNOWN
+
+
+def test_error_is_json_if_that_was_requested() -> None:
+    result = CliRunner().invoke(quorate_command, ["status", "n1", "--json", "--ssh", "no-such-ssh"])
+    assert json.loads(result.output)["verdict"] == "UNKNOWN"

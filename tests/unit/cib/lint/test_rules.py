@@ -173,3 +173,9 @@ def test_unknown_resource_gets_a_suggestion() -> None:
 def test_schema_error_points_to_the_invalid_element() -> None:
     (finding,) = run_rules(xml('<primitive\nid="a" class="ocf"/>'), "schema-invalid")
     assert (finding.id, finding.line) == ("a", 2)
+
+
+@pytest.mark.parametrize(("defaults", "reported"), [("op_defaults timeout=300s\n", True), ("", False)])
+def test_start_without_an_operation_has_the_default_timeout(defaults: str, reported: bool) -> None:
+    text = f"{N3}{A}rsc_defaults failure-timeout=120s\n{defaults}"
+    assert bool(run_rules(text, "failure-timeout-in-start")) is reported
