@@ -1,33 +1,76 @@
-"""Disconnect the clients as soon as the broker is in a minority, so that it confirms none of their messages.
+"""Keep a broker in the minority from confirming messages that the majority will never see.
 
-When the peers time out, a mirrored queue drops its mirrors and confirms what they never received. RabbitMQ withholds
-these confirms under ``pause_minority``, but not on a channel that has yet to send its first one, such as that of a
-client which reconnected during the partition. See ``pause_partition_guard`` in
+When the peers time out, a mirrored queue drops its mirrors and confirms what they never received. Under
+``pause_minority``, a channel withholds these confirms if the connected nodes have changed since it last checked. But it
+first checks at its first confirm, and then takes "no peers" for "no change". So a client that has just reconnected gets
+false confirms. See ``pause_partition_guard`` in
 https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
 
-The guard is no guarantee, because it races with those confirms, which follow the timeout by about 10 ms. The broker
-would close the same connections moments later, when it pauses.
+Two Erlang processes in the broker's VM close this gap. Neither starts on RabbitMQ 4, which has no mirrored queues.
 """
 
 from __future__ import annotations
 
-# A failed match is ignored. Under Khepri, Mnesia lists no peers.
-_GUARD = """\
-spawn_opt(fun() ->
+# For channels that open before the peers are lost: a channel interceptor makes that first check when the channel opens.
+# It changes no message. It is compiled after the boot so as not to delay it, and registered again after each pause.
+_CHECK_NEW_CHANNELS = """\
+fun() ->
+  AwaitBoot = fun Await() -> (catch rabbit:is_running()) =:= true orelse begin timer:sleep(200), Await() end end,
+  AwaitBoot(),
+  {ok, Module, Code} = compile:forms([element(2, erl_parse:parse_form(element(2, erl_scan:string(Form)))) || Form <- [
+    "-module(quorate_minority_guard).",
+    "-behaviour(rabbit_channel_interceptor).",
+    "-export([description/0, applies_to/0, init/1, intercept/3]).",
+    "description() -> [].",
+    "applies_to() -> [].",
+    "init(_) -> catch rabbit_node_monitor:pause_partition_guard().",
+    "intercept(Method, Content, _) -> {Method, Content}."
+  ]], []),
+  code:load_binary(Module, "", Code),
+  (fun Register() ->
+    Registry = monitor(process, rabbit_registry),
+    catch rabbit_registry:register(channel_interceptor, atom_to_binary(Module), Module),
+    receive {_, Registry, _, _, _} -> AwaitBoot(), Register() end
+  end)()
+end
+"""
+
+# For later channels: shut the AMQP clients out at once. The pause does that too, but it can take over a second.
+# RabbitMQ does not pause if the peers return at once. Reopen covers that case, and has no effect after a pause.
+# A failed match is ignored: a paused broker has no listeners, and under Khepri, Mnesia lists no peers.
+_SHUT_OUT_CLIENTS = """\
+fun() ->
   net_kernel:monitor_nodes(true),
   (fun Watch() ->
     receive
       {nodedown, _} -> catch begin
         {ok, pause_minority} = application:get_env(rabbit, cluster_partition_handling),
+        [_ | _] = Open = [Ref || {Ref, _} <- ranch_server:get_listener_sups(), ranch:get_status(Ref) =:= running,
+          lists:member(rabbit_connection_sup, ranch_server:get_listener_start_args(Ref))],
         Members = mnesia:system_info(db_nodes),
-        true = 2 * length(Members -- [node() | nodes()]) >= length(Members),
-        [exit(Connection, kill) || Connection <- rabbit_networking:local_connections()]
+        InMinority = fun() -> 2 * length(Members -- [node() | nodes()]) >= length(Members) end,
+        true = InMinority(),
+        [catch ranch:suspend_listener(Ref) || Ref <- Open],
+        catch [catch exit(rabbit_connection_sup:reader(Connection), kill)
+          || Ref <- Open, Connection <- ranch:procs(Ref, connections)],
+        spawn(fun Reopen() ->
+          timer:sleep(1000),
+          case InMinority() orelse is_pid(whereis(rabbit_outside_app_process)) of
+            true -> Reopen();
+            false -> [catch ranch:resume_listener(Ref) || Ref <- Open]
+          end
+        end)
       end;
       _ -> ok
     end,
     Watch()
   end)()
-end, [{priority, high}])
+end
+"""
+
+_GUARD = f"""\
+code:which(rabbit_mirror_queue_master) =/= non_existing andalso
+  {{spawn({_CHECK_NEW_CHANNELS}), spawn_opt({_SHUT_OUT_CLIENTS}, [{{priority, high}}])}}
 """
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.state import PAUSED
+from quorate.agents.rabbitmq.state import FORM, PAUSED, statuses_of
 from quorate.lib.rc import DEGRADED, OcfError
 
 TYPE_CHECKING = False
@@ -20,9 +20,21 @@ def tolerated_pause(broker: Broker, track_pause: Callable[[], float]) -> OcfErro
     """
     if not broker.is_paused():
         return None
-    paused_or_booting = 1 + sum(broker.status_at(address) == PAUSED for address in broker.other_peers().values())
-    timeout = broker.params.seconds("pause_timeout") * (2 if 2 * paused_or_booting > len(broker.peers()) else 1)
-    paused_for = track_pause()
-    if paused_for >= timeout:
+    timeout, paused_for = broker.params.seconds("pause_timeout"), track_pause()
+    if paused_for >= 2 * timeout or (paused_for >= timeout and not _majority_is_returning(broker)):
         return None
     return OcfError(DEGRADED, f"Broker paused by partition handling for {paused_for:.0f} s")
+
+
+def _majority_is_returning(broker: Broker) -> bool:
+    """Return whether a majority of the brokers, including this one, is paused or booting."""
+    try:
+        statuses = statuses_of(broker.state.published_states())
+    except OcfError:
+        statuses = {}
+    # The peer that was elected to unpause this broker needs several seconds to open its distribution port.
+    returning = sum(
+        statuses.get(node) == FORM or broker.status_at(address) == PAUSED
+        for node, address in broker.other_peers().items()
+    )
+    return 2 * (1 + returning) > len(broker.peers())

@@ -230,6 +230,15 @@ REGRESSIONS = (
     ),
     # The broker confirmed messages between losing its mirrors and pausing.
     _for_fault(incidents.ISOLATED_QUEUE_LEADER, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
+    # Clients reconnected to that broker before it had paused, and got more such confirms.
+    _for_fault(incidents.SLOW_PAUSE, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
+    # The paused broker was restarted while a peer was booting to unpause it, which doubled the outage.
+    replace(
+        _scenario("power-off-on-two", _QUEUES, _FENCING_HOLD, _LONG_RECOVERY),
+        name="power-off-on-two-without-stall",
+        description="power-off-on-two; the paused broker must resume with the first peer",
+        max_gap=90.0,
+    ),
     # A failed start left its broker booting, and Mnesia later chose that broker's outdated tables.
     replace(
         _for_fault(

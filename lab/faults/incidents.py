@@ -163,6 +163,14 @@ ISOLATED_QUEUE_LEADER = Incident(
     f"iptables -I {_DISTRIBUTION}",
     f"iptables -D {_DISTRIBUTION}",
 )
+SLOW_PAUSE = Incident(
+    "isolated-queue-leader-slow-pause",
+    "cut off the broker that leads the queues, and delay its pause as a busy host does",
+    "rabbitmq",
+    1,
+    f"rabbitmqctl eval 'sys:suspend(rabbit_node_monitor).'; iptables -I {_DISTRIBUTION}",
+    f"rabbitmqctl eval 'sys:resume(rabbit_node_monitor).' || true; iptables -D {_DISTRIBUTION}",
+)
 WRONG_COOKIE = Incident(
     "wrong-cookie",
     "change the Erlang cookie on one node, and kill its broker",

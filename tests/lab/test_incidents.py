@@ -93,12 +93,19 @@ def test_misspelled_broker_option(lab: Lab) -> None:
 
 
 def test_isolated_broker_confirms_nothing_on_a_new_channel(lab: Lab) -> None:
-    queues.fill(lab, "n1", "isolated", 1)
-    with incident(lab, incidents.ISOLATED_QUEUE_LEADER):
-        amqp = queues.channel(lab, "n1", heartbeat=0)
-        amqp.confirm_delivery()
-        with pytest.raises(pika.exceptions.AMQPError):
+    def is_confirmed() -> bool:
+        try:
+            amqp = queues.channel(lab, "n1", heartbeat=0)
+            amqp.confirm_delivery()
             amqp.basic_publish("", "isolated", b"", pika.BasicProperties(delivery_mode=2))
+        except pika.exceptions.AMQPError:
+            return False
+        return True
+
+    queues.fill(lab, "n1", "isolated", 1)
+    with ThreadPoolExecutor(1) as pool, incident(lab, incidents.SLOW_PAUSE):
+        # The first client waits until the peers time out. The others connect after that.
+        assert not any(pool.submit(is_confirmed).result(timeout=40) for _ in range(5))
     queues.channel(lab, "n2").queue_delete("isolated")
 
 

@@ -207,6 +207,14 @@ def test_paused_broker_is_degraded_until_the_pause_timeout(cluster: FakeCluster)
     assert node.act("monitor")[0] == DEGRADED
 
 
+def test_paused_broker_is_not_restarted_while_a_peer_boots_to_unpause_it(cluster: FakeCluster) -> None:
+    node = paused(cluster)
+    node.act("monitor")
+    cluster.clock.sleep(31)
+    publish_states(cluster, n2="form")
+    assert node.act("monitor")[0] == DEGRADED
+
+
 def test_last_write_time_is_saved_during_a_pause(cluster: FakeCluster) -> None:
     node = paused(cluster)
     node.host.files.times[f"{node.data}/queue"] = 5000.0
