@@ -242,7 +242,7 @@ class Galera(Clustered):
             raise OcfError(ERR_GENERIC, error.detail) from None
         store = self.store()
         store.absent().reset()
-        store.forget_failed_bootstraps()
+        store.forget_failed_starts()
         if self.datadir().joining:
             self._sync_datadir()
         self.datadir().mark_running(uuid)
@@ -298,6 +298,21 @@ class Galera(Clustered):
             evictor.after_peers_stopped(nodes)
         elif event == "pre-start":
             evictor.before_peer_starts()
+        elif event == "post-start":
+            self._fail_if_non_primary()
+
+    def _fail_if_non_primary(self) -> None:
+        """Stand in for the monitor, which Pacemaker does not begin while a peer's start fails in every transition.
+
+        Those peers cannot join a non-primary server, so both sides would wait for ever.
+        """
+        try:
+            self.check_health(self.check_deadline())
+        except HealthCheckError as error:
+            if isinstance(error, NotPrimary) and (diagnosis := self.diagnose(error)).rc == ERR_GENERIC:
+                self.log.warning(f"notify: {diagnosis.reason}; reporting a failure")
+                argv = ["crm_resource", "--fail", "--resource", self.context.instance, "--node", self.node()]
+                self.host.run(argv, timeout=self.deadline.at_most(10))
 
     # --- monitor
 

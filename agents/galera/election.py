@@ -170,15 +170,17 @@ def restore_view(current: NodeState, earlier: NodeState | None) -> NodeState:
 
 
 def earlier_joiners(me: str, peers: tuple[str, ...], states: dict[str, NodeState]) -> tuple[str, ...]:
-    """Return the nodes that should join before *me*: those already joining, and waiting ones earlier in *peers*.
+    """Return the nodes that should join before *me*: those already joining, and waiting ones whose turn is earlier.
 
     Servers that join at the same time block each other for 5 s. The first one may also send an incomplete IST if it
     then becomes the donor of the second (both with Galera 26.4.23).
+
+    A node whose server has crashed while starting joins last. As the second member, its crash would cost the quorum.
     """
+    turns = {name: (states[name].failures if name in states else 0, index) for index, name in enumerate(peers)}
     phases = {name: states[name].phase for name in peers if name in states and name != me}
-    mine = peers.index(me)
     return tuple(
-        name for name, phase in phases.items() if phase in (JOIN, SYNC) or (phase == WAIT and peers.index(name) < mine)
+        name for name, phase in phases.items() if phase in (JOIN, SYNC) or (phase == WAIT and turns[name] < turns[me])
     )
 
 

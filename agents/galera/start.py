@@ -271,7 +271,7 @@ class Start:
             self.bootstrap(own)
         except OcfError:
             if not self._server_is_alive():
-                self._store.record_failed_bootstrap()
+                self._store.record_failed_start()
                 # The flag would elect this node again. But if a peer is absent, it is now the only proof of our data.
                 if own.condition != SAFE_TO_BOOTSTRAP and not decision.without:
                     self._datadir.clear_safe_to_bootstrap()
@@ -357,7 +357,12 @@ class Start:
         try:
             return self.join(own, cluster)
         except OcfError:
-            if self._server_is_alive() or not self._discard_if_damaged(self._server.boot_log(LOG_LINES)):
+            if self._server_is_alive():
+                raise
+            if self._datadir.members():
+                # It crashed as a member. A server that found no primary component is not at fault.
+                self._store.record_failed_start()
+            if not self._discard_if_damaged(self._server.boot_log(LOG_LINES)):
                 raise
         return False
 
@@ -455,7 +460,7 @@ class Start:
             return self._read_and_report()
         if failure:
             raise failure
-        own.failures = self._store.failed_bootstraps()
+        own.failures = self._store.failed_starts()
         return own
 
     def position(self) -> NodeState:

@@ -16,7 +16,7 @@ The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one val
 Markers in ``/run/quorate``:
 
 * ``RESOURCE.crashed``: the monotonic time and member UUID of that exit.
-* ``RESOURCE.failed-bootstraps``: how often the server has exited during a bootstrap since it last ran.
+* ``RESOURCE.failed-starts``: how often the server has exited in a bootstrap or as a new member since it last ran.
 * ``RESOURCE.flow-control``: the flow control counters at the last depth-10 monitor.
 
 :class:`DatadirMarkers` lists the persistent markers. See also :mod:`quorate.agents.common.state`.
@@ -88,7 +88,7 @@ class NodeState:
     """The state that one node publishes.
 
     *uuid* is the cluster state UUID. *seqno* is -1 if the datadir has no position. *view* holds the shortened member
-    UUIDs of a crashed server's last primary component, its own first. *failures* counts the node's failed bootstraps.
+    UUIDs of a crashed server's last primary component, its own first. *failures* counts the node's failed starts.
     """
 
     __slots__ = ("condition", "failures", "phase", "seqno", "uuid", "view")
@@ -176,14 +176,14 @@ class GaleraStore(DatabaseStore):
         """Return whether *node* is reachable but has no server. A partitioned node times out instead."""
         return refuses(self._host, (self.peers()[node], self._params.number("group_port")), PEER_CONNECT_TIMEOUT)
 
-    def failed_bootstraps(self) -> int:
-        return parse_integer(read_text(self._host.files, self._marker("failed-bootstraps"))) or 0
+    def failed_starts(self) -> int:
+        return parse_integer(read_text(self._host.files, self._marker("failed-starts"))) or 0
 
-    def record_failed_bootstrap(self) -> None:
-        self._host.files.write(self._marker("failed-bootstraps"), b"%d" % (self.failed_bootstraps() + 1))
+    def record_failed_start(self) -> None:
+        self._host.files.write(self._marker("failed-starts"), b"%d" % (self.failed_starts() + 1))
 
-    def forget_failed_bootstraps(self) -> None:
-        self._host.files.remove(self._marker("failed-bootstraps"))
+    def forget_failed_starts(self) -> None:
+        self._host.files.remove(self._marker("failed-starts"))
 
     def record_crash(self, member: str) -> None:
         """Record and publish that the server with UUID *member* exited without leaving. May raise OSError."""

@@ -304,9 +304,10 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
     state = "blocked" if instance.blocked else "FAILED" if instance.failed else pending or instance.role
     answers, replication, problem = (check.answers, check.replication, check.problem) if check else (None, "", "")
     reason = _last_reason(view, resource, node)
-    if check and not check.running and state not in crm_mon.ACTIVE_ROLES:
-        # Between two attempts to start, the last exit reason says more than the missing process.
-        problem = reason or problem
+    retrying = bool(reason) and state not in crm_mon.ACTIVE_ROLES and not (check and check.answers)
+    if retrying:
+        # In a restart loop, the last exit reason says more than a missing process or a closed port.
+        problem = reason
     verdict, cause = Verdict.WARNING, problem or reason or f"The instance is {state}"
     if not view.quorate and (problem or state not in crm_mon.ACTIVE_ROLES):
         step = _RESTORE_QUORUM
@@ -314,6 +315,8 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
         step = _CLEAN_UP + " --node {node}"
     elif not instance.managed and problem:
         step = "Pacemaker does not manage this resource: repair it manually, or end the maintenance"
+    elif retrying:
+        step = "Pacemaker is retrying; if the same reason returns, act on it: see the troubleshooting guide"
     elif state not in crm_mon.ACTIVE_ROLES:
         step = "wait for Pacemaker to finish; if this lasts, read the service's log on that node"
     elif not problem:

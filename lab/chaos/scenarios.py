@@ -211,7 +211,9 @@ def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
 def _incident(fault: incidents.Incident) -> Scenario:
     hold = _INCIDENT_HOLD if fault.correction else _NO_HOLD
     scenario = _for_fault(fault, LOADS.get(fault.service, _APIS), hold, _LONG_RECOVERY)
-    return replace(scenario, samples_status=bool(hold))
+    # The service must be back before the mistake is corrected.
+    needs_no_operator = fault in (incidents.MISSPELLED_OPTION, incidents.MISSPELLED_OPTION_ON_JOINER)
+    return replace(scenario, samples_status=bool(hold), max_gap=hold if needs_no_operator else None)
 
 
 REGRESSIONS = (

@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -145,6 +145,12 @@ MISSPELLED_OPTION = Incident(
     f"rm -f {_OPTION_FILE}",
     helpers.ALL,
 )
+MISSPELLED_OPTION_ON_JOINER = replace(
+    MISSPELLED_OPTION,
+    name="misspelled-option-on-joiner",
+    description="add an unknown option to my.cnf on the node that joins first, and kill galera on all nodes",
+    position=2,
+)
 MISSPELLED_BROKER_OPTION = Incident(
     "misspelled-broker-option",
     "add an unknown option to RabbitMQ's configuration on one node, and kill its broker",
@@ -199,12 +205,16 @@ TOO_MANY_CONNECTIONS = Incident(
     3,
     f"""
     mariadb -Ne 'SELECT @@max_connections' >/root/max_connections
-    mariadb -e 'SET GLOBAL max_connections=10'
-    for _ in $(seq 10); do mariadb -e 'SELECT SLEEP(600)' >/dev/null 2>&1 & sleep 0.2; done
+    in_use=$(mariadb -Ne "SHOW STATUS LIKE 'Threads_connected'" | cut -f 2)
+    mariadb -e "SET GLOBAL max_connections=$((in_use + 10))"
+    for _ in $(seq 12); do mariadb -e 'SELECT SLEEP(600)' >/dev/null 2>&1 & sleep 0.2; done
     # Root may also take the reserved connection.
     while ! mariadb -e 'SELECT 1'; do kill "$(pgrep -nxf '{_SLEEPER}')"; sleep 6; done
     """,
-    f"""mariadb -e "SET GLOBAL max_connections=$(cat /root/max_connections)"; pkill -xf '{_SLEEPER}'""",
+    f"""
+    pkill -xf '{_SLEEPER}' || true
+    until mariadb -e "SET GLOBAL max_connections=$(cat /root/max_connections)"; do sleep 1; done
+    """,
 )
 SLOW_SST = Incident(
     "slow-sst",
@@ -258,6 +268,7 @@ LOGIN_OVERLOAD = Incident(
 )
 INCIDENTS = (
     MISSPELLED_OPTION,
+    MISSPELLED_OPTION_ON_JOINER,
     ZEROED_REDO_LOG,
     ROOT_PASSWORD,
     TOO_MANY_CONNECTIONS,

@@ -145,6 +145,11 @@ def test_join_order(states: dict[str, NodeState], expected: tuple[str, ...]) -> 
     assert earlier_joiners("n2", PEERS, {"n2": wait(3), **states}) == expected
 
 
+def test_node_that_crashed_while_starting_joins_last() -> None:
+    states = {"n1": NodeState(WAIT, U, 3, failures=1), "n2": RUNS, "n3": wait(3)}
+    assert (earlier_joiners("n1", PEERS, states), earlier_joiners("n3", PEERS, states)) == (("n3",), ())
+
+
 @pytest.mark.parametrize(
     ("states", "expected"),
     [

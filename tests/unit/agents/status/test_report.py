@@ -135,3 +135,8 @@ def test_usage_error_is_unknown(command: list[str], options: list[str]) -> None:
 def test_error_is_json_if_that_was_requested() -> None:
     result = CliRunner().invoke(quorate_command, ["status", "n1", "--json", "--ssh", "no-such-ssh"])
     assert json.loads(result.output)["verdict"] == "UNKNOWN"
+
+
+def test_restart_loop_shows_the_exit_reason() -> None:
+    view = crm_mon(failure="Wrong cookie").replace('"><node name="n3"/>', '" pending="Starting"><node name="n3"/>')
+    assert problems(report(view, n3=Check(True, False, "connection refused"))) == [("n3", "Wrong cookie")]
