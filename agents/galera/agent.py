@@ -302,9 +302,10 @@ class Galera(Clustered):
             self._fail_if_non_primary()
 
     def _fail_if_non_primary(self) -> None:
-        """Stand in for the monitor, which Pacemaker does not begin while a peer's start fails in every transition.
+        """Run ``crm_resource --fail`` if this server is non-primary and its monitor would fail.
 
-        Those peers cannot join a non-primary server, so both sides would wait for ever.
+        With ``notify=true``, the first monitor follows the post-start notification, and a peer's failed start aborts
+        the transition before it. That peer cannot join a non-primary server, so this would repeat in every transition.
         """
         try:
             self.check_health(self.check_deadline())
@@ -312,7 +313,9 @@ class Galera(Clustered):
             if isinstance(error, NotPrimary) and (diagnosis := self.diagnose(error)).rc == ERR_GENERIC:
                 self.log.warning(f"notify: {diagnosis.reason}; reporting a failure")
                 argv = ["crm_resource", "--fail", "--resource", self.context.instance, "--node", self.node()]
-                self.host.run(argv, timeout=self.deadline.at_most(10))
+                result = self.host.run(argv, timeout=self.deadline.at_most(10))
+                if result.rc:
+                    self.log.warning(f"notify: crm_resource --fail did not succeed: {result.last_line()}")
 
     # --- monitor
 

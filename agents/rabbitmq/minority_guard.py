@@ -6,7 +6,8 @@ first checks at its first confirm, and then takes "no peers" for "no change". So
 false confirms. See ``pause_partition_guard`` in
 https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
 
-Two Erlang processes in the broker's VM close this gap. Neither starts on RabbitMQ 4, which has no mirrored queues.
+Two Erlang processes in the broker's VM work around this. A channel that opens and publishes in the few milliseconds
+before the listeners close is not covered. Neither process starts on RabbitMQ 4, which has no mirrored queues.
 """
 
 from __future__ import annotations
@@ -35,10 +36,10 @@ fun() ->
 end
 """
 
-# For later channels: shut the AMQP clients out at once. The pause does that too, but it can take over a second.
+# For later channels: close the AMQP listeners and connections at once. The pause can take over a second to do so.
 # RabbitMQ does not pause if the peers return at once. Reopen covers that case, and has no effect after a pause.
 # A failed match is ignored: a paused broker has no listeners, and under Khepri, Mnesia lists no peers.
-_SHUT_OUT_CLIENTS = """\
+_DISCONNECT_CLIENTS = """\
 fun() ->
   net_kernel:monitor_nodes(true),
   (fun Watch() ->
@@ -70,7 +71,7 @@ end
 
 _GUARD = f"""\
 code:which(rabbit_mirror_queue_master) =/= non_existing andalso
-  {{spawn({_CHECK_NEW_CHANNELS}), spawn_opt({_SHUT_OUT_CLIENTS}, [{{priority, high}}])}}
+  {{spawn({_CHECK_NEW_CHANNELS}), spawn_opt({_DISCONNECT_CLIENTS}, [{{priority, high}}])}}
 """
 
 

@@ -138,7 +138,7 @@ class Report:
 
 
 def _describe(rows: Sequence[Row]) -> str:
-    """Return what *rows* refer to, and their common cause. A node's own row stands for its resources."""
+    """Return ``RESOURCES on NODES: CAUSE`` for rows with one cause. If a node itself is affected, only it is named."""
     resources: dict[str, list[str]] = {}
     for row in rows:
         resources.setdefault(row.node, []).append(row.resource)
