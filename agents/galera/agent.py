@@ -8,7 +8,6 @@ from quorate.agents.common.clustered import (
     REPAIR_LIMIT,
     TRANSFER_WAIT,
     Clustered,
-    Joining,
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import (
@@ -27,7 +26,7 @@ from quorate.agents.galera.state import RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, NOT_RUNNING, OcfError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import Process, age
@@ -299,23 +298,27 @@ class Galera(Clustered):
         elif event == "pre-start":
             evictor.before_peer_starts()
         elif event == "post-start":
-            self._fail_if_non_primary()
+            self._monitor_and_report()
 
-    def _fail_if_non_primary(self) -> None:
-        """Run ``crm_resource --fail`` if this server is non-primary and its monitor would fail.
+    def _monitor_and_report(self) -> None:
+        """Run the depth-0 monitor of a started instance, and report a failure with ``crm_resource --fail``.
 
-        With ``notify=true``, the first monitor follows the post-start notification, and a peer's failed start aborts
-        the transition before it. That peer cannot join a non-primary server, so this would repeat in every transition.
+        With ``notify=true``, Pacemaker begins the recurring monitors after the post-start notification, and a peer's
+        failed start aborts the transition in between. While that repeats, this is the only monitor that runs.
         """
+        # An instance whose own start has failed is notified too, and must keep its exit reason.
+        if not self.host.files.exists(self.watch_path()):
+            return
         try:
-            self.check_health(self.check_deadline())
-        except HealthCheckError as error:
-            if isinstance(error, NotPrimary) and (diagnosis := self.diagnose(error)).rc == ERR_GENERIC:
-                self.log.warning(f"notify: {diagnosis.reason}; reporting a failure")
-                argv = ["crm_resource", "--fail", "--resource", self.context.instance, "--node", self.node()]
-                result = self.host.run(argv, timeout=self.deadline.at_most(10))
-                if result.rc:
-                    self.log.warning(f"notify: crm_resource --fail did not succeed: {result.last_line()}")
+            failure = "The server is not running" if self.monitor(0) == NOT_RUNNING else ""
+        except OcfError as error:
+            failure = "" if error.rc == DEGRADED else error.reason
+        if failure:
+            self.log.warning(f"notify: {failure}; reporting a failure")
+            argv = ["crm_resource", "--fail", "--resource", self.context.instance, "--node", self.node()]
+            result = self.host.run(argv, timeout=self.deadline.at_most(10))
+            if result.rc:
+                self.log.warning(f"notify: crm_resource --fail did not succeed: {result.last_line()}")
 
     # --- monitor
 
@@ -354,13 +357,13 @@ class Galera(Clustered):
         deep_check(self.client(), self.store(), self.log, self.check_deadline())
 
     def inspect(self) -> str:
-        from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS, inspect
+        from quorate.agents.galera.monitor import describe_joiner, inspect
 
         try:
             return inspect(self.client(), self.check_deadline())
-        except HealthCheckError:
-            if self.datadir().joining:
-                raise Joining(TRANSFER_IN_PROGRESS) from None
+        except HealthCheckError as error:
+            if self.datadir().joining and not isinstance(error, mysql.LoginRefused):
+                raise describe_joiner(self.store()) from None
             raise
 
     def diagnose(self, error: HealthCheckError) -> OcfError:

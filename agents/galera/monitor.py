@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from quorate.agents.common.clustered import Joining
 from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotServing
 from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, TRANSFER, UNREACHABLE, WAIT, GaleraStore, NodeState
-from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
@@ -112,13 +112,23 @@ def inspect(client: GaleraClient, deadline: Deadline) -> str:
     """Return the replication state of a usable server. See :meth:`Daemon.inspect` for the errors."""
     try:
         client.require_serving(deadline)
-    except (NotServing, LoginRefused) as error:
+    except NotServing as error:
         raise OcfError(DEGRADED, error.detail) from None
     client.require_free_connections(deadline)
     variables = client.variables(DEEP_QUERY, deadline)
     if problems := _degrading_settings(variables):
         raise OcfError(DEGRADED, "; ".join(problems))
     return f"{variables.get('wsrep_local_state_comment')}, Primary of {variables.get('wsrep_cluster_size')}"
+
+
+def describe_joiner(store: GaleraStore) -> OcfError:
+    """Return the result of ``quorate status`` for a joining server that does not answer yet."""
+    try:
+        if not any(state.phase == RUN for name, state in store.node_states().items() if name != store.node()):
+            return OcfError(DEGRADED, "The server cannot join, because no peer is in a primary component")
+    except OcfError as error:
+        return OcfError(DEGRADED, f"The server is joining, but its peers' states are unknown: {error.reason}")
+    return Joining(TRANSFER_IN_PROGRESS)
 
 
 def _degrading_settings(variables: dict[str, str]) -> list[str]:

@@ -8,7 +8,7 @@ from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
-from quorate.agents.galera import election
+from quorate.agents.galera import election, options
 from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
 from quorate.agents.galera.datadir import Datadir
 from quorate.agents.galera.position import UnreadableData, read_position
@@ -58,7 +58,9 @@ DISCONNECTED_TIMEOUT = 2.0
 # One that has left the primary component, e.g. after a failed IST, may not either. Its start fails after this time,
 # so that Pacemaker can monitor the peers and recover other resources.
 NON_PRIMARY_TIMEOUT = 5.0
-# Lines of the error log that are searched for signs of damage.
+# Time for the server to parse its options. It usually needs 0.1 s.
+DRY_RUN_TIMEOUT = 10.0
+# Lines of the error log that are searched for signs of damage and rejected options.
 LOG_LINES = 500
 
 
@@ -330,8 +332,8 @@ class Start:
         """Start a new primary component from position *own*. The caller must have won the election."""
         self._recovery.publish()
         self._datadir.prepare_bootstrap(own.uuid, own.seqno)
-        options = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_position_option(own))
-        self._server.spawn(self._server.server_command(*options))
+        extra = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_position_option(own))
+        self._server.spawn(self._server.server_command(*extra))
         self._server.wait_until_ready(self._deadline)
         self._server.on_running()
 
@@ -354,6 +356,7 @@ class Start:
 
     def _join_or_repair(self, own: NodeState, cluster: str) -> bool:
         """Like :meth:`join`, but also return False if the server exited on damaged data that an SST will replace."""
+        self._require_corrected_options()
         try:
             return self.join(own, cluster)
         except OcfError:
@@ -365,6 +368,16 @@ class Start:
             if not self._discard_if_damaged(self._server.boot_log(LOG_LINES)):
                 raise
         return False
+
+    def _require_corrected_options(self) -> None:
+        """Raise OcfError if an option that made the server exit is still rejected."""
+        # After a long transfer, the server exits when its start has already returned. Only its log has the cause.
+        if earlier := options.rejected_in(self._host.files.tail(self._params.text("log"), LOG_LINES)):
+            timeout = self._deadline.at_most(DRY_RUN_TIMEOUT)
+            if names := earlier & options.rejected_by_dry_run(self._host, self._server.server_command(), timeout):
+                raise OcfError(
+                    ERR_GENERIC, f"MariaDB rejects option {', '.join(sorted(names))}: correct its name or value"
+                )
 
     def _discard_if_damaged(self, log: list[str]) -> bool:
         return discard_if_damaged(self._context, self._params, self._store, self._datadir, log)

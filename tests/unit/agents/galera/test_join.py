@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from signal import SIGKILL
+
 import pytest
 
 from quorate.agents.galera.state import RUN, WAIT, NodeState
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
-from tests.support.fake_host import FakeCluster
+from tests.support.fake_host import FakeCluster, FakeProcess
 from tests.support.galera_node import GaleraNode, U
 
 VIEW = f"my_uuid: {U}\n#vwbeg\nview_id: 3 {U} 29\nbootstrap: 0\nmember: {U} 0\n#vwend\n"
@@ -89,6 +91,63 @@ def test_joiner_fails_if_it_blocks_an_election() -> None:
     for name in ("n2", "n3"):
         node.host.cluster.write(name, "quorate-galera", NodeState(WAIT, U, 20).encode())
     assert node.act("monitor")[0] == ERR_GENERIC
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        "unknown variable 'bad_name=secret'",
+        "unknown option '--bad_name'",
+        "Error while setting value 'x' to 'bad_name'",
+    ],
+)
+def test_no_second_transfer_until_a_rejected_option_is_corrected(error: str) -> None:
+    node = joining("Primary")
+    host, line = node.host, f"0 [ERROR] mariadbd: {error}\n"
+    start_normally = host.on_spawn
+
+    def exit_at_once(process: FakeProcess) -> None:
+        host.files.put("/var/log/mysql/error.log", line)
+        process.signalled(SIGKILL)
+
+    host.on_spawn = exit_at_once
+    host.commands["/usr/sbin/mariadbd"] = Result(7, "", line)
+    assert node.act("start")[0] == ERR_GENERIC
+    rc, reason = node.act("start")
+    assert (rc, "bad_name" in reason, "secret" in reason, len(host.spawned)) == (ERR_GENERIC, True, False, 1)
+    # The dry run does not load the plugins in mysql.plugin, so it rejects their options too.
+    host.commands["/usr/sbin/mariadbd"] = Result(7, "", "0 [ERROR] mariadbd: unknown variable 'server_audit_events=x'")
+    host.on_spawn = start_normally
+    assert node.act("start") == (SUCCESS, "")
+
+
+def test_option_that_the_server_has_accepted_since_does_not_prevent_a_join() -> None:
+    node, line = joining("Primary"), "0 [ERROR] mariadbd: unknown variable 'server_audit_events=x'\n"
+    node.host.files.put("/var/log/mysql/error.log", f"{line}0 [Note] /usr/sbin/mariadbd: ready for connections.\n")
+    node.host.commands["/usr/sbin/mariadbd"] = Result(7, "", line)
+    assert node.act("start") == (SUCCESS, "")
+
+
+def reports_failure_when_notified(node: GaleraNode) -> bool:
+    node.act("notify", CRM_meta_notify_type="post", CRM_meta_notify_operation="start")
+    return any("--fail" in argv for argv in node.host.ran)
+
+
+def test_notification_follows_a_transfer_in_place_of_the_monitor() -> None:
+    node = transferring()
+    assert not reports_failure_when_notified(node)
+    node.set_status()
+    assert not reports_failure_when_notified(node)
+    assert node.published_state() == f"run:{U}"
+    node.set_status("Disconnected")
+    assert reports_failure_when_notified(node)
+
+
+def test_notification_does_not_report_a_failed_start_again() -> None:
+    node = joining("non-Primary")
+    assert node.act("start", timeout=300)[0] == ERR_GENERIC
+    node.set_status("Disconnected")
+    assert not reports_failure_when_notified(node)
 
 
 CORRUPT = """\
