@@ -167,7 +167,7 @@ class NdbSql(NdbNode):
     def inspect(self) -> str:
         try:
             super().inspect()
-        except (NoDataNodes, mysql.LoginRefused) as error:
+        except NoDataNodes as error:
             raise OcfError(DEGRADED, error.detail) from None
         self.deep_check()
         ready = SqlMonitor(self.host, self.params).query(STATUS_QUERY, self.check_deadline())[0][-1]

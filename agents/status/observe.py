@@ -11,7 +11,7 @@ from quorate.lib.admin import crm_mon
 from quorate.lib.admin.doctor.node import Node, Request
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.probes.mysql import SqlError
+from quorate.lib.probes.mysql import LoginRefused, SqlError
 from quorate.lib.probes.tcp import HealthCheckError, accepts
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
@@ -92,8 +92,13 @@ def check(agent: Daemon, node: Node) -> Check:
         if process.stopped:
             return Check(True, False, f"{process.comm} (pid {process.pid}) is suspended")
         return Check(True, True, replication=agent.inspect(), peers=_reach_peers(agent, node))
+    except LoginRefused as error:
+        # Clients have their own accounts, so this says nothing about them.
+        return Check(True, None, redact(error.detail))
     except HealthCheckError as error:
-        return Check(True, isinstance(error, SqlError), redact(error.detail))
+        overload = agent.describe_overload(agent.host.clock.time()) if error.timed_out else ""
+        detail = f"{overload}: {error.detail}" if overload else error.detail
+        return Check(True, isinstance(error, SqlError), redact(detail))
     except OcfError as error:
         return Check(True, True, redact(error.reason), joining=isinstance(error, Joining))
     except Exception as error:
