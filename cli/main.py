@@ -8,7 +8,7 @@ import click
 
 import quorate
 from quorate.cli.lazy import LazyGroup
-from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.errors import Problem, Unavailable, with_notes
 
 EXIT_CODES = """\b
 Exit codes:
@@ -50,7 +50,7 @@ def main(argv: list[str] | None = None) -> None:
         error.show()
         sys.exit(error.exit_code)
     except Problem as problem:
-        click.echo(f"quorate: {problem}", err=True)
+        click.echo(f"quorate: {with_notes(problem)}", err=True)
         sys.exit(problem.exit_code)
     except (KeyboardInterrupt, click.Abort):
         click.echo("quorate: interrupted", err=True)

@@ -6,6 +6,11 @@ Libraries raise these; only the CLI prints them and exits. Agents raise :class:`
 from __future__ import annotations
 
 
+def with_notes(error: BaseException) -> str:
+    """Return the message of *error*, followed by its notes (PEP 678), such as a cleanup that also failed."""
+    return "; ".join([str(error), *getattr(error, "__notes__", ())])
+
+
 class Problem(Exception):
     """Bad input: an unknown key, a wrong type, a missing file, a bad flag. Exit code 2."""
 

@@ -37,7 +37,7 @@ from quorate.lab.logs import collect, events
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import resolver
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Failed, Problem, with_notes
 
 CIB_BEFORE = "cib-before.xml"
 """The file in a scenario's directory that holds the CIB from before the fault."""
@@ -324,11 +324,11 @@ def _run(
         try:
             _Run(lab, scenario, seed, log, progress, caught, cib).execute(loads)
         except Interrupted as signal:
-            error = f"interrupted by {signal}"
+            error = f"interrupted by {with_notes(signal)}"
         except (Failed, OSError, docker.errors.DockerException) as failure:
-            error = str(failure)
+            error = with_notes(failure)
         except Exception as bug:  # keep the history even if the harness crashes
-            error = f"internal error in the chaos runner: {type(bug).__name__}: {bug}"
+            error = f"internal error in the chaos runner: {type(bug).__name__}: {with_notes(bug)}"
         if error:
             log.mark(history.HARNESS_ERROR, message=error)
         with caught.deferred():

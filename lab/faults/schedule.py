@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from quorate.lab.faults.base import Fault, Injected, NotInjected
 from quorate.lab.logs.events import FAULT, Event
 from quorate.lab.progress import Progress
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, with_notes
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
@@ -66,7 +66,7 @@ class Schedule:
                 if injected:
                     raise
                 # An earlier fault may have taken its target down.
-                self.notify(f"{step}: not injected: {failure}")
+                self.notify(f"{step}: not injected: {with_notes(failure)}")
             return injected is not None
 
         with ThreadPoolExecutor(len(self.steps)) as pool:

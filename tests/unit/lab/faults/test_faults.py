@@ -14,7 +14,7 @@ from quorate.lab.chaos import scenarios
 from quorate.lab.faults import helpers
 from quorate.lab.healing import healed_by
 from quorate.lab.services import SERVICES
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Failed, Problem, with_notes
 
 KEBAB = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
 
@@ -85,7 +85,7 @@ def test_failed_healing_preserves_the_original_exception(error: BaseException) -
     with pytest.raises(type(error)) as caught, healed_by(fails):
         raise error
     assert caught.value is error
-    assert error.__notes__ == ["healing: n1 does not answer"]
+    assert with_notes(error) == f"{error}; healing: n1 does not answer"
 
 
 class SlowToFreeze:
