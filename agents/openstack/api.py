@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.http_service import HttpService
-from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
@@ -110,10 +110,20 @@ class ApiService(HttpService, OsloService):
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # If the workers are blocked on a dead database, a restart would only prolong the outage.
         if not error.refused and not isinstance(error, TlsVerificationError):
-            problem = self.backend_problem(deep=False)
+            problem = self.backend_problem(deep=False) or self._database_rejection(error)
             if problem:
-                return OcfError(DEGRADED, f"{error.detail}, and {problem}")
+                return OcfError(DEGRADED, f"Not restarted, because {problem}; {error.detail}")
         return super().diagnose(error)
+
+    def _database_rejection(self, error: HealthCheckError) -> str:
+        """Describe a database that is up but rejects clients. Failed starts would soon reach migration-threshold."""
+        # After a timeout, too little of the monitor's time is left for a login.
+        if not isinstance(error, health.BadResponseError):
+            return ""
+        from quorate.agents.openstack.db_check import database_rejection
+
+        timeout = self.deadline.at_most(BACKEND_TIMEOUT)
+        return database_rejection(self.host, self.params.text("config"), self.database_sections, timeout)
 
     def inspect(self) -> str:
         super().inspect()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack import oslo_config
+from quorate.lib.probes.mysql import TOO_MANY_CONNECTIONS
 from quorate.lib.rc import OcfError
 from quorate.lib.system import site_packages
 from quorate.lib.system.addresses import numeric, split_port, with_port
@@ -11,6 +12,9 @@ from quorate.lib.system.secret_file import require_private
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
+
+# ER_UNKNOWN_COM_ERROR, which Galera returns outside the primary component.
+WSREP_NOT_READY = 1047
 
 
 class AmbiguousUrlError(ValueError):
@@ -96,12 +100,26 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
             problem = "has a host name that cannot be resolved"
         else:
             problem = (
-                _query_problem(connection, address, timeout)
+                _run_test_query(connection, address, timeout)[1]
                 if deep
                 else _handshake_problem(host, (address, connection.port), timeout)
             )
         if problem:
             return f"{connection.label} {problem}"
+    return ""
+
+
+def database_rejection(host: Host, config: str, sections: tuple[str, ...], timeout: float) -> str:
+    """Like :func:`database_problem`, but report only a server that is full or not ready. That ends by itself."""
+    try:
+        configured = connections(oslo_config.read(host.files, config), sections)
+    except (OSError, AmbiguousUrlError):
+        return ""
+    for connection in configured:
+        if address := _resolve(host, connection.host, timeout):
+            code, problem = _run_test_query(connection, address, timeout)
+            if code in (*TOO_MANY_CONNECTIONS, WSREP_NOT_READY):
+                return f"{connection.label} {problem}"
     return ""
 
 
@@ -129,12 +147,13 @@ def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> 
         sock.close()
 
 
-def _query_problem(connection: Connection, address: str, timeout: float) -> str:
+def _run_test_query(connection: Connection, address: str, timeout: float) -> tuple[object, str]:
+    """Return MySQL's error code or None, and a description of the failure or ""."""
     site_packages.enable()
     try:
         import pymysql
     except ImportError:
-        return "cannot be checked: python3-pymysql is not installed"
+        return None, "cannot be checked: python3-pymysql is not installed"
     seconds = max(1, round(timeout))
     try:
         session = pymysql.connect(
@@ -152,8 +171,8 @@ def _query_problem(connection: Connection, address: str, timeout: float) -> str:
             cursor.fetchall()
     except pymysql.MySQLError as error:
         message = error.args[1] if len(error.args) > 1 else error
-        return f"failed the test query: {message}"
+        return next(iter(error.args), None), f"failed the test query: {message}"
     except (OSError, RuntimeError, UnicodeError) as error:
         # Raised by PyMySQL itself, e.g. for an invalid host name or a missing authentication package.
-        return f"cannot be checked: {type(error).__name__}"
-    return ""
+        return None, f"cannot be checked: {type(error).__name__}"
+    return None, ""

@@ -9,7 +9,7 @@ from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.ocf.supervised import RUN_DIR, Supervised
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, NOT_RUNNING, OcfError, Rc
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, bracketed, connectable, covers, numeric, parse_host, split_port
 
 TYPE_CHECKING = False
@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.port_block import PortBlock
     from quorate.lib.system.process import Process
+
+# Seconds for which a starting server may answer with errors. One that is still loading does not answer at all.
+BAD_RESPONSE_TIMEOUT = 3.0
 
 
 class HttpService(Daemon):
@@ -54,6 +57,10 @@ class HttpService(Daemon):
     _endpoint: Endpoint | None = None
     # Whether _endpoint has passed a health check and is stored for later actions.
     _endpoint_saved = False
+    # When the current series of bad responses during a start began, on the monotonic clock.
+    _bad_responses_since: float | None = None
+    # The sizes of the log files, in bytes, before a start.
+    _log_sizes: dict[str, int] | None = None
 
     def __init_subclass__(cls) -> None:
         if "port" not in cls.__dict__:
@@ -149,8 +156,31 @@ class HttpService(Daemon):
         return super().monitor(depth)
 
     def start(self) -> None:
+        # Not in spawn(), which a start in a running Apache does not call.
+        self._log_sizes = {path: self.host.files.size(path) for path in (*self._log_files(), self.command().log)}
         self.server.before_start()
         super().start()
+
+    def _log_files(self) -> list[str]:
+        """Return the logs in the directories of the service's log and the server's, except Apache's access logs."""
+        files, found = self.host.files, []
+        for directory in sorted({path.rpartition("/")[0] for path in (self.params.text("log"), self.command().log)}):
+            try:
+                names = sorted(files.listdir(directory))
+            except OSError:
+                continue
+            found += [f"{directory}/{name}" for name in names if name.endswith("log") and "access" not in name]
+        return found
+
+    def boot_log(self, lines: int) -> list[str]:
+        """Include the other logs that the service has open: oslo.log names its file after the WSGI script."""
+        from quorate.lib.system.ownership import open_files
+
+        in_use = {path for process in self.service_processes() for path in open_files(self.host, process.pid)}
+        own = self.command().log
+        paths = [*(path for path in self._log_files() if path in in_use and path != own), own]
+        sizes = self._log_sizes or {}
+        return [line for path in paths for line in self.host.files.tail(path, lines, sizes.get(path, 0))]
 
     def prepare(self) -> None:
         if not self.uses_systemd():
@@ -159,6 +189,18 @@ class HttpService(Daemon):
     def wait_until_ready(self, deadline: Deadline) -> None:
         self.server.spawned()
         super().wait_until_ready(deadline)
+
+    def fail_start_early(self, error: HealthCheckError) -> None:
+        # uWSGI and Apache keep running if the application cannot be loaded, and answer every request with status 500.
+        now = self.host.clock.monotonic()
+        if not isinstance(error, health.BadResponseError):
+            self._bad_responses_since = None
+        elif self._bad_responses_since is None:
+            self._bad_responses_since = now
+        elif now - self._bad_responses_since > BAD_RESPONSE_TIMEOUT:
+            # crm_mon truncates, so the cause comes first.
+            cause = self.logged_error()
+            raise OcfError(ERR_GENERIC, f"Application error: {cause}; {error.detail}" if cause else error.detail)
 
     def leave_server_running(self) -> bool:
         return self.server.leave_running()

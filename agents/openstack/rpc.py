@@ -6,7 +6,8 @@ and restarting all daemons then would prolong the outage. So:
 
     A monitor fails only if every check for ``unresponsive_timeout`` has found the daemon silent and its back ends up.
 
-``/run/quorate/ID.unresponsive`` holds the monotonic time of the first of those checks.
+``/run/quorate/ID.unresponsive`` holds the monotonic time of the first of those checks. ``ID.start-error`` holds the
+first error of a daemon that has not answered since it started.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
 # Seconds between two pings of a starting daemon. Each runs a Python process.
 START_POLL_INTERVAL = 0.8
+# Seconds after which a start leaves a daemon that is silent, but not busy loading, to the monitor.
+SILENT_START_TIMEOUT = 15.0
 
 
 class BackendDown(Exception):
@@ -148,8 +151,15 @@ class RpcService(OsloService):
             # The daemon retries by itself. Failing would use up its migration-threshold during the outage.
             self.log.warning(f"start: cannot verify that the daemon works: {error}")
             return ""
-        if problem:
-            self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
+        if not problem:
+            return ""
+        waited = self.deadline.length - self.deadline.remaining()
+        if waited > SILENT_START_TIMEOUT and not self.describe_overload(self.host.clock.time()):
+            # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
+            self.host.files.write(self._marker("start-error"), self.logged_error().encode())
+            self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")
+            return ""
+        self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
         return problem
 
     def deep_check(self) -> None:
@@ -163,7 +173,9 @@ class RpcService(OsloService):
             raise OcfError(DEGRADED, str(error)) from None
         if not problem:
             self.host.files.remove(marker)
+            self.host.files.remove(self._marker("start-error"))
             return
+        problem = self._with_start_error(problem)
         elapsed = self._seconds_since(marker)
         if elapsed < self.params.seconds("unresponsive_timeout"):
             raise OcfError(DEGRADED, f"{problem}; waiting for unresponsive_timeout before a restart")
@@ -172,7 +184,7 @@ class RpcService(OsloService):
     def inspect(self) -> str:
         try:
             if problem := self._problem():
-                raise HealthCheckError(problem)
+                raise HealthCheckError(self._with_start_error(problem))
         except BackendDown as error:
             raise OcfError(DEGRADED, str(error)) from None
         if database := self.backend_problem(deep=True):
@@ -182,6 +194,14 @@ class RpcService(OsloService):
     def _remove_record(self) -> None:
         super()._remove_record()
         self.host.files.remove(self._marker("unresponsive"))
+        self.host.files.remove(self._marker("start-error"))
+
+    def _with_start_error(self, problem: str) -> str:
+        try:
+            error = self.host.files.read(self._marker("start-error")).decode("utf-8", "replace")
+        except OSError:
+            return problem
+        return f"Application error: {error}; {problem}" if error else problem
 
     def _seconds_since(self, marker: str) -> float:
         """Return the age of the time in the file *marker*, which is created if necessary."""

@@ -129,6 +129,8 @@ DAMAGED_FILES = tuple(
 
 _OPTION_FILE = "/etc/mysql/mariadb.conf.d/99-incident.cnf"
 _BROKER_OPTION_FILE = "/etc/rabbitmq/conf.d/99-incident.conf"
+_NOVA_OPTION_FILE = "/etc/nova/nova.conf.d/99-incident.conf"
+_DASHBOARD_SETTINGS = "/etc/openstack-dashboard/local_settings.d/_9999_incident.py"
 _COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 _KEYS = "/etc/keystone/fernet-keys"
 _SLEEPER = "mariadb -e SELECT SLEEP.600."
@@ -142,7 +144,7 @@ MISSPELLED_OPTION = Incident(
     "galera",
     1,
     f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{_OPTION_FILE}",
-    f"rm -f {_OPTION_FILE}",
+    f"rm -f {_OPTION_FILE}; crm_resource --cleanup -r galera",
     helpers.ALL,
 )
 MISSPELLED_OPTION_ON_JOINER = replace(
@@ -197,6 +199,34 @@ DIFFERENT_KEYS = Incident(
     f"{_MOVE_KEYS}; for index in 0 1; do head -c 32 /dev/urandom | basenc --base64url | tr -d '\\n' "
     f"| install -o keystone -g keystone -m 600 /dev/stdin {_KEYS}/$index; done",
     _RESTORE_KEYS,
+)
+UNREADABLE_CONFIG = Incident(
+    "unreadable-api-config",
+    "make nova.conf unreadable for Nova on one node, and kill its API",
+    "nova-api",
+    2,
+    "cp -p /etc/nova/nova.conf /root/nova.conf; chown root:root /etc/nova/nova.conf",
+    "chown --reference /root/nova.conf /etc/nova/nova.conf; rm /root/nova.conf; crm_resource --cleanup -r nova-api",
+    (2,),
+)
+WRONG_DATABASE_PASSWORD = Incident(
+    "wrong-database-password",
+    "change Nova's database password on one node, and kill its API",
+    "nova-api",
+    2,
+    f"install -g nova -m 640 /dev/null {_NOVA_OPTION_FILE}; sed -nE '/^.(api_)?database.$/p; "
+    f"s|^(connection = [^/]*//[^:]*:)[^@]*|\\1wrong|p' /etc/nova/nova.conf.d/*-quorate.conf >{_NOVA_OPTION_FILE}",
+    f"rm -f {_NOVA_OPTION_FILE}; crm_resource --cleanup -r nova-api",
+    (2,),
+)
+INVALID_DASHBOARD_SETTINGS = Incident(
+    "invalid-dashboard-settings",
+    "name a missing module in Horizon's settings on one node, and kill its Apache",
+    "dashboard",
+    2,
+    f"install -m 644 /dev/stdin {_DASHBOARD_SETTINGS} <<EOF\nSESSION_ENGINE = 'sesions'\nEOF",
+    f"rm -f {_DASHBOARD_SETTINGS}; crm_resource --cleanup -r dashboard",
+    (2,),
 )
 TOO_MANY_CONNECTIONS = Incident(
     "too-many-connections",
@@ -277,5 +307,8 @@ INCIDENTS = (
     WRONG_COOKIE,
     DELETED_KEYS,
     DIFFERENT_KEYS,
+    UNREADABLE_CONFIG,
+    WRONG_DATABASE_PASSWORD,
+    INVALID_DASHBOARD_SETTINGS,
     LOGIN_OVERLOAD,
 )

@@ -83,6 +83,12 @@ class Daemon(Supervised):
                 return OcfError(DEGRADED, f"{overload}: {error.detail}")
         return OcfError(ERR_GENERIC, error.detail)
 
+    def fail_start_early(self, error: HealthCheckError) -> None:
+        """Raise OcfError if a starting service that fails its health check with *error* will not become ready.
+
+        Pacemaker recovers no other resource while a start runs, so waiting for the timeout prolongs other outages.
+        """
+
     def inspect(self) -> str:
         """Check the service as a client would, for ``quorate status``. Publish and repair nothing.
 
@@ -424,7 +430,7 @@ class Daemon(Supervised):
     def startup_problem(self) -> str:
         """Return why the service is not ready, or "" if it is ready or degraded.
 
-        Raises OcfError if it has exited or is suspended.
+        Raises OcfError if it has exited, is suspended, or will not become ready.
         """
         record = self.pid_record()
         process = processes.read_recorded_process(self.host, record) if record else None
@@ -436,6 +442,7 @@ class Daemon(Supervised):
         except HealthCheckError as error:
             if self.diagnose(error).rc == DEGRADED:
                 return ""
+            self.fail_start_early(error)
             return error.detail
         return ""
 

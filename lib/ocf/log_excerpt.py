@@ -19,6 +19,8 @@ _UNINFORMATIVE = re.compile(
     r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
     r"|Exception during startup:|errorContext: .*|Mnesia.*core dumped to file.*)"
 )
+# Pacemaker keeps 128 characters of an exit reason. This is oslo.log's heading, and the module of an exception.
+_PYTHON_PREFIX = re.compile(r"^(?:Unhandled error: )?(?:(?:[a-z_]\w*\.)+(?=[A-Z]\w*: ))?")
 _REMOTE = re.compile(r"^\[(?:remote|client) [^\]]*\] *")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
@@ -30,7 +32,7 @@ def first_error(lines: list[str]) -> str:
     """
     lines = [_COLOUR.sub("", line).strip() for line in lines]
     for line, following in zip(lines, [*lines[1:], ""]):
-        message = _message(line)
+        message = _PYTHON_PREFIX.sub("", _message(line))
         if not _UNINFORMATIVE.fullmatch(message):
             return f"{message} {_message(following) or following}".strip() if message.endswith(":") else message
     return ""

@@ -313,14 +313,20 @@ class Supervised(Agent):
         """Return the file that receives the daemon's stdout and stderr under direct supervision."""
         return f"{LOG_DIR}/{self.context.instance}.out"
 
-    def log_excerpt(self) -> str:
-        """Return the first error that the service has logged since it was spawned, as a suffix for an exit reason.
+    def logged_error(self) -> str:
+        """Return the first error that the service has logged since it was spawned, without secrets, or ""."""
+        return self._read_logs()[0]
 
-        Without a recognisable error, the last line is quoted. The last lines are also copied to the agent's log.
-        """
+    def log_excerpt(self) -> str:
+        """Return :meth:`logged_error`, or else the last log line, as a suffix for an exit reason."""
+        error, last_line = self._read_logs()
+        return f": {error}" if error else f"; last log line: {last_line}" if last_line else ""
+
+    def _read_logs(self) -> tuple[str, str]:
+        """Return the first error and the last line since the spawn, and copy the last lines to the agent's log."""
         output, own_log = self.supervisor.output(SEARCHED_LINES), self.boot_log(SEARCHED_LINES)
         if not output and not own_log:
-            return ""
+            return "", ""
         from quorate.lib.ocf.log_excerpt import first_error
         from quorate.lib.redact import redact
 
@@ -328,9 +334,7 @@ class Supervised(Agent):
         secrets = self.known_secrets()
         last_lines = [redact(line, secrets) for line in output[-5:] + own_log[-5:]]
         self.log.error("last lines of the service's logs:\n" + "\n".join(last_lines))
-        if error := first_error(own_log) or first_error(output):
-            return f": {redact(error, secrets)[:200]}"
-        return f"; last log line: {last_lines[-1].strip()[:200]}"
+        return redact(first_error(own_log) or first_error(output), secrets)[:200], last_lines[-1].strip()[:200]
 
     # --- terminating
 

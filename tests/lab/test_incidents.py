@@ -32,6 +32,7 @@ from tests.support.lab.recovery import wait_until
 
 # Longer than the start timeout.
 SST_SECONDS = 310
+PACEMAKER_LOG = "/var/log/pacemaker/pacemaker.log"
 
 
 @contextmanager
@@ -79,6 +80,34 @@ def test_misspelled_option_on_the_elected_node(lab: Lab) -> None:
         await_status(lab, lambda report: usable(report, "galera") == {"n2", "n3"})
         time.sleep(10)
         assert lab.exec("n1", ["find", "/var/lib", "-maxdepth", "1", "-name", "mysql.damaged-*"]).out == ""
+
+
+def test_joiner_with_a_misspelled_option_requests_one_sst(lab: Lab) -> None:
+    def transfers() -> int:
+        return lab.exec("n3", ["cat", "/var/log/mysql/error.log"]).out.count("SST started on joiner")
+
+    before, fault = transfers(), incidents.MISSPELLED_OPTION
+    with incident(lab, replace(fault, position=3, cause=f"{fault.cause}; rm /var/lib/mysql/grastate.dat", crash=(3,))):
+        await_reason(lab, "n3", "rejects option innodb_bufer_pool_size")
+        time.sleep(20)
+        assert transfers() - before <= 1
+
+
+def test_failure_is_reported_while_a_peer_keeps_the_monitors_from_running(lab: Lab) -> None:
+    with incident(lab, incidents.MISSPELLED_OPTION_ON_JOINER):
+        await_status(lab, lambda report: usable(report, "galera") == {"n1", "n3"})
+        rule = "INPUT -p tcp -m multiport --ports 4567 ! -i lo -j DROP"
+        partition = Incident("partition", "", "galera", 3, f"iptables -I {rule}", f"iptables -D {rule}")
+        offsets = {node: len(lab.exec(node, ["cat", PACEMAKER_LOG]).out) for node in ("n1", "n3")}
+        with partition.inject(lab, random.Random(0)):
+            wait_until(
+                "a notification reports the non-primary server",
+                lambda: any(
+                    "reporting a failure" in lab.exec(node, ["cat", PACEMAKER_LOG]).out[offset:]
+                    for node, offset in offsets.items()
+                ),
+                90,
+            )
 
 
 def test_zeroed_redo_log_counts_as_an_absent_node(lab: Lab) -> None:
@@ -137,6 +166,37 @@ def recovery_time(lab: Lab, name: str, node: str) -> float:
     return time.monotonic() - began
 
 
+@pytest.mark.parametrize(
+    ("fault", "cause"),
+    [
+        (incidents.UNREADABLE_CONFIG, "/etc/nova/nova.conf"),
+        (incidents.WRONG_DATABASE_PASSWORD, "Access denied"),
+        (incidents.INVALID_DASHBOARD_SETTINGS, "sesions"),
+    ],
+    ids=["unreadable", "database-password", "dashboard"],
+)
+def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> None:
+    with incident(lab, fault):
+        # Shorter than the start timeout.
+        await_reason(lab, "n2", cause, 60)
+        print(f"keystone: {recovery_time(lab, 'keystone', 'n1'):.1f} s during the failing starts")
+        await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"})
+
+
+def test_api_that_starts_while_the_database_is_full_is_degraded(lab: Lab) -> None:
+    """Its starts must not fail, or it would still be banned when the database has recovered."""
+    limit = "ALTER USER nova WITH MAX_USER_CONNECTIONS {}"
+    fault = replace(
+        incidents.UNREADABLE_CONFIG,
+        cause=f"mariadb -e '{limit.format(-1)}'",
+        correction=f"mariadb -e '{limit.format(0)}'",
+    )
+    with incident(lab, fault):
+        await_reason(lab, "n2", "Not restarted, because the database")
+        time.sleep(20)
+        assert "nova-api_start_0" not in lab.exec("n1", ["crm_mon", "--output-as=xml"]).out
+
+
 def test_slow_sst_blocks_no_other_recovery(lab: Lab) -> None:
     usual = {name: recovery_time(lab, name, "n1") for name in ("keystone", "rabbitmq")}
     health.wait_serving(lab)
@@ -173,7 +233,10 @@ def test_working_instances_are_not_restarted(lab: Lab, fault: Incident, reason: 
     before = pids()
     with incident(lab, fault):
         await_reason(lab, "n1", reason)
-        time.sleep(40)
+        report = await_status(lab, lambda report: reason in rows(report, fault.service)["n1"].cause)
+        if fault is incidents.ROOT_PASSWORD:
+            assert report.verdict is Verdict.UNKNOWN
+        time.sleep(30)
     assert pids() == before
 
 

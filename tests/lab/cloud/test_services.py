@@ -24,6 +24,7 @@ pytestmark = [pytest.mark.cloud, pytest.mark.timeout(2700)]
 
 ADDED = [each for each in SERVICES if each not in BASE_SERVICES]
 DAEMONS = [each for each in ADDED if issubclass(registry.load(each.name), RpcService)]
+NO_BROKER = "OUTPUT -p tcp --dport 5672 -m cgroup --path system.slice/nova-conductor.service -j DROP"
 
 
 def node_of(lab: Lab, target: Service) -> str:
@@ -88,29 +89,36 @@ def test_daemon_that_no_longer_consumes_is_restarted(lab: Lab) -> None:
     target = service("nova-conductor")
     node, processes = node_of(lab, target), Processes.of(target)
     before = processes.find(lab, node)
-    rule = [
-        "OUTPUT",
-        "-p",
-        "tcp",
-        "--dport",
-        "5672",
-        "-m",
-        "cgroup",
-        "--path",
-        "system.slice/nova-conductor.service",
-        "-j",
-        "DROP",
-    ]
-    lab.exec(node, ["iptables", "-I", *rule])
+    lab.exec(node, ["iptables", "-I", *NO_BROKER.split()])
     try:
         rc, reason = deep_monitor(lab, node, target.name, check_timeout="2s")
         assert (rc, f"conductor.{node}" in reason) == (DEGRADED, True), reason
         assert deep_monitor(lab, node, target.name, check_timeout="2s", unresponsive_timeout="1s")[0] == ERR_GENERIC
         wait_for(lambda: processes.find(lab, node) != before, 240)
     finally:
-        lab.exec(node, ["iptables", "-D", *rule])
+        lab.exec(node, ["iptables", "-D", *NO_BROKER.split()])
     health.wait_serving(lab)
     assert deep_monitor(lab, node, target.name) == (SUCCESS, "")
+
+
+def test_daemon_that_never_answers_does_not_block_pacemaker(lab: Lab) -> None:
+    """The daemon retries its database for ever, although that is up for the agent and the other daemons."""
+    target = service("nova-conductor")
+    node, processes = node_of(lab, target), Processes.of(target)
+    override = "/etc/systemd/system/nova-conductor.service.d/incident.conf"
+    variables = "OS_DATABASE__CONNECTION=mysql+pymysql://nova@127.0.0.1:9/nova OS_DATABASE__MAX_RETRIES=-1"
+    write = f"printf '[Service]\\nEnvironment={variables}\\n' | install -Dm 644 /dev/stdin {override}"
+    lab.exec(node, ["sh", "-c", write])
+    try:
+        processes.send_signal(lab, node, "KILL", respawn_window=0)
+        # Much shorter than the start timeout.
+        wait_for(lambda: any(each.node == node and "conductor." in each.reason for each in lab.health().failures), 90)
+        print(deep_monitor(lab, node, target.name))
+        assert node in active_nodes(lab, target.clone)
+    finally:
+        lab.exec(node, ["rm", override])
+    health.wait_serving(lab, 400)
+    lab.cleanup()
 
 
 @contextmanager

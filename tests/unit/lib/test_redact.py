@@ -32,6 +32,7 @@ CONFIG = "/etc/keystone/keystone.conf"
         "-pXYZ",
         "password= XYZ",
         "password:XYZ",
+        "oslo_config.cfg.ParseError: at /etc/nova/nova.conf:12, No ':' or '=' found in assignment: 'a XYZ'",
         "  auth_pass XYZ",
         "hmac_keys = XYZ,XYZ",
         "u:a@XYZ@tcp(h:3306)/db",

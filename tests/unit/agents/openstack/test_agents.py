@@ -10,7 +10,7 @@ from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.calling import run_action
-from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost
+from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost, FakeProcess
 
 DATABASE = ("127.0.0.1", 3306)
 CONF = (
@@ -132,6 +132,35 @@ def test_validation_errors(machine: Machine) -> None:
 def test_start_succeeds_while_the_database_is_down() -> None:
     machine = Machine(Keystone)
     machine.host.on_spawn = lambda process: machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n")
+    assert machine.act("start") == (SUCCESS, "")
+
+
+def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load() -> None:
+    machine = Machine(NovaApi)
+    host, log = machine.host, "/var/log/nova/nova-api-wsgi.log"
+    host.sockets[DATABASE] = lambda: mysql_handshake(host)
+    host.files.put(log, "1 CRITICAL nova [-] an earlier start\n")
+
+    def on_spawn(process: FakeProcess) -> None:
+        host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n", closes=True)
+        host.files.put("/var/log/nova/nova-conductor.log", "2 CRITICAL nova [-] another daemon\n")
+        host.files.content[log] += b"3 CRITICAL nova [-] the cause\n"
+        host.files.put(descriptor := f"/proc/{process.pid}/fd/3")
+        host.files.links[descriptor] = log
+
+    host.on_spawn = on_spawn
+    began = host.clock.monotonic()
+    rc, reason = machine.act("start")
+    assert (rc, reason.partition(";")[0]) == (ERR_GENERIC, "Application error: the cause")
+    assert host.clock.monotonic() - began < 10
+
+
+def test_start_tolerates_a_few_bad_responses() -> None:
+    machine = Machine(Keystone)
+    host = machine.host
+    host.sockets[DATABASE] = lambda: mysql_handshake(host)
+    host.on_spawn = lambda process: host.serve(machine.port, b"HTTP/1.0 503 Unavailable\r\n\r\n", closes=True)
+    host.clock.at(2, lambda: host.serve(machine.port, HTTP_OK))
     assert machine.act("start") == (SUCCESS, "")
 
 

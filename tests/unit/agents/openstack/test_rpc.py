@@ -88,11 +88,12 @@ def test_restart_clears_the_timeout(node: Node) -> None:
     assert node.monitors(SILENT) == [DEGRADED]
 
 
-@pytest.mark.parametrize(("reply", "code"), [(SILENT, ERR_GENERIC), (NO_BROKER, SUCCESS)])
-def test_start_waits_for_a_reply_unless_the_broker_is_down(reply: tuple[bool, str], code: int) -> None:
+@pytest.mark.parametrize(("reply", "last"), [(SILENT, ANSWERED), (NO_BROKER, NO_BROKER)])
+def test_start_waits_for_a_reply_unless_the_broker_is_down(reply: tuple[bool, str], last: tuple[bool, str]) -> None:
     node = Node()
     node.reply = reply
-    assert node.act("start")[0] == code
+    node.clock.at(10, lambda: setattr(node, "reply", ANSWERED))
+    assert (node.act("start"), node.reply) == ((SUCCESS, ""), last)
 
 
 def test_each_cinder_back_end_is_pinged() -> None:
@@ -120,3 +121,17 @@ def test_transport_url() -> None:
     transport = read_transport(oslo_config.expand(oslo_config.parse(f"{text}[oslo_messaging_rabbit]\nssl_ca_file=/ca")))
     assert transport.brokers == [Broker("::1", 5671, "a", "p@$"), Broker("n2", 5672, "b", "q")]
     assert (transport.vhost, transport.tls) == ("cell/1", {"ca_file": "/ca", "cert_file": "", "key_file": ""})
+
+
+def test_start_leaves_a_silent_daemon_to_the_monitor_which_quotes_its_error() -> None:
+    node = Node()
+    node.reply = SILENT
+    node.on_spawn = lambda process: node.files.put("/var/log/nova/nova-conductor.log", "1 ERROR nova [-] the cause\n")
+    began = node.clock.monotonic()
+    assert node.act("start") == (SUCCESS, "")
+    assert node.clock.monotonic() - began < 20
+    rc, reason = node.act("monitor", 10)
+    assert (rc, "the cause" in reason) == (DEGRADED, True)
+    assert node.monitors(ANSWERED) == [SUCCESS]
+    node.reply = SILENT
+    assert "the cause" not in node.act("monitor", 10)[1]

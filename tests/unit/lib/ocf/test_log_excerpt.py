@@ -19,7 +19,7 @@ RABBITMQ = """\
 2026-12-26 01:44:48.879127+00:00 [error] <0.130.0>   - unknown variable: listener.tcp"""
 OSLO = """\
 2026-12-26 01:45:33.729 4097 WARNING oslo_config.cfg [-] Deprecated: Option "api_servers"
-2026-12-26 01:45:33.831 4102 CRITICAL nova [None req-1 - - - - - -] Unhandled error: ConfigFileValueError: workers
+2026-12-26 01:45:33.831 4102 CRITICAL nova [None req-1 - - - - - -] Unhandled error: cfg.ConfigFileValueError: workers
 2026-12-26 01:45:33.831 4102 ERROR nova Traceback (most recent call last):"""
 UWSGI = """\
 Traceback (most recent call last):
@@ -36,7 +36,7 @@ APACHE = """\
     [
         (MARIADB, "mariadbd: unknown variable 'bogus=1'"),
         (RABBITMQ, "Error parsing configuration: - unknown variable: listener.tcp"),
-        (OSLO, "Unhandled error: ConfigFileValueError: workers"),
+        (OSLO, "ConfigFileValueError: workers"),
         (UWSGI, "ModuleNotFoundError: No module named 'keystone'"),
         (APACHE, "ImportError: no settings"),
         ("[Note] log_error is set\n[Warning] no error here", ""),
