@@ -155,6 +155,11 @@ class Clustered(Daemon):
             self.host.use_standalone_attributes(peers[0])
             return peers[0]
 
+    def may_delay_start(self) -> bool:
+        # An election needs all nodes to start together.
+        states = StateStore(self.context).published()
+        return any(node != self.node() and state.partition(":")[0] == "run" for node, state in states.items())
+
     def before_stop(self) -> None:
         # Clear the state first, so that no peer joins a service that is about to stop.
         StateStore(self.context).clear()

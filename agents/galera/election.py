@@ -105,6 +105,8 @@ def _wait_for_servers_to_stop(states: dict[str, NodeState]) -> Decision | None:
     for name, state in states.items():
         if state.phase == NON_PRIMARY:
             return Decision(Step.WAIT, f"{name} runs outside the primary component and must be stopped first")
+    if unreachable := [name for name, state in states.items() if state.phase == UNREACHABLE]:
+        return Decision(Step.WAIT, f"no connection to the Galera port on {', '.join(unreachable)}")
     active = [name for name, state in states.items() if not state.at_rest]
     return Decision(Step.WAIT, f"{', '.join(active)} has not reported its position yet") if active else None
 

@@ -212,6 +212,9 @@ class NdbMgmd(NdbNode):
             self.host.files.make_dir(directory, 0o750, params.text("user"))
         self.host.files.write(self.config_path(), self.configuration().encode(), 0o640, user=params.text("user"))
 
+    def may_delay_start(self) -> bool:
+        return True
+
     def listens_on(self) -> tuple[str, int]:
         return (self.address(), self.params.number("port"))
 

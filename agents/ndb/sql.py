@@ -143,6 +143,9 @@ class NdbSql(NdbNode):
         for name in ("socket", "log"):
             self.host.files.make_dir(self.params.text(name).rpartition("/")[0], 0o755, self.params.text("user"))
 
+    def may_delay_start(self) -> bool:
+        return True
+
     def listens_on(self) -> tuple[str, int]:
         return (connectable(self._bind_addresses()[0]), self.params.number("port"))
 

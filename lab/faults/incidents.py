@@ -144,7 +144,7 @@ MISSPELLED_OPTION = Incident(
     "galera",
     1,
     f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{_OPTION_FILE}",
-    f"rm -f {_OPTION_FILE}; crm_resource --cleanup -r galera",
+    f"rm -f {_OPTION_FILE}",
     helpers.ALL,
 )
 MISSPELLED_OPTION_ON_JOINER = replace(
@@ -152,6 +152,16 @@ MISSPELLED_OPTION_ON_JOINER = replace(
     name="misspelled-option-on-joiner",
     description="add an unknown option to my.cnf on the node that joins first, and kill galera on all nodes",
     position=2,
+)
+_REPLICATION = "INPUT -p tcp -m multiport --ports 4567 ! -i lo -j DROP"
+BLOCKED_GALERA_PORT = Incident(
+    "blocked-galera-port",
+    "drop Galera's replication traffic on one node, and kill its server",
+    "galera",
+    3,
+    f"iptables -I {_REPLICATION}",
+    f"iptables -D {_REPLICATION}",
+    (3,),
 )
 MISSPELLED_BROKER_OPTION = Incident(
     "misspelled-broker-option",
@@ -299,6 +309,7 @@ LOGIN_OVERLOAD = Incident(
 INCIDENTS = (
     MISSPELLED_OPTION,
     MISSPELLED_OPTION_ON_JOINER,
+    BLOCKED_GALERA_PORT,
     ZEROED_REDO_LOG,
     ROOT_PASSWORD,
     TOO_MANY_CONNECTIONS,

@@ -89,6 +89,10 @@ class Daemon(Supervised):
         Pacemaker recovers no other resource while a start runs, so waiting for the timeout prolongs other outages.
         """
 
+    def may_delay_start(self) -> bool:
+        """Return whether the retry of a failed start can wait, because no other instance needs this one."""
+        return True
+
     def inspect(self) -> str:
         """Check the service as a client would, for ``quorate status``. Publish and repair nothing.
 
@@ -226,6 +230,31 @@ class Daemon(Supervised):
         return SUCCESS
 
     def start(self) -> None:
+        failed = self._marker("start-failed")
+        try:
+            self._start()
+        except (OcfError, OSError):
+            # A manual call has no node, and nothing retries it.
+            if self.context.node:
+                self._back_off(failed)
+            raise
+        if self.host.files.exists(failed):
+            self.host.files.remove(failed)
+
+    def _back_off(self, marker: str) -> None:
+        """Record a failed start in *marker*. If it is not the first in a row, delay the next one."""
+        from quorate.lib.ocf.backoff import delay_next_start
+
+        try:
+            if not self.host.files.exists(marker):
+                self.host.files.make_dir(RUN_DIR, 0o700)
+                self.host.files.write(marker, b"")
+            elif self.may_delay_start():
+                delay_next_start(self.context)
+        except (OcfError, OSError) as error:
+            self.log.warning(f"start: cannot delay the next attempt: {error}")
+
+    def _start(self) -> None:
         self._unregister()
         if self._wait_for_running_service():
             self._mark_started()

@@ -302,7 +302,7 @@ class Supervised(Agent):
     def _exit_error(self, pid: int) -> OcfError:
         status = self.supervisor.exit_status(pid, self.deadline)
         how = "" if status is None else f" with status {status}" if status >= 0 else f" on signal {-status}"
-        return OcfError(ERR_GENERIC, f"the service exited during startup{how}{self.log_excerpt()}")
+        return OcfError(ERR_GENERIC, f"Exited{how}{self.log_excerpt()}")
 
     def boot_log(self, lines: int) -> list[str]:
         """Return the last *lines* that the service has written to its own log file since it was spawned."""

@@ -32,7 +32,6 @@ from tests.support.lab.recovery import wait_until
 
 # Longer than the start timeout.
 SST_SECONDS = 310
-PACEMAKER_LOG = "/var/log/pacemaker/pacemaker.log"
 
 
 @contextmanager
@@ -93,21 +92,19 @@ def test_joiner_with_a_misspelled_option_requests_one_sst(lab: Lab) -> None:
         assert transfers() - before <= 1
 
 
-def test_failure_is_reported_while_a_peer_keeps_the_monitors_from_running(lab: Lab) -> None:
+def test_monitors_run_while_the_start_of_a_peer_keeps_failing(lab: Lab) -> None:
+    """With notify=true, each failed start aborts the transition before the first monitors of the other instances."""
     with incident(lab, incidents.MISSPELLED_OPTION_ON_JOINER):
         await_status(lab, lambda report: usable(report, "galera") == {"n1", "n3"})
-        rule = "INPUT -p tcp -m multiport --ports 4567 ! -i lo -j DROP"
-        partition = Incident("partition", "", "galera", 3, f"iptables -I {rule}", f"iptables -D {rule}")
-        offsets = {node: len(lab.exec(node, ["cat", PACEMAKER_LOG]).out) for node in ("n1", "n3")}
-        with partition.inject(lab, random.Random(0)):
-            wait_until(
-                "a notification reports the non-primary server",
-                lambda: any(
-                    "reporting a failure" in lab.exec(node, ["cat", PACEMAKER_LOG]).out[offset:]
-                    for node, offset in offsets.items()
-                ),
-                90,
-            )
+        with replace(incidents.BLOCKED_GALERA_PORT, crash=None).inject(lab, random.Random(0)):
+            await_reason(lab, "n1", "outside the primary component", 60)
+
+
+def test_failing_start_does_not_keep_later_services_from_recovering(lab: Lab) -> None:
+    """Keystone is ordered after the Galera clone, whose start on n3 fails up to 60 times."""
+    with incident(lab, incidents.BLOCKED_GALERA_PORT):
+        await_reason(lab, "n3", "Galera port")
+        print(f"keystone: {recovery_time(lab, 'keystone', 'n2'):.1f} s during the failing starts")
 
 
 def test_zeroed_redo_log_counts_as_an_absent_node(lab: Lab) -> None:

@@ -32,6 +32,7 @@ CONFIG = "/etc/keystone/keystone.conf"
         "-pXYZ",
         "password= XYZ",
         "password:XYZ",
+        "mariadbd: unknown variable 'wsrep_sst_auht=sst:XYZ'",
         "oslo_config.cfg.ParseError: at /etc/nova/nova.conf:12, No ':' or '=' found in assignment: 'a XYZ'",
         "  auth_pass XYZ",
         "hmac_keys = XYZ,XYZ",

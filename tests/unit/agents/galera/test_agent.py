@@ -455,7 +455,7 @@ def test_non_primary_server_fails_at_once_if_all_peers_have_crashed(cluster: Fak
     [
         ("non-primary", "n3 runs outside the primary component and must be stopped first"),
         # Its group port does not answer.
-        ("run", "n3 has not reported its position"),
+        ("run", "no connection to the Galera port on n3"),
     ],
 )
 def test_start_fails_early_if_a_peer_must_be_stopped_first(cluster: FakeCluster, phase: str, expected: str) -> None:

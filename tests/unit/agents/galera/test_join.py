@@ -128,28 +128,6 @@ def test_option_that_the_server_has_accepted_since_does_not_prevent_a_join() -> 
     assert node.act("start") == (SUCCESS, "")
 
 
-def reports_failure_when_notified(node: GaleraNode) -> bool:
-    node.act("notify", CRM_meta_notify_type="post", CRM_meta_notify_operation="start")
-    return any("--fail" in argv for argv in node.host.ran)
-
-
-def test_notification_follows_a_transfer_in_place_of_the_monitor() -> None:
-    node = transferring()
-    assert not reports_failure_when_notified(node)
-    node.set_status()
-    assert not reports_failure_when_notified(node)
-    assert node.published_state() == f"run:{U}"
-    node.set_status("Disconnected")
-    assert reports_failure_when_notified(node)
-
-
-def test_notification_does_not_report_a_failed_start_again() -> None:
-    node = joining("non-Primary")
-    assert node.act("start", timeout=300)[0] == ERR_GENERIC
-    node.set_status("Disconnected")
-    assert not reports_failure_when_notified(node)
-
-
 CORRUPT = """\
 0 [ERROR] InnoDB: File ./ib_logfile0 was not found
 0 [ERROR] Plugin 'InnoDB' registration as a STORAGE ENGINE failed.
@@ -179,7 +157,7 @@ def test_damaged_data_is_replaced_and_kept_if_it_fits(size: int, moved: bool) ->
 
 @pytest.mark.parametrize(
     "cause",
-    ["InnoDB: Cannot allocate memory", "Permission denied", "unknown variable 'x=1'", "Unable to lock ./ibdata1"],
+    ["InnoDB: Cannot allocate memory", "Permission denied", "unknown option '--x'", "Unable to lock ./ibdata1"],
 )
 def test_a_problem_of_the_host_is_not_damage(cause: str) -> None:
     node = damaged(f"0 [ERROR] {cause}\n{CORRUPT}")
@@ -201,3 +179,12 @@ def test_repairs_are_limited(limit: str) -> None:
         node.host.files.put(f"/var/lib/mysql.damaged-{number}/ibdata1")
     rc, reason = node.act("start", repair_limit=limit)
     assert (rc, "repair_limit" in reason, is_untouched(node)) == (ERR_GENERIC, True, True)
+
+
+@pytest.mark.parametrize(("peers", "delayed"), [(NodeState(RUN, U), True), (NodeState(WAIT, U, 20), False)])
+def test_retry_is_not_delayed_during_an_election(peers: NodeState, delayed: bool) -> None:
+    node = damaged("0 [ERROR] Permission denied")
+    for name in ("n2", "n3"):
+        node.host.cluster.write(name, "quorate-galera", peers.encode())
+    assert [node.act("start")[0] for _ in range(2)] == [ERR_GENERIC] * 2
+    assert any(argv[0] == "attrd_updater" for argv in node.host.ran) == delayed

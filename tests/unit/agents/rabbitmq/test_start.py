@@ -745,7 +745,7 @@ def test_member_keeps_its_data_even_if_the_log_suggests_removal(cluster: FakeClu
     node.peer_members = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert "the service exited during startup" in reason
+    assert reason.startswith("Exited")
     assert not node.calls_to("shrink")
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
 

@@ -9,6 +9,7 @@ import pytest
 
 from quorate.lib.ocf.supervised import LOG_DIR, RUN_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
+from quorate.lib.system.host import Result
 from quorate.lib.system.process import TAG
 from tests.support.calling import RecordingLog, Service, run_action
 from tests.support.fake_host import HTTP_OK, SIGSTOP, SIGTERM, FakeHost, FakeProcess
@@ -83,7 +84,7 @@ def test_exit_during_startup_reports_status_and_last_log_line(host: FakeHost, st
     log = RecordingLog()
     rc, reason = run_action(Service, host, "start", log=log)
     assert rc == ERR_GENERIC
-    assert reason == f"the service exited during startup {expected}; last log line: own log's last line"
+    assert reason == f"Exited {expected}; last log line: own log's last line"
     # The agent's log has more lines than the exit reason.
     assert any("cannot bind\nown log's last line" in line for line in log.lines)
     assert host.clock.now - began < 2
@@ -315,3 +316,23 @@ def test_oldest_session_leader_is_adopted(host: FakeHost) -> None:
 def test_a_bad_parameter_fails_a_recurring_monitor_but_no_probe(host: FakeHost) -> None:
     assert run_action(Service, host, "monitor", {}, probe=True) == (NOT_RUNNING, "")
     assert run_action(Service, host, "monitor", {})[0] == ERR_CONFIGURED
+
+
+@pytest.mark.parametrize(("node", "expected"), [("n1", [False, True, True, False, False]), ("", [False] * 5)])
+def test_retry_is_delayed_from_the_second_failed_start(
+    host: FakeHost, node: str, expected: list[bool]
+) -> None:
+    host.commands.update(dict.fromkeys(("attrd_updater", "crm_attribute"), Result(0, "", "")))
+    works = host.on_spawn
+
+    def is_delayed(on_spawn: Callable[[FakeProcess], object]) -> bool:
+        host.on_spawn = on_spawn
+        host.ran.clear()
+        run_action(Service, host, "start", node=node)
+        updates = [argv for argv in host.ran if argv[0] == "attrd_updater"]
+        run_action(Service, host, "stop", node=node)
+        host.sockets.clear()
+        return bool(updates) and "INFINITY" in updates[0] and "--delete" in updates[-1]
+
+    fails = dies(host, 1)
+    assert [is_delayed(each) for each in (fails, fails, fails, works, fails)] == expected
