@@ -79,12 +79,12 @@ class StateStore:
         """End a disconnection, if one is recorded. A monitor also publishes *value*, and only logs an attrd error."""
         if not self.is_disconnected():
             return
-        if self._context.action == "monitor":
+        if self._context.action in ("monitor", "notify"):
             try:
                 self.publish(value)
             except OcfError as error:
                 # Keep the marker, so that the next monitor retries.
-                self._context.log.warning(f"monitor: {error.reason}")
+                self._context.log.warning(f"{self._context.action}: {error.reason}")
                 return
         self.clear_disconnection()
 

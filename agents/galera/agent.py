@@ -26,7 +26,7 @@ from quorate.agents.galera.state import RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, NOT_RUNNING, OcfError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import Process, age
@@ -297,6 +297,28 @@ class Galera(Clustered):
             evictor.after_peers_stopped(nodes)
         elif event == "pre-start":
             evictor.before_peer_starts()
+        elif event == "post-start":
+            self._monitor_and_report()
+
+    def _monitor_and_report(self) -> None:
+        """Run the depth-0 monitor of a started instance, and report a failure with ``crm_resource --fail``.
+
+        With ``notify=true``, Pacemaker begins the recurring monitors after the post-start notification, and a peer's
+        failed start aborts the transition in between. Until its retries are delayed, only this monitor runs.
+        """
+        # An instance whose own start has failed is notified too, and must keep its exit reason.
+        if not self.host.files.exists(self.watch_path()):
+            return
+        try:
+            failure = "The server is not running" if self.monitor(0) == NOT_RUNNING else ""
+        except OcfError as error:
+            failure = "" if error.rc == DEGRADED else error.reason
+        if failure:
+            self.log.warning(f"notify: {failure}; reporting a failure")
+            argv = ["crm_resource", "--fail", "--resource", self.context.instance, "--node", self.node()]
+            result = self.host.run(argv, timeout=self.deadline.at_most(10))
+            if result.rc:
+                self.log.warning(f"notify: crm_resource --fail did not succeed: {result.last_line()}")
 
     # --- monitor
 

@@ -31,8 +31,8 @@ def rejected_in(log: Iterable[str]) -> set[str]:
 def rejected_by_dry_run(host: Host, command: Command, timeout: float) -> set[str]:
     """Parse the configuration with ``--help``, without opening the data, and return the rejected options.
 
-    This also rejects the options of plugins that were installed with ``INSTALL SONAME``, so it can only confirm what
-    a real start has reported. It returns nothing if the server cannot be run within *timeout* seconds.
+    This also rejects the options of plugins that were installed with ``INSTALL SONAME``, so the result alone must not
+    prevent a start. It returns nothing if the server cannot be run within *timeout* seconds.
     """
     argv = [*command.argv, "--help", "--verbose", "--skip-log-error", "--datadir=/nonexistent"]
     return rejected_in(host.run(argv, timeout=timeout, user=command.user, env={}).err.splitlines())

@@ -372,12 +372,9 @@ class Start:
     def _require_corrected_options(self) -> None:
         """Raise OcfError if an option that made the server exit is still rejected."""
         # After a long transfer, the server exits when its start has already returned. Only its log has the cause.
-        if earlier := options.rejected_in(self._host.files.tail(self._params.text("log"), LOG_LINES)):
-            timeout = self._deadline.at_most(DRY_RUN_TIMEOUT)
-            if names := earlier & options.rejected_by_dry_run(self._host, self._server.server_command(), timeout):
-                raise OcfError(
-                    ERR_GENERIC, f"MariaDB rejects option {', '.join(sorted(names))}: correct its name or value"
-                )
+        earlier = options.rejected_in(self._host.files.tail(self._params.text("log"), LOG_LINES))
+        if earlier and (names := ", ".join(sorted(earlier & self._rejected_options()))):
+            raise OcfError(ERR_GENERIC, f"MariaDB rejects option {names}: correct its name or value")
 
     def _discard_if_damaged(self, log: list[str]) -> bool:
         return discard_if_damaged(self._context, self._params, self._store, self._datadir, log)
@@ -473,8 +470,14 @@ class Start:
             return self._read_and_report()
         if failure:
             raise failure
-        own.failures = self._store.failed_starts()
+        # A rejected option does not prove that the server will crash, so the node only loses ties and joins last.
+        # As the first joiner, its crash would leave the bootstrap node outside the primary component.
+        own.failures = self._store.failed_starts() or int(bool(self._rejected_options()))
         return own
+
+    def _rejected_options(self) -> set[str]:
+        timeout = self._deadline.at_most(DRY_RUN_TIMEOUT)
+        return options.rejected_by_dry_run(self._host, self._server.server_command(), timeout)
 
     def position(self) -> NodeState:
         """Return the state of the datadir. See :func:`read_position` for errors."""

@@ -10,7 +10,7 @@ from quorate.agents.galera.state import RUN, WAIT, NodeState
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeProcess
-from tests.support.galera_node import GaleraNode, U
+from tests.support.galera_node import GaleraNode, U, others_wait_at
 
 VIEW = f"my_uuid: {U}\n#vwbeg\nview_id: 3 {U} 29\nbootstrap: 0\nmember: {U} 0\n#vwend\n"
 
@@ -121,11 +121,43 @@ def test_no_second_transfer_until_a_rejected_option_is_corrected(error: str) -> 
     assert node.act("start") == (SUCCESS, "")
 
 
+def test_node_with_a_rejected_option_loses_a_tie() -> None:
+    node = GaleraNode(FakeCluster(("n1", "n2", "n3")))
+    node.grastate(12, 0)
+    others_wait_at(node.host.cluster, 12)
+    node.host.commands["/usr/sbin/mariadbd"] = Result(7, "", "0 [ERROR] mariadbd: unknown option '--x'")
+    assert (node.act("start")[0], node.host.spawned) == (ERR_GENERIC, [])
+    del node.host.commands["/usr/sbin/mariadbd"]
+    assert node.act("start") == (SUCCESS, "")
+
+
 def test_option_that_the_server_has_accepted_since_does_not_prevent_a_join() -> None:
     node, line = joining("Primary"), "0 [ERROR] mariadbd: unknown variable 'server_audit_events=x'\n"
     node.host.files.put("/var/log/mysql/error.log", f"{line}0 [Note] /usr/sbin/mariadbd: ready for connections.\n")
     node.host.commands["/usr/sbin/mariadbd"] = Result(7, "", line)
     assert node.act("start") == (SUCCESS, "")
+
+
+def reports_failure_when_notified(node: GaleraNode) -> bool:
+    node.act("notify", CRM_meta_notify_type="post", CRM_meta_notify_operation="start")
+    return any("--fail" in argv for argv in node.host.ran)
+
+
+def test_notification_follows_a_transfer_in_place_of_the_monitor() -> None:
+    node = transferring()
+    assert not reports_failure_when_notified(node)
+    node.set_status()
+    assert not reports_failure_when_notified(node)
+    assert node.published_state() == f"run:{U}"
+    node.set_status("Disconnected")
+    assert reports_failure_when_notified(node)
+
+
+def test_notification_does_not_report_a_failed_start_again() -> None:
+    node = joining("non-Primary")
+    assert node.act("start", timeout=300)[0] == ERR_GENERIC
+    node.set_status("Disconnected")
+    assert not reports_failure_when_notified(node)
 
 
 CORRUPT = """\
