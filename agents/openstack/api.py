@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
-from quorate.lib.ocf.declare import Action, Parameter
+from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
@@ -38,8 +38,6 @@ class ApiService(HttpService, OsloService):
     # uWSGI aborts the remaining requests, and a server that is half created stays in BUILD.
     drain_timeout = 10.0
     apache_config_parameter = "apache_config"
-    # The database check never triggers a recovery, so it can run less often.
-    deep_monitors = (Action("monitor", 30, interval=30, depth=10, watched_interval=120),)
 
     @classmethod
     def server_parameters(cls) -> tuple[Parameter, ...]:
@@ -125,12 +123,9 @@ class ApiService(HttpService, OsloService):
         timeout = self.deadline.at_most(BACKEND_TIMEOUT)
         return database_rejection(self.host, self.params.text("config"), self.database_sections, timeout)
 
-    def inspect(self) -> str:
-        super().inspect()
-        self.deep_check()
-        return ""
-
     def deep_check(self) -> None:
-        problem = self.backend_problem(deep=True)
-        if problem:
+        failure = self.client_failure()
+        if (failure is None or failure.rc == DEGRADED) and (problem := self.backend_problem(deep=True)):
             raise OcfError(DEGRADED, f"The API responds, but {problem}")
+        if failure:
+            raise failure

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 WSREP_NOT_READY = 1047
 
 
-class AmbiguousUrlError(ValueError):
-    """A URL has a second '@', so what SQLAlchemy takes for the host may be part of the password."""
+class InvalidUrlError(ValueError):
+    """A URL cannot work, and quoting what SQLAlchemy takes for its host could reveal the password."""
 
 
 class Connection:
@@ -46,19 +46,21 @@ def parse_url(section: str, url: str) -> Connection | None:
     urllib is unsuitable: it ends the host at a '/' or '#' in the password, and its errors quote the input.
 
     Raises:
-        AmbiguousUrlError: The password contains an unescaped '@'.
+        InvalidUrlError: The scheme is incomplete, or the password contains an unescaped '@'.
     """
     from urllib.parse import unquote
 
     scheme, slashes, rest = url.partition("://")
-    if not slashes or not scheme.startswith("mysql"):
+    if not scheme.startswith("mysql"):
         return None
+    if not slashes:
+        raise InvalidUrlError(f"[{section}] connection is not a URL: it has no '://'")
     login, _, location = rest.rpartition("@")
     user, _, password = login.partition(":")
     if "@" in password:
         if "=" in password.partition("@")[2].partition("?")[2]:
             return None  # Possibly a valid URL with '@' in its query. Neither reading is safe to quote.
-        raise AmbiguousUrlError(f"the password in [{section}] connection contains an unescaped '@'; write it as %40")
+        raise InvalidUrlError(f"the password in [{section}] connection contains an unescaped '@'; write it as %40")
     location, _, database = location.partition("/")
     host, port = split_port(location)
     port = port or "3306"
@@ -92,7 +94,7 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
         )
     try:
         configured = connections(text, sections)
-    except AmbiguousUrlError as error:
+    except InvalidUrlError as error:
         return str(error) if deep else ""
     for connection in configured:
         address = _resolve(host, connection.host, timeout)
@@ -113,7 +115,7 @@ def database_rejection(host: Host, config: str, sections: tuple[str, ...], timeo
     """Like :func:`database_problem`, but report only a server that is full or not ready. That ends by itself."""
     try:
         configured = connections(oslo_config.read(host.files, config), sections)
-    except (OSError, AmbiguousUrlError):
+    except (OSError, InvalidUrlError):
         return ""
     for connection in configured:
         if address := _resolve(host, connection.host, timeout):

@@ -11,16 +11,21 @@ from quorate.lib.ocf.supervised import RUN_DIR, Supervised
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, bracketed, connectable, covers, numeric, parse_host, split_port
+from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.openstack.client_check import ClientRequest
     from quorate.agents.openstack.server import Server
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.port_block import PortBlock
     from quorate.lib.system.process import Process
 
 # Seconds for which a starting server may answer with errors. One that is still loading does not answer at all.
 BAD_RESPONSE_TIMEOUT = 3.0
+# Seconds after which a starting server that neither answers nor uses the CPU counts as hung.
+HUNG_START_TIMEOUT = 15.0
+# Seconds for a peer to answer a client's request, and before the request is repeated on this node.
+PEER_TIMEOUT, CONFIRM_DELAY = 4.0, 2.0
 
 
 class HttpService(Daemon):
@@ -35,6 +40,7 @@ class HttpService(Daemon):
         url_prefix: The part of *health_path* that depends on where Apache mounts the application.
         wsgi_scripts: Shell patterns that identify the application's script in a ``WSGIScriptAlias``.
         start_timeout: Seconds, which must allow for a busy host.
+        client_requests: What the depth-10 monitor sends.
     """
 
     default_unit: str
@@ -45,7 +51,7 @@ class HttpService(Daemon):
     url_prefix = ""
     wsgi_scripts: tuple[str, ...] = ()
     start_timeout = 90
-    deep_monitors: tuple[Action, ...] = ()
+    client_requests: tuple[ClientRequest, ...] = ()
     apache_config_parameter = "config"
 
     # Workers that are blocked on a dead database, or on a service that uses it, cannot respond.
@@ -59,7 +65,7 @@ class HttpService(Daemon):
     _endpoint_saved = False
     # When the current series of bad responses during a start began, on the monotonic clock.
     _bad_responses_since: float | None = None
-    # The sizes of the log files, in bytes, before a start.
+    # The sizes of the log files, in bytes, before a start or a request.
     _log_sizes: dict[str, int] | None = None
 
     def __init_subclass__(cls) -> None:
@@ -74,7 +80,7 @@ class HttpService(Daemon):
             Action("start", cls.start_timeout),
             Action("stop", 30),
             Action("monitor", 20, interval=10, depth=0),
-            *cls.deep_monitors,
+            Action("monitor", 30, interval=30, depth=10, watched_interval=120),
             Action("reload-agent", 20),
             Action("validate-all", 10),
             Action("meta-data", 5),
@@ -157,9 +163,13 @@ class HttpService(Daemon):
 
     def start(self) -> None:
         # Not in spawn(), which a start in a running Apache does not call.
-        self._log_sizes = {path: self.host.files.size(path) for path in (*self._log_files(), self.command().log)}
+        self._skip_logged_lines()
         self.server.before_start()
         super().start()
+
+    def _skip_logged_lines(self) -> None:
+        """Make :meth:`boot_log` return only what is logged from now on."""
+        self._log_sizes = {path: self.host.files.size(path) for path in (*self._log_files(), self.command().log)}
 
     def _log_files(self) -> list[str]:
         """Return the logs in the directories of the service's log and the server's, except Apache's access logs."""
@@ -189,18 +199,36 @@ class HttpService(Daemon):
     def wait_until_ready(self, deadline: Deadline) -> None:
         self.server.spawned()
         super().wait_until_ready(deadline)
+        if self.host.files.exists(self._marker("unusable")):
+            # Stay out of the load balancer and the alias until the cause has been corrected.
+            if (failure := self.client_failure()) and failure.rc != DEGRADED:
+                raise failure
+            self.host.files.remove(self._marker("unusable"))
 
     def fail_start_early(self, error: HealthCheckError) -> None:
-        # uWSGI and Apache keep running if the application cannot be loaded, and answer every request with status 500.
+        from quorate.lib.system.overload import is_idle
+
         now = self.host.clock.monotonic()
-        if not isinstance(error, health.BadResponseError):
+        if isinstance(error, health.BadResponseError):
+            # uWSGI and Apache keep running if the application cannot be loaded, and answer with status 500.
+            self._bad_responses_since = now if self._bad_responses_since is None else self._bad_responses_since
+            if now - self._bad_responses_since <= BAD_RESPONSE_TIMEOUT:
+                return
+            problem = error.detail
+        else:
             self._bad_responses_since = None
-        elif self._bad_responses_since is None:
-            self._bad_responses_since = now
-        elif now - self._bad_responses_since > BAD_RESPONSE_TIMEOUT:
-            # crm_mon truncates, so the cause comes first.
-            cause = self.logged_error()
-            raise OcfError(ERR_GENERIC, f"Application error: {cause}; {error.detail}" if cause else error.detail)
+            waited = self.deadline.length - self.deadline.remaining()
+            if waited < HUNG_START_TIMEOUT or not is_idle(self.host, self.service_processes()):
+                return
+            try:
+                # It may have become idle because it has just finished loading.
+                self.check_health(Deadline(self.host.clock, self.deadline.at_most(CONFIRM_DELAY)))
+                return
+            except HealthCheckError as again:
+                problem = f"Hung while loading: {again.detail}"
+        # crm_mon truncates, so the cause comes first.
+        cause = self.logged_error()
+        raise OcfError(ERR_GENERIC, f"Application error: {cause}; {problem}" if cause else problem)
 
     def leave_server_running(self) -> bool:
         return self.server.leave_running()
@@ -318,3 +346,56 @@ class HttpService(Daemon):
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # A restart does not renew a certificate, and it usually expires on all nodes at once.
         return OcfError(DEGRADED, error.detail) if isinstance(error, TlsVerificationError) else super().diagnose(error)
+
+    # --- the depth-10 check
+
+    def inspect(self) -> str:
+        super().inspect()
+        self.deep_check()
+        return ""
+
+    def deep_check(self) -> None:
+        if failure := self.client_failure():
+            raise failure
+
+    def client_failure(self) -> OcfError | None:
+        """Send the ``client_requests``, and return the monitor's result if one of them fails.
+
+        That is ERR_GENERIC only if it fails here both before and after it has worked on a peer, so the last usable
+        instance is never stopped. The marker ``unusable`` then makes each start repeat the check.
+        """
+        address, endpoint = self.listens_on()[0], self.endpoint()
+        for request in self.client_requests:
+            try:
+                problem = request.failure(self.host, address, endpoint, self.check_deadline())
+                if not problem:
+                    continue
+                if not self._works_on_a_peer(request):
+                    reason = f"{request.name} fails, and no working peer was found: {request.advice}; {problem}"
+                    return OcfError(DEGRADED, reason)
+                self.host.clock.sleep(self.deadline.at_most(CONFIRM_DELAY))
+                self._skip_logged_lines()
+                problem = request.failure(self.host, address, endpoint, self.check_deadline())
+            except HealthCheckError as error:
+                return OcfError(DEGRADED, f"{request.name} does not complete: {request.advice}; {error.detail}")
+            if problem:
+                # Not for a manual call or quorate status, which must change nothing.
+                if self.context.node:
+                    self.host.files.write(self._marker("unusable"), b"")
+                cause = self.logged_error() or problem
+                return OcfError(ERR_GENERIC, f"{request.name} fails only on this node: {cause}; {request.advice}")
+        return None
+
+    def _works_on_a_peer(self, request: ClientRequest) -> bool:
+        try:
+            peers = sorted(self.host.attributes.members() - {self.node()})
+        except OcfError:
+            return False
+        for peer in peers:
+            deadline = Deadline(self.host.clock, self.deadline.at_most(PEER_TIMEOUT))
+            try:
+                if request.failure(self.host, peer, self.endpoint(), deadline) == "":
+                    return True
+            except HealthCheckError:
+                continue
+        return False

@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.lib.probes import http
-from quorate.lib.probes.tcp import HealthCheckError
+from quorate.agents.openstack.client_check import NOBODY, ClientRequest
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
-# Keystone has to load its keys to find that this token is invalid, so the check needs no account.
-INVALID_TOKEN = "X-Auth-Token: quorate-monitor\r\nX-Subject-Token: quorate-monitor\r\n"
-REJECTED, INTERNAL_ERROR = (401, 404), 500
+# Keystone has to load its keys to find that the token is invalid, and to query the database for the user.
+VALIDATION = ClientRequest(
+    "Token validation",
+    "check the Fernet keys",
+    "auth/tokens",
+    f"X-Auth-Token: {NOBODY}\r\nX-Subject-Token: {NOBODY}\r\n",
+)
+LOGIN = ClientRequest(
+    "Login",
+    "check [database] and [cache]",
+    "auth/tokens",
+    "Content-Type: application/json\r\n",
+    '{"auth": {"identity": {"methods": ["password"], '
+    '"password": {"user": {"id": "quorate-monitor", "password": "quorate-monitor"}}}}}',
+)
 
 
 class Keystone(ApiService):
@@ -18,13 +29,14 @@ class Keystone(ApiService):
     default_unit = "keystone"
     port = 5000
     health_path = "/v3"
+    client_requests = (VALIDATION, LOGIN)
     starts_after = ("galera", "ndb-sql", "rabbitmq")
     wsgi_scripts = ("*keystone*",)
     shortdesc = "Manages OpenStack's identity service (keystone)"
     longdesc = (
         "Runs Keystone under uWSGI or Apache on every node. The monitor requests the version document, which needs no "
         "database. At depth 10 it also logs in to the database with Keystone's credentials, and checks that "
-        "Keystone can validate tokens, which fails without the Fernet keys. If only the database is "
+        "Keystone can validate a token and look up a user. If only the database is "
         "down, the service is reported as degraded, because a restart would not help. All nodes must share the Fernet "
         "keys and the database. An instance whose keys do not match those of the majority fails, and does not start."
     )
@@ -45,7 +57,6 @@ class Keystone(ApiService):
 
     def deep_check(self) -> None:
         super().deep_check()
-        self._check_validation()
         self._compare_keys()
 
     def _keys_attribute(self) -> str:
@@ -74,39 +85,3 @@ class Keystone(ApiService):
                 raise OcfError(rc, f"Fernet keys differ from those on {others}: copy them to this node")
             if not any(fernet.is_outvoted(name, digests) for name in digests):
                 raise OcfError(DEGRADED, f"Fernet keys differ from those on {others}: use the same keys on all nodes")
-
-    def _check_validation(self) -> None:
-        address, _ = self.listens_on()
-        if self._validation_status(address) != INTERNAL_ERROR:
-            return
-        problem = "Token validation fails with HTTP 500"
-        try:
-            peers = sorted(self.host.attributes.members() - {self.node()})
-        except OcfError:
-            # Without a comparison, the cause may be common to all nodes, and a restart would not help.
-            peers = []
-        if any(self._validation_status(peer) in REJECTED for peer in peers):
-            # A stopped instance leaves the load balancer and the alias. Keystone does not start without its keys.
-            raise OcfError(ERR_GENERIC, f"{problem} only on this node: check its Fernet keys")
-        raise OcfError(DEGRADED, f"{problem}, and no working peer was found: check the Fernet keys and the cache")
-
-    def _validation_status(self, address: str) -> int:
-        """Return the HTTP status with which the Keystone at *address* answers an invalid token, or 0 for none."""
-        endpoint, tls = self.endpoint(), None
-        if endpoint.tls:
-            from quorate.lib.probes.tls import client_context
-
-            tls = client_context()
-        path = f"{endpoint.path.rstrip('/')}/auth/tokens"
-        try:
-            return http.get(
-                self.host,
-                (address, endpoint.port),
-                path,
-                self.check_deadline(),
-                authority=endpoint.authority,
-                tls=tls,
-                headers=INVALID_TOKEN,
-            ).status
-        except HealthCheckError:
-            return 0

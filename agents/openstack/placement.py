@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.client_check import authentication
 
 
 class Placement(ApiService):
@@ -11,6 +12,7 @@ class Placement(ApiService):
     default_unit = "placement-api"
     port = 8778
     health_path = "/"
+    client_requests = authentication("resource_providers")
     starts_after = ("keystone",)
     database_sections = ("placement_database",)
     wsgi_scripts = ("*/placement-api",)

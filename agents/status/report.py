@@ -293,6 +293,10 @@ def _not_checked(resource: str, node: str, state: str, observation: Observation 
 def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
     failures = [each for each in view.failures if each.resource == resource and node in ("", each.node)]
     reason = redact(failures[-1].reason or str(failures[-1])) if failures else ""
+    standard, _, unit = _instances(view, resource)[0].agent.partition(":")
+    if standard == "systemd" and reason not in ("", _REPORTED):
+        # Pacemaker passes on only the job's result, such as "failed".
+        return f"Unit {unit}: {reason}; the cause is in: journalctl -u {unit}"
     return "Reported by the sentinel or an operator; see quorate-sentinel status" if reason == _REPORTED else reason
 
 
@@ -327,7 +331,7 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
     elif check and check.joining:
         step = "wait until it has joined, and stop no other node meanwhile"
     elif answers:
-        step = "correct the cause; see the troubleshooting guide"
+        step = "correct the cause, and restart it if you change its files; see the troubleshooting guide"
     else:
         step = "wait for the next monitor, which restarts it unless it is overloaded or a back end is down"
     return Row(resource, node, state, answers, replication, verdict, cause, step)

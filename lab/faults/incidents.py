@@ -229,13 +229,52 @@ WRONG_DATABASE_PASSWORD = Incident(
     f"rm -f {_NOVA_OPTION_FILE}; crm_resource --cleanup -r nova-api",
     (2,),
 )
-INVALID_DASHBOARD_SETTINGS = Incident(
+
+
+def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: str) -> Incident:
+    """Return the fault that writes *text*, a format for printf(1), to *path* on the second node and kills a service."""
+    cause = f"printf '{text}\\n' | install -m 644 /dev/stdin {path}"
+    correction = f"rm -f {path}; crm_resource --cleanup -r {service_name}"
+    return Incident(
+        name, f"{mistake} on one node, and kill {service_name} there", service_name, 2, cause, correction, (2,)
+    )
+
+
+INVALID_DASHBOARD_SETTINGS = _misconfigured(
     "invalid-dashboard-settings",
-    "name a missing module in Horizon's settings on one node, and kill its Apache",
+    "name a missing module in Horizon's settings",
     "dashboard",
+    _DASHBOARD_SETTINGS,
+    'SESSION_ENGINE = "sesions"',
+)
+WRONG_KEYSTONE_URL = _misconfigured(
+    "wrong-keystone-url",
+    "give Horizon a wrong Keystone URL",
+    "dashboard",
+    _DASHBOARD_SETTINGS,
+    'OPENSTACK_KEYSTONE_URL = "http://127.0.0.1:9/v3"',
+)
+WRONG_SERVICE_PASSWORD = _misconfigured(
+    "wrong-service-password",
+    "change Nova's password for Keystone",
+    "nova-api",
+    _NOVA_OPTION_FILE,
+    "[keystone_authtoken]\\npassword = wrong",
+)
+INVALID_DATABASE_URL = _misconfigured(
+    "invalid-database-url",
+    "give Keystone an invalid database URL",
+    "keystone",
+    "/etc/keystone/keystone.conf.d/99-incident.conf",
+    "[database]\\nconnection = mysql+pymysql//keystone@db/keystone",
+)
+HUNG_API_START = Incident(
+    "hung-api-start",
+    "make Nova block while it reads its configuration on one node, and kill its API",
+    "nova-api",
     2,
-    f"install -m 644 /dev/stdin {_DASHBOARD_SETTINGS} <<EOF\nSESSION_ENGINE = 'sesions'\nEOF",
-    f"rm -f {_DASHBOARD_SETTINGS}; crm_resource --cleanup -r dashboard",
+    f"mkfifo -m 644 {_NOVA_OPTION_FILE}",
+    WRONG_SERVICE_PASSWORD.correction,
     (2,),
 )
 TOO_MANY_CONNECTIONS = Incident(
@@ -321,5 +360,9 @@ INCIDENTS = (
     UNREADABLE_CONFIG,
     WRONG_DATABASE_PASSWORD,
     INVALID_DASHBOARD_SETTINGS,
+    WRONG_KEYSTONE_URL,
+    WRONG_SERVICE_PASSWORD,
+    INVALID_DATABASE_URL,
+    HUNG_API_START,
     LOGIN_OVERLOAD,
 )

@@ -1,4 +1,4 @@
-"""One HTTP or HTTPS GET request with a deadline. ``http.client`` is too slow to import for a depth-0 monitor."""
+"""One HTTP or HTTPS request with a deadline. ``http.client`` is too slow to import for a depth-0 monitor."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ REDIRECTS = (301, 302, 303, 307, 308)
 
 
 class Response:
-    """The status code, the target of a redirect or "", and whether the response contains the expected text."""
+    """The status code, the target of a redirect or "", whether the expected text was found, and what was read."""
 
-    __slots__ = ("location", "matched", "status")
+    __slots__ = ("data", "location", "matched", "status")
 
-    def __init__(self, status: int, location: str, matched: bool) -> None:
+    def __init__(self, status: int, location: str, matched: bool, data: bytes = b"") -> None:
+        self.data = data
         self.status = status
         self.location = location
         self.matched = matched
@@ -40,8 +41,9 @@ def get(
     forwarded_https: bool = False,
     expect: bytes = b"",
     headers: str = "",
+    body: str = "",
 ) -> Response:
-    """Send a GET request for *path* to *address*. A redirect is not followed.
+    """Request *path* from *address*. A redirect is not followed.
 
     Args:
         host: The machine.
@@ -53,12 +55,14 @@ def get(
         forwarded_https: Send ``X-Forwarded-Proto: https``, like a load balancer that terminates TLS.
         expect: Text to search for in the response.
         headers: Further header lines, each ending with CRLF.
+        body: ASCII text to send with POST. Without it, the method is GET.
 
     Raises:
         HealthCheckError: There is no valid response. TlsVerificationError if TLS is the cause.
     """
     authority = authority or bracketed(address[0])
-    request = f"GET {path} HTTP/1.0\r\nHost: {authority}\r\nUser-Agent: quorate-monitor\r\nAccept: */*\r\n"
+    method, headers = ("POST", f"{headers}Content-Length: {len(body)}\r\n") if body else ("GET", headers)
+    request = f"{method} {path} HTTP/1.0\r\nHost: {authority}\r\nUser-Agent: quorate-monitor\r\nAccept: */*\r\n"
     if forwarded_https:
         request += "X-Forwarded-Proto: https\r\n"
     with Connection(host, address, deadline) as connection:
@@ -67,7 +71,7 @@ def get(
             from quorate.lib.probes import tls as tls_client
 
             stream = tls_client.TlsConnection(connection, tls, split_port(authority)[0])
-        stream.send(f"{request}{headers}Connection: close\r\n\r\n".encode())
+        stream.send(f"{request}{headers}Connection: close\r\n\r\n{body}".encode())
         data = b""
         while b"\n" not in data and len(data) < MAX_STATUS_LINE:
             data += stream.receive(MAX_RESPONSE)
@@ -77,7 +81,8 @@ def get(
         status = int(fields[1])
         if status in REDIRECTS:
             return Response(status, _header(_read_until(stream, data, b"\r\n\r\n"), b"location"), False)
-        return Response(status, "", expect in _read_until(stream, data, expect))
+        data = _read_until(stream, data, expect)
+        return Response(status, "", expect in data, data)
 
 
 def _read_until(stream: Connection | TlsConnection, data: bytes, text: bytes) -> bytes:

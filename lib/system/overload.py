@@ -20,6 +20,8 @@ OVERLOAD_CORES = 0.5
 OVERLOAD_PER_CPU = 4.0
 # Seconds over which the demand is measured. The sentinel discards a check that overruns by half a second.
 CPU_SAMPLE_TIME = 0.25
+# The CPU demand below which a service is waiting, and the seconds over which that is measured.
+IDLE_CORES, IDLE_SAMPLE_TIME = 0.01, 2.0
 # Seconds after which an unresponsive service is restarted even if it is busy: it may be in an endless loop.
 OVERLOAD_TIMEOUT = 600.0
 # Seconds without a timeout that end a series of timeouts.
@@ -53,14 +55,27 @@ def describe_overload(host: Host, processes: Sequence[Process], unresponsive_sin
     if (load := _load_per_cpu(host)) >= OVERLOAD_PER_CPU:
         # The service's workers may be idle only because they wait for another slow service.
         return f"Overloaded (load average {load:.0f} per CPU)"
+    cores = _measure_cores(host, processes, CPU_SAMPLE_TIME) or 0.0
+    return f"Overloaded (CPU demand {cores:.1f} cores)" if cores >= OVERLOAD_CORES else ""
+
+
+def is_idle(host: Host, processes: Sequence[Process]) -> bool:
+    """Return whether *processes* want almost no CPU time during IDLE_SAMPLE_TIME, on a host that is not overloaded."""
+    if _load_per_cpu(host) >= OVERLOAD_PER_CPU:
+        return False
+    cores = _measure_cores(host, processes, IDLE_SAMPLE_TIME)
+    return cores is not None and cores < IDLE_CORES
+
+
+def _measure_cores(host: Host, processes: Sequence[Process], duration: float) -> float | None:
+    """Return the CPU demand over *duration* seconds, or None if it cannot be measured."""
     before, started_at = _cpu_demand(host, processes), host.clock.monotonic()
     if not before:
-        return ""
-    host.clock.sleep(CPU_SAMPLE_TIME)
+        return None
+    host.clock.sleep(duration)
     after = _cpu_demand(host, processes)
     seconds = sum(after[thread] - before[thread] for thread in before.keys() & after.keys())
-    cores = seconds / (host.clock.monotonic() - started_at)
-    return f"Overloaded (CPU demand {cores:.1f} cores)" if cores >= OVERLOAD_CORES else ""
+    return seconds / (host.clock.monotonic() - started_at)
 
 
 def _load_per_cpu(host: Host) -> float:

@@ -169,8 +169,9 @@ def recovery_time(lab: Lab, name: str, node: str) -> float:
         (incidents.UNREADABLE_CONFIG, "/etc/nova/nova.conf"),
         (incidents.WRONG_DATABASE_PASSWORD, "Access denied"),
         (incidents.INVALID_DASHBOARD_SETTINGS, "sesions"),
+        (incidents.HUNG_API_START, "Hung"),
     ],
-    ids=["unreadable", "database-password", "dashboard"],
+    ids=["unreadable", "database-password", "dashboard", "hung"],
 )
 def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> None:
     with incident(lab, fault):
@@ -178,6 +179,23 @@ def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> 
         await_reason(lab, "n2", cause, 60)
         print(f"keystone: {recovery_time(lab, 'keystone', 'n1'):.1f} s during the failing starts")
         await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"})
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [incidents.INVALID_DATABASE_URL, incidents.WRONG_SERVICE_PASSWORD, incidents.WRONG_KEYSTONE_URL],
+    ids=lambda fault: fault.name,
+)
+def test_instance_that_alone_fails_its_clients_stays_stopped(lab: Lab, fault: Incident) -> None:
+    """Its version document or login page works, so only a client's request shows the mistake."""
+
+    def start_has_failed() -> bool:
+        return any(str(each).startswith(f"{fault.service}_start_0 on n2") for each in lab.health().failures)
+
+    with incident(lab, fault):
+        await_reason(lab, "n2", "fails only on this node", 60)
+        wait_until("its next start fails", start_has_failed, 60)
+        await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"}, 60)
 
 
 def test_api_that_starts_while_the_database_is_full_is_degraded(lab: Lab) -> None:

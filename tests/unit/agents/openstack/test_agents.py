@@ -5,12 +5,13 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.client_check import ClientRequest
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.calling import run_action
-from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost, FakeProcess
+from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeCluster, FakeHost, FakeProcess
 
 DATABASE = ("127.0.0.1", 3306)
 CONF = (
@@ -22,9 +23,9 @@ CONF = (
 class Machine:
     """A node with one of the APIs installed."""
 
-    def __init__(self, agent: type[ApiService]) -> None:
+    def __init__(self, agent: type[ApiService], host: FakeHost | None = None) -> None:
         self.agent = agent
-        self.host = FakeHost()
+        self.host = host or FakeHost()
         default = {p.name: p.default or "" for p in agent.parameters}
         self.port = ("127.0.0.1", int(default["port"]))
         self.config = default["config"]
@@ -153,6 +154,27 @@ def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load
     rc, reason = machine.act("start")
     assert (rc, reason.partition(";")[0]) == (ERR_GENERIC, "Application error: the cause")
     assert host.clock.monotonic() - began < 10
+
+
+def test_instance_that_alone_fails_a_client_stays_stopped_until_it_works(monkeypatch: pytest.MonkeyPatch) -> None:
+    """tests/lab/test_incidents.py sends the requests to the real services."""
+    host, results = FakeHost("n1", FakeCluster(("n1", "n2"))), {"127.0.0.1": "HTTP status 503", "n2": "HTTP status 503"}
+    machine = Machine(NovaApi, host)
+    monkeypatch.setattr(ClientRequest, "failure", lambda self, host, address, *_: results[address])
+
+    def act(action: str) -> int:
+        return run_action(NovaApi, host, action, {}, depth=10, timeout=30, node="n1")[0]
+
+    def restart() -> int:
+        act("stop")
+        host.sockets.pop(machine.port, None)
+        return act("start")
+
+    assert (act("start"), act("monitor"), restart()) == (SUCCESS, DEGRADED, SUCCESS), "no peer works"
+    results["n2"] = ""
+    assert (act("monitor"), restart(), restart()) == (ERR_GENERIC,) * 3
+    results["127.0.0.1"] = ""
+    assert restart() == SUCCESS
 
 
 def test_start_tolerates_a_few_bad_responses() -> None:

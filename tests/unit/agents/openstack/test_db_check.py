@@ -164,3 +164,8 @@ def test_deep_check_reports_an_unusable_config_file() -> None:
 def test_shallow_check_ignores_an_unusable_config_file() -> None:
     assert problem(conf("mysql://u:p@127.0.0.1:9/d"), deep=False, mode=0o644) == ""
     assert database_problem(FakeHost(), "/none", SECTIONS, 1.0, False) == ""
+
+
+def test_url_without_a_complete_scheme_is_reported() -> None:
+    reason = problem(conf(f"mysql+pymysql//u:{SECRET}@h/d"), deep=True)
+    assert ("[database]" in reason, SECRET in reason) == (True, False)

@@ -119,7 +119,7 @@ def test_sentinel_lengthens_monitor_intervals() -> None:
     root = xml_of(WITH_SENTINEL)
     assert monitor_intervals(root, "keystone") == monitor_intervals(root, "nova-api") == {"0": "30s", "10": "120s"}
     assert monitor_intervals(root, "rabbitmq") == {"0": "10s", "10": "60s", "20": "300s"}
-    assert monitor_intervals(root, "dashboard") == {"0": "30s"}
+    assert monitor_intervals(root, "dashboard") == {"0": "30s", "10": "120s"}
     assert monitor_intervals(root, "sentinel") == {"0": "10s"}
 
 
@@ -247,8 +247,8 @@ def test_subset_without_sentinel_equals_topology_without_sentinel(tmp_path: Path
 
     alone = generate("sentinel")
     assert [clone.get("id") for clone in alone.iter("clone")] == ["sentinel-clone"]
-    assert monitor_intervals(generate("galera,dashboard"), "dashboard") == {"0": "10s"}
-    assert monitor_intervals(generate("dashboard, sentinel"), "dashboard") == {"0": "30s"}
+    assert monitor_intervals(generate("galera,dashboard"), "dashboard") == {"0": "10s", "10": "30s"}
+    assert monitor_intervals(generate("dashboard, sentinel"), "dashboard") == {"0": "30s", "10": "120s"}
 
 
 def test_position_of_sentinel_in_file_does_not_matter() -> None:

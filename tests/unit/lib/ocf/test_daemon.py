@@ -319,9 +319,7 @@ def test_a_bad_parameter_fails_a_recurring_monitor_but_no_probe(host: FakeHost) 
 
 
 @pytest.mark.parametrize(("node", "expected"), [("n1", [False, True, True, False, False]), ("", [False] * 5)])
-def test_retry_is_delayed_from_the_second_failed_start(
-    host: FakeHost, node: str, expected: list[bool]
-) -> None:
+def test_retry_is_delayed_from_the_second_failed_start(host: FakeHost, node: str, expected: list[bool]) -> None:
     host.commands.update(dict.fromkeys(("attrd_updater", "crm_attribute"), Result(0, "", "")))
     works = host.on_spawn
 
