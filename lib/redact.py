@@ -63,6 +63,7 @@ _SYNTAXES = tuple(
         ("ParseError", rf"ParseError: .{{0,300}}?\d, .{{0,60}}?: ({_QUOTED})"),
         # MariaDB quotes the value of a misspelled option, whose name therefore does not reveal a secret.
         ("unknown variable", r"unknown variable '[^=\s]*=(.+)'"),
+        ("malformed URL", rf"URL from string ({_QUOTED})"),  # SQLAlchemy
         ("Fernet token", r"(gAAAAA[\w-]{40,}={0,2})"),
         # MySQL's -pPASSWORD, unless it looks like a port, a path or a common option of another program.
         (
@@ -81,7 +82,7 @@ _SYNTAXES = tuple(
 # A line with none of these cannot match. Skipping it keeps large logs fast.
 _HINT = re.compile(
     r"pass|secret|token|cookie|credential|community|key(?!stone)|sessionid|auth|pw|psk|kg|://|identified|gaaaaa"
-    r"|-p|redis-cli|curl|_user|@tcp|@unix|parseerror|unknown variable"
+    r"|-p|redis-cli|curl|_user|@tcp|@unix|parseerror|unknown variable|url from"
 )
 
 

@@ -32,6 +32,7 @@ CONFIG = "/etc/keystone/keystone.conf"
         "-pXYZ",
         "password= XYZ",
         "password:XYZ",
+        "ArgumentError: Could not parse SQLAlchemy URL from string 'mysql+pymysql//keystone:XYZ@db/keystone'",
         "mariadbd: unknown variable 'wsrep_sst_auht=sst:XYZ'",
         "oslo_config.cfg.ParseError: at /etc/nova/nova.conf:12, No ':' or '=' found in assignment: 'a XYZ'",
         "  auth_pass XYZ",
