@@ -130,6 +130,11 @@
             <op id="dashboard-start-0s" name="start" interval="0s" timeout="90s"/>
             <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="30s"/>
             <op id="dashboard-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
+            <op id="dashboard-monitor-120s" name="monitor" interval="120s" timeout="30s">
+              <instance_attributes id="dashboard-monitor-120s-instance_attributes">
+                <nvpair id="dashboard-monitor-120s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+              </instance_attributes>
+            </op>
             <op id="dashboard-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
           </operations>
         </primitive>
