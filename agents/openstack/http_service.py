@@ -378,6 +378,9 @@ class HttpService(Daemon):
                 problem = request.failure(self.host, address, endpoint, self.check_deadline())
             except HealthCheckError as error:
                 return OcfError(DEGRADED, f"{request.name} does not complete: {request.advice}; {error.detail}")
+            if problem and (overload := self.describe_overload(self.host.clock.time())):
+                # Its calls to a back end may merely have timed out.
+                return OcfError(DEGRADED, f"{overload}: {request.name} fails: {problem}")
             if problem:
                 # Not for a manual call or quorate status, which must change nothing.
                 if self.context.node:

@@ -144,6 +144,8 @@ class RpcService(OsloService):
         """Do nothing. At depth 0, the caller has checked that the main process exists and is not suspended."""
 
     def startup_problem(self) -> str:
+        from quorate.lib.system.overload import is_busy
+
         super().startup_problem()
         try:
             problem = self._problem()
@@ -154,7 +156,7 @@ class RpcService(OsloService):
         if not problem:
             return ""
         waited = self.deadline.length - self.deadline.remaining()
-        if waited > SILENT_START_TIMEOUT and not self.describe_overload(self.host.clock.time()):
+        if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.service_processes()):
             # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
             self.host.files.write(self._marker("start-error"), self.logged_error().encode())
             self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")

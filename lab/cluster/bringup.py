@@ -320,6 +320,8 @@ def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
                 lab.cleanup()
                 lab.wait_healthy(START_TIMEOUT)
             provision.create_identities(lab, progress)
+            # nova-api was degraded until its account existed.
+            lab.cleanup()
         with progress.step("loading the CIB"):
             lab.load_cib(xml)
             lab.settle(START_TIMEOUT)

@@ -21,6 +21,8 @@ _UNINFORMATIVE = re.compile(
 )
 # Pacemaker keeps 128 characters of an exit reason. This is oslo.log's heading, and the module of an exception.
 _PYTHON_PREFIX = re.compile(r"^(?:Unhandled error: )?(?:(?:[a-z_]\w*\.)+(?=[A-Z]\w*: ))?")
+# oslo.db logs only a warning while it retries.
+_RETRIED_ERROR = re.compile(r"\bWARNING [\w.]+ \[[^\]]*\] .*?\b(\w+Error: .*)")
 _REMOTE = re.compile(r"^\[(?:remote|client) [^\]]*\] *")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
@@ -35,7 +37,7 @@ def first_error(lines: list[str]) -> str:
         message = _PYTHON_PREFIX.sub("", _message(line))
         if not _UNINFORMATIVE.fullmatch(message):
             return f"{message} {_message(following) or following}".strip() if message.endswith(":") else message
-    return ""
+    return next((match[1] for line in lines if (match := _RETRIED_ERROR.search(line))), "")
 
 
 def _message(line: str) -> str:

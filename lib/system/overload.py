@@ -59,6 +59,11 @@ def describe_overload(host: Host, processes: Sequence[Process], unresponsive_sin
     return f"Overloaded (CPU demand {cores:.1f} cores)" if cores >= OVERLOAD_CORES else ""
 
 
+def is_busy(host: Host, processes: Sequence[Process]) -> bool:
+    """Return whether *processes* themselves want OVERLOAD_CORES during IDLE_SAMPLE_TIME, whatever the host's load."""
+    return (_measure_cores(host, processes, IDLE_SAMPLE_TIME) or 0.0) >= OVERLOAD_CORES
+
+
 def is_idle(host: Host, processes: Sequence[Process]) -> bool:
     """Return whether *processes* want almost no CPU time during IDLE_SAMPLE_TIME, on a host that is not overloaded."""
     if _load_per_cpu(host) >= OVERLOAD_PER_CPU:

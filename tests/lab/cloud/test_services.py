@@ -112,11 +112,12 @@ def test_daemon_that_never_answers_does_not_block_pacemaker(lab: Lab) -> None:
     try:
         processes.send_signal(lab, node, "KILL", respawn_window=0)
         # Much shorter than the start timeout.
-        wait_for(lambda: any(each.node == node and "conductor." in each.reason for each in lab.health().failures), 90)
-        print(deep_monitor(lab, node, target.name))
+        wait_for(lambda: any(each.node == node and "DBConnection" in each.reason for each in lab.health().failures), 90)
         assert node in active_nodes(lab, target.clone)
     finally:
         lab.exec(node, ["rm", override])
+    # The monitor restarts it after unresponsive_timeout.
+    wait_for(lambda: deep_monitor(lab, node, target.name)[0] == SUCCESS, 300)
     health.wait_serving(lab, 400)
     lab.cleanup()
 

@@ -39,9 +39,10 @@ APACHE = """\
         (OSLO, "ConfigFileValueError: workers"),
         (UWSGI, "ModuleNotFoundError: No module named 'keystone'"),
         (APACHE, "ImportError: no settings"),
+        ("1 WARNING oslo_db.engines [-] SQL connection failed.: db.DBConnectionError: 2003", "DBConnectionError: 2003"),
         ("[Note] log_error is set\n[Warning] no error here", ""),
     ],
-    ids=["mariadb", "rabbitmq", "oslo", "uwsgi", "apache", "none"],
+    ids=["mariadb", "rabbitmq", "oslo", "uwsgi", "apache", "retry", "none"],
 )
 def test_cause_is_preferred_to_headings_and_consequences(log: str, expected: str) -> None:
     assert first_error(log.splitlines()) == expected
