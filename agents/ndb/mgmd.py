@@ -213,6 +213,7 @@ class NdbMgmd(NdbNode):
         self.host.files.write(self.config_path(), self.configuration().encode(), 0o640, user=params.text("user"))
 
     def may_delay_start(self) -> bool:
+        # A management node takes part in no election.
         return True
 
     def listens_on(self) -> tuple[str, int]:

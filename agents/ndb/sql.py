@@ -144,6 +144,7 @@ class NdbSql(NdbNode):
             self.host.files.make_dir(self.params.text(name).rpartition("/")[0], 0o755, self.params.text("user"))
 
     def may_delay_start(self) -> bool:
+        # An SQL node takes part in no election.
         return True
 
     def listens_on(self) -> tuple[str, int]:

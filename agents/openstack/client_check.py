@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 # Invalid as a token, a user and a password.
-NOBODY = "quorate-monitor"
+INVALID_CREDENTIAL = "quorate-monitor"
 # The statuses that show that a request was processed. A redirect, for example, shows nothing.
 PROCESSED = (200, 401, 404)
 
@@ -60,7 +60,7 @@ class ClientRequest:
 
             tls = client_context()
         try:
-            response = http.get(
+            response = http.request(
                 host,
                 (address, endpoint.port),
                 f"{endpoint.path.partition('?')[0].rstrip('/')}/{self.path}",
@@ -84,7 +84,7 @@ class ClientRequest:
         return found or ("" if response.status in PROCESSED else None)
 
 
-def authentication(path: str) -> tuple[ClientRequest]:
+def authenticated_get(path: str) -> tuple[ClientRequest]:
     """Return the request for a protected *path*, for which keystonemiddleware must log in to Keystone."""
     advice = "check Keystone and [keystone_authtoken]"
-    return (ClientRequest("Authentication", advice, path, f"X-Auth-Token: {NOBODY}\r\n"),)
+    return (ClientRequest("Authentication", advice, path, f"X-Auth-Token: {INVALID_CREDENTIAL}\r\n"),)

@@ -112,10 +112,11 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
 
 
 def database_rejection(host: Host, config: str, sections: tuple[str, ...], timeout: float) -> str:
-    """Like :func:`database_problem`, but report only a server that is full or not ready. That ends by itself."""
+    """Like :func:`database_problem`, but report only too many connections, or Galera's error 1047."""
     try:
+        require_private(host, config, "config", oslo_config.ALLOWED_MODE)
         configured = connections(oslo_config.read(host.files, config), sections)
-    except (OSError, InvalidUrlError):
+    except (OcfError, OSError, InvalidUrlError):
         return ""
     for connection in configured:
         if address := _resolve(host, connection.host, timeout):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authentication
+from quorate.agents.openstack.client_check import authenticated_get
 
 
 class GlanceApi(ApiService):
@@ -14,7 +14,7 @@ class GlanceApi(ApiService):
     config_name = "glance-api.conf"
     port = 9292
     health_path = "/"
-    client_requests = authentication("v2/images")
+    client_requests = authenticated_get("v2/images")
     starts_after = ("keystone",)
     wsgi_scripts = ("*/glance-wsgi-api", "*/glance/wsgi/api.py")
     listen_options = ("bind_host", "bind_port")

@@ -55,7 +55,7 @@ def fetch(
             from quorate.lib.probes.tls import client_context
 
             tls = client_context()
-        response = http.get(
+        response = http.request(
             host,
             (connectable(endpoint.bind or ANY_IPV4), endpoint.port),
             endpoint.path,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import NOBODY, ClientRequest
+from quorate.agents.openstack.client_check import INVALID_CREDENTIAL, ClientRequest
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
 # Keystone has to load its keys to find that the token is invalid, and to query the database for the user.
@@ -11,7 +11,7 @@ VALIDATION = ClientRequest(
     "Token validation",
     "check the Fernet keys",
     "auth/tokens",
-    f"X-Auth-Token: {NOBODY}\r\nX-Subject-Token: {NOBODY}\r\n",
+    f"X-Auth-Token: {INVALID_CREDENTIAL}\r\nX-Subject-Token: {INVALID_CREDENTIAL}\r\n",
 )
 LOGIN = ClientRequest(
     "Login",

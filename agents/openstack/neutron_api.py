@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authentication
+from quorate.agents.openstack.client_check import authenticated_get
 
 
 class NeutronApi(ApiService):
@@ -13,7 +13,7 @@ class NeutronApi(ApiService):
     default_file = "neutron-server"
     port = 9696
     health_path = "/"
-    client_requests = authentication("v2.0/networks")
+    client_requests = authenticated_get("v2.0/networks")
     starts_after = ("keystone",)
     start_timeout = 180
     wsgi_scripts = ("*/neutron-api", "*/neutron/wsgi/api.py")

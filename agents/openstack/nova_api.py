@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authentication
+from quorate.agents.openstack.client_check import authenticated_get
 
 
 class NovaApi(ApiService):
@@ -12,7 +12,7 @@ class NovaApi(ApiService):
     default_unit = "nova-api"
     port = 8774
     health_path = "/"
-    client_requests = authentication("v2.1/flavors")
+    client_requests = authenticated_get("v2.1/flavors")
     starts_after = ("keystone",)
     start_timeout = 120
     database_sections = ("api_database", "database")

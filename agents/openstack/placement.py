@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authentication
+from quorate.agents.openstack.client_check import authenticated_get
 
 
 class Placement(ApiService):
@@ -12,7 +12,7 @@ class Placement(ApiService):
     default_unit = "placement-api"
     port = 8778
     health_path = "/"
-    client_requests = authentication("resource_providers")
+    client_requests = authenticated_get("resource_providers")
     starts_after = ("keystone",)
     database_sections = ("placement_database",)
     wsgi_scripts = ("*/placement-api",)

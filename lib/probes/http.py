@@ -30,7 +30,7 @@ class Response:
         self.matched = matched
 
 
-def get(
+def request(
     host: Host,
     address: tuple[str, int],
     path: str,
@@ -62,16 +62,16 @@ def get(
     """
     authority = authority or bracketed(address[0])
     method, headers = ("POST", f"{headers}Content-Length: {len(body)}\r\n") if body else ("GET", headers)
-    request = f"{method} {path} HTTP/1.0\r\nHost: {authority}\r\nUser-Agent: quorate-monitor\r\nAccept: */*\r\n"
+    head = f"{method} {path} HTTP/1.0\r\nHost: {authority}\r\nUser-Agent: quorate-monitor\r\nAccept: */*\r\n"
     if forwarded_https:
-        request += "X-Forwarded-Proto: https\r\n"
+        head += "X-Forwarded-Proto: https\r\n"
     with Connection(host, address, deadline) as connection:
         stream: Connection | TlsConnection = connection
         if tls is not None:
             from quorate.lib.probes import tls as tls_client
 
             stream = tls_client.TlsConnection(connection, tls, split_port(authority)[0])
-        stream.send(f"{request}{headers}Connection: close\r\n\r\n{body}".encode())
+        stream.send(f"{head}{headers}Connection: close\r\n\r\n{body}".encode())
         data = b""
         while b"\n" not in data and len(data) < MAX_STATUS_LINE:
             data += stream.receive(MAX_RESPONSE)

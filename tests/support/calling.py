@@ -62,7 +62,7 @@ class Service(Daemon):
         return ("127.0.0.1", self.params.number("port"))
 
     def check_health(self, deadline: Deadline) -> None:
-        status = http.get(self.host, self.listens_on(), "/", deadline).status
+        status = http.request(self.host, self.listens_on(), "/", deadline).status
         if status >= 500:
             raise HealthCheckError(f"answers with HTTP status {status}")
 

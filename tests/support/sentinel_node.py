@@ -42,7 +42,7 @@ class HttpAgent(Daemon):
         if not self.params.number("port"):
             return ""
         try:
-            status = http.get(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline).status
+            status = http.request(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline).status
         except HealthCheckError as error:
             return "" if error.timed_out and self.params.flag("ignore_timeout") else error.detail
         self._healthy = status == 200

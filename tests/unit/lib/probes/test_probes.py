@@ -96,7 +96,7 @@ def database(tmp_path: Path) -> Iterator[Server]:
 
 
 def status(server: Server, timeout: float = TIMEOUT) -> int:
-    return http.get(RealHost(), server.address, "/v3", Deadline(time, timeout)).status
+    return http.request(RealHost(), server.address, "/v3", Deadline(time, timeout)).status
 
 
 def handshake(server: Server, timeout: float = TIMEOUT) -> None:
