@@ -1,7 +1,8 @@
-"""``quorate-recover``: show why a database does not start, and let the operator accept a possible loss of data.
+"""``quorate-recover``: show why a database does not start, start it without absent nodes, or rebuild one node.
 
-The command changes no file. It publishes an approval that the agents act on at their next start attempt, and withdraws
-it when it exits. It is installed with the agents, so it uses only the standard library.
+To start a cluster without some nodes, the command publishes an approval that the agents act on at their next start
+attempt, and withdraws it when it exits. ``--rebuild`` moves the data of the local node aside. The command is installed
+with the agents, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -12,7 +13,10 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from quorate.agents import registry
+from quorate.agents.common import rebuild
 from quorate.agents.common import timeline as timelines
+from quorate.agents.common.clustered import Clustered
 from quorate.agents.common.recovery import (
     COMMAND,
     Approval,
@@ -23,6 +27,8 @@ from quorate.agents.common.recovery import (
     approval_attribute,
     read_reports,
 )
+from quorate.lib.admin.doctor.node import Node, Request
+from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
 from quorate.lib.system.deadline import Deadline
@@ -34,6 +40,8 @@ if TYPE_CHECKING:
 POLL_INTERVAL = 0.5
 # Seconds without a start attempt after which Pacemaker is assumed to have reached the migration threshold.
 RETRY_TIMEOUT = 20.0
+# Seconds for moving the data, which copies it if the target is on another file system.
+MOVE_TIMEOUT = 86400.0
 DESCRIPTIONS = {
     Condition.NOT_READ: "online, but no start has read its data (standby, banned or failed)",
     Condition.EMPTY: "no data, or an incomplete copy",
@@ -114,7 +122,7 @@ class Situation:
         standalone = self._in(Condition.STANDALONE)
         if len({self.data(node).cluster for node in self.usable}) > 1 or (len(standalone) > 1 and not self.usable):
             raise Refused(
-                f"The nodes have unrelated databases. Choose one, and for each other node {self.discard_hint()}"
+                f"The nodes have unrelated databases. Choose one, and for each other node {self.rebuild_hint()}"
             )
         sources = [node for node in self.usable if node not in self._survey.diverged] or standalone
         if not sources:
@@ -126,7 +134,7 @@ class Situation:
         if not excluded:
             raise Refused(
                 "Every node has reported its data. If Pacemaker no longer starts one, add --without NODE. "
-                f"After a split brain, choose the side to give up and {self.discard_hint()}"
+                f"After a split brain, choose the side to give up and {self.rebuild_hint()}"
             )
         names, data = ", ".join(excluded), self.data(source)
         shared = [timelines.branch_point(self.reports[node].timeline, self._timeline) for node in self._survey.diverged]
@@ -142,20 +150,9 @@ class Situation:
             warning += f" {source} is offline: that would cause a split brain."
         return excluded, data, warning
 
-    def plan_discard(self, node: str) -> tuple[tuple[str, ...], DataState, str]:
-        """Return *node*, its data, and the warning. Raises Refused."""
-        if node not in self.with_data():
-            raise Refused(f"Nothing to discard on {node}: {self.describe(node)}")
-        if not self.running and not set(self._in(Condition.USABLE, Condition.STANDALONE)) - {node}:
-            raise Refused(f"No other available node has usable data to replace that of {node}")
-        warning = (
-            f"The database on {node} will be replaced by a full copy from another node.\n"
-            f"WILL BE LOST: everything that only {node} has. Back up its datadir first if you need any of it."
-        )
-        return (node,), self.data(node), warning
-
-    def discard_hint(self, node: str = "NODE") -> str:
-        return f"run: {COMMAND} {self.resource} --discard {node}"
+    def rebuild_hint(self, node: str = "NODE") -> str:
+        options = "" if rebuild.is_majority(len(self.running), len(self.peers)) else " --without-majority"
+        return f"run on {node}: {rebuild.rebuild_command(self.resource, node)}{options}"
 
 
 def running_nodes(host: Host, resource: str) -> dict[str, str]:
@@ -169,13 +166,20 @@ def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=COMMAND,
         description="Show each node's position for a Galera or NDB cluster that does not start and, after "
-        "confirmation, start it without the absent nodes. Run it as root on any online cluster node.",
+        "confirmation, start it without the absent nodes. Run it as root on any online cluster node. With --rebuild, "
+        "replace one node's Galera, NDB or RabbitMQ data with a copy from its peers. Run that on the node itself.",
         epilog="Exit code: 0 done or nothing to do, 1 not confirmed or not possible, 2 wrong usage.",
     )
-    parser.add_argument("resource", help="id of the galera or ndb-data primitive")
+    parser.add_argument("resource", help="id of the galera, ndb-data or (with --rebuild) rabbitmq primitive")
     choice = parser.add_mutually_exclusive_group()
-    choice.add_argument("--discard", metavar="NODE", help="replace the data on NODE with a copy from another node")
     choice.add_argument("--without", metavar="NODE", action="append", default=[], help="treat NODE as absent too")
+    choice.add_argument("--rebuild", metavar="NODE", help="move this node's data aside, and copy it from the peers")
+    copy = parser.add_mutually_exclusive_group()
+    copy.add_argument("--copy-to", metavar="DIRECTORY", default="", help="with --rebuild: keep the old data there")
+    copy.add_argument("--no-copy", action="store_true", help="with --rebuild: delete the old data")
+    parser.add_argument(
+        "--without-majority", action="store_true", help="with --rebuild: proceed although no majority is running"
+    )
     answer = parser.add_mutually_exclusive_group()
     answer.add_argument("--dry-run", action="store_true", help="only show the positions and what may be lost")
     answer.add_argument("--yes", action="store_true", help="do not ask for confirmation")
@@ -192,35 +196,41 @@ def _confirm() -> None:
         raise Refused("Not confirmed. Nothing was changed")
 
 
-def _await_agents(host: Host, resource: str, nodes: Sequence[str], timeout: int, is_done: Callable[[], bool]) -> None:
-    """Wait until *is_done*. Clear the fail counts of those *nodes* on which Pacemaker has stopped retrying."""
+def _await_agents(host: Host, resource: str, nodes: Sequence[str], timeout: int, is_done: Callable[[], bool]) -> bool:
+    """Return whether *is_done* in time. Clear the fail counts of those *nodes* on which Pacemaker no longer retries."""
     deadline, retry_deadline = Deadline(host.clock, timeout), Deadline(host.clock, RETRY_TIMEOUT)
     idle = set(nodes)
     while not is_done():
         if deadline.passed():
-            raise Refused(f"Not done after {timeout} s. The approval is withdrawn; crm_mon -1 shows why starts fail")
+            return False
         idle -= host.attributes.all(f"quorate-{resource}").keys()
         if retry_deadline.passed():
             for node in sorted(idle):
-                cleanup = ["crm_resource", "--cleanup", "--resource", resource, "--node", node]
-                host.run(cleanup, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
+                _crm_resource(host, "--cleanup", resource, node)
             idle, retry_deadline = set(nodes), Deadline(host.clock, RETRY_TIMEOUT)
         host.clock.sleep(POLL_INTERVAL)
+    return True
 
 
-def _recover(host: Host, options: argparse.Namespace) -> None:
-    resource, discard = options.resource, options.discard
+def _crm_resource(host: Host, operation: str, resource: str, node: str) -> None:
+    """Ask Pacemaker for an *operation*. The callers wait for its effect, and report if there is none."""
+    argv = ["crm_resource", operation, "--resource", resource, "--node", node]
+    host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
+
+
+def _start_cluster(host: Host, options: argparse.Namespace) -> None:
+    resource = options.resource
     situation = Situation(host, resource, options.without)
-    for node in [*options.without, *([] if discard is None else [discard])]:
+    for node in options.without:
         if node not in situation.peers:
             raise Refused(f"'{node}' is not a node of {resource} ({', '.join(situation.peers)})")
     print(situation.table(), end="\n\n", flush=True)
-    if situation.running and not discard:
+    if situation.running:
         print("The cluster is running.")
         for node in situation.with_data():
-            print(f"If {node} cannot join, save what you need from it and {situation.discard_hint(node)}")
+            print(f"If {node} cannot join, {situation.rebuild_hint(node)}")
         return
-    nodes, data, warning = situation.plan_discard(discard) if discard else situation.plan_start()
+    nodes, data, warning = situation.plan_start()
     print(warning, flush=True)
     if options.dry_run:
         return
@@ -228,25 +238,104 @@ def _recover(host: Host, options: argparse.Namespace) -> None:
         raise Refused("This partition has no quorum")
     if not options.yes:
         _confirm()
-
-    def is_done() -> bool:
-        if not discard:
-            return bool(running_nodes(host, resource))
-        now = Situation(host, resource)
-        return discard in now.running or (
-            not now.running and now.data(discard).condition in (Condition.EMPTY, Condition.ERASED)
-        )
-
-    operation = Operation.DISCARD if discard else Operation.START_WITHOUT
-    approval = Approval(operation, nodes, data, int(host.clock.time()) + options.timeout)
-    starting = nodes if discard else [node for node in situation.peers if node not in nodes]
+    approval = Approval(Operation.START_WITHOUT, nodes, data, int(host.clock.time()) + options.timeout)
+    starting = [node for node in situation.peers if node not in nodes]
     try:
         host.attributes.set(approval_attribute(resource), approval.encode())
         print(f"Waiting for Pacemaker to start {resource} on {', '.join(starting)} ...", flush=True)
-        _await_agents(host, resource, starting, options.timeout, is_done)
+        if not _await_agents(host, resource, starting, options.timeout, lambda: bool(running_nodes(host, resource))):
+            raise Refused(f"Not done after {options.timeout} s. The approval is withdrawn; crm_mon -1 shows the cause")
     finally:
         host.attributes.clear(approval_attribute(resource))
-    print(f"The data of {discard} was discarded." if discard else "The cluster is running.")
+    print("The cluster is running.")
+
+
+def local_agent(host: Host, resource: str, node: str) -> Clustered:
+    """Return the agent of *resource*, with its parameters from the CIB. Raises Refused unless this is *node*."""
+    local = Node(host, Request(), registry.BY_NAME)
+    if node not in local.addresses:
+        raise Refused(f"'{node}' is not a cluster node ({', '.join(local.addresses)})")
+    if node != local.name:
+        raise Refused(f"This is {local.name}. Run the command on {node}, which has the data")
+    agents = {each.resource.id: each.agent for each in local.services() if each.is_ours and local.source == "cib"}
+    agent = agents.get(resource)
+    if not isinstance(agent, Clustered) or node not in agent.peers():
+        raise Refused(f"'{resource}' is not a galera, ndb-data or rabbitmq primitive of {node}. Do not name its clone")
+    return agent
+
+
+def _sources(agent: Clustered, *, without_majority: bool) -> list[str]:
+    """Return the peers that would supply the new copy. Raises Refused if they are too few to have every write."""
+    serving, total = agent.serving_peers(), len(agent.peers())
+    if total < 2:
+        raise Refused("The service has no other node to copy the data from")
+    if not agent.host.attributes.quorate():
+        raise Refused("This partition has no quorum")
+    if not rebuild.is_majority(len(serving), total) and not without_majority:
+        raise Refused(
+            f"Only {len(serving)} of {total} nodes could supply the data, so this node may have the newest. Start the "
+            "others first. If you are sure that another node has the data to keep, add --without-majority"
+        )
+    return serving
+
+
+def _replica(agent: Clustered) -> rebuild.Replica:
+    if (replica := agent.replica()) is None:
+        raise Refused(f"The agent {agent.name} has no data that its peers could replace")
+    return replica
+
+
+def _stop_server(agent: Clustered, timeout: int) -> None:
+    """Have Pacemaker stop the local server, and wait until it is gone. The caller's lock prevents the next start."""
+    host, resource, node = agent.host, agent.context.instance, agent.node()
+    if agent.main_process() or agent.data_users():
+        if unmanaged := host.attributes.unmanaged_reason(resource, node):
+            raise Refused(f"The server is running, and Pacemaker cannot stop it ({unmanaged}). Stop it first")
+        print(f"Waiting for Pacemaker to stop {resource} on {node} ...", flush=True)
+        _crm_resource(host, "--fail", resource, node)
+    deadline = Deadline(host.clock, timeout)
+    while agent.main_process() or agent.data_users():
+        if deadline.passed():
+            raise Refused(f"A server still uses the data after {timeout} s. Stop it first. The data was not changed")
+        host.clock.sleep(POLL_INTERVAL)
+
+
+def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
+    """Move the local data aside, and wait until the node has rejoined. Raises Refused, OcfError or OSError."""
+    host, resource, node = agent.host, agent.context.instance, agent.node()
+    replica = _replica(agent)
+    serving = _sources(agent, without_majority=options.without_majority)
+    target = "" if options.no_copy else rebuild.destination(host, replica, options.copy_to)
+    try:
+        if target:
+            rebuild.require_room(host, replica, target)
+    except OcfError as error:
+        raise Refused(f"{error.reason}. Free some space, or add --copy-to DIRECTORY or --no-copy") from None
+    print(f"The data of {resource} on {node} will be replaced by a copy from {', '.join(serving) or 'another node'}.")
+    print(f"The old data is kept in {target}." if target else f"WILL BE LOST: everything that only {node} has.")
+    if options.dry_run:
+        return
+    if not options.yes:
+        _confirm()
+    with rebuild.data_lock(host, resource, options.timeout, "A start or another rebuild is still running. Try again"):
+        _stop_server(agent, options.timeout)
+        # The confirmation and the stop may have taken long.
+        serving = _sources(agent, without_majority=options.without_majority)
+        with rebuild.rebuilding(host, resource):
+            if target:
+                rebuild.set_aside(host, _replica(agent), target, MOVE_TIMEOUT)
+            else:
+                rebuild.delete(host, _replica(agent), MOVE_TIMEOUT)
+            agent.forget_data()
+        # No start can be at work now, so the cleanup cancels nothing. It ends a retry delay and a ban by fail count.
+        _crm_resource(host, "--cleanup", resource, node)
+    if not serving or host.attributes.unmanaged_reason(resource, node):
+        print(f"{node} is empty now, and joins when Pacemaker starts it beside a running peer.")
+        return
+    print(f"Waiting for {node} to join. You can interrupt this without harm ...", flush=True)
+    if not _await_agents(host, resource, (), options.timeout, lambda: node in running_nodes(host, resource)):
+        raise Refused(f"{node} has not joined after {options.timeout} s. Do not rebuild it again; see quorate-status")
+    print(f"{node} has joined." + (f" Delete {target} when you no longer need it." if target else ""))
 
 
 def run(argv: Sequence[str], host: Host) -> int:
@@ -255,13 +344,20 @@ def run(argv: Sequence[str], host: Host) -> int:
     options = parser.parse_args(argv)
     if not 0 < options.timeout <= 86400:
         parser.error("--timeout must be between 1 and 86400")
+    if options.rebuild is None and (options.copy_to or options.no_copy or options.without_majority):
+        parser.error("--copy-to, --no-copy and --without-majority need --rebuild")
+    if options.copy_to and not options.copy_to.startswith("/"):
+        parser.error("--copy-to needs an absolute path")
     try:
-        _recover(host, options)
-    except (Refused, OcfError) as error:
+        if options.rebuild is None:
+            _start_cluster(host, options)
+        else:
+            rebuild_node(local_agent(host, options.resource, options.rebuild), options)
+    except (Refused, Problem, OcfError, OSError) as error:
         print(f"{COMMAND}: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        print(f"\n{COMMAND}: Interrupted. No approval remains, but a start that has begun continues", file=sys.stderr)
+        print(f"\n{COMMAND}: Interrupted. A start that has begun continues; see quorate-status", file=sys.stderr)
         return 1
     return 0
 

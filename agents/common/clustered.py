@@ -13,6 +13,8 @@ from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, p
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.membership import Membership
+    from quorate.agents.common.rebuild import Replica
     from quorate.lib.rc import Rc
     from quorate.lib.system.deadline import Deadline
 
@@ -96,6 +98,10 @@ class Joining(OcfError):
         super().__init__(DEGRADED, reason)
 
 
+class Diverged(OcfError):
+    """The instance may have accepted writes that its peers lack. ``quorate status`` reports this as CRITICAL."""
+
+
 def parse_peers(text: str) -> dict[str, str]:
     """Parse the ``peers`` parameter into ``{node: address}``, keeping its order. Raises OcfError(ERR_CONFIGURED)."""
     peers: dict[str, str] = {}
@@ -154,6 +160,35 @@ class Clustered(Daemon):
                 raise
             self.host.use_standalone_attributes(peers[0])
             return peers[0]
+
+    def _start(self) -> None:
+        from quorate.agents.common import rebuild
+
+        with rebuild.starting(self.host, self.context.instance, self.node):
+            super()._start()
+
+    # --- hooks for quorate-recover --rebuild and quorate status
+
+    def replica(self) -> Replica | None:
+        """Return this node's data, or None if the service has none that peers could replace. Raises OSError."""
+        return None
+
+    def serving_peers(self) -> list[str]:
+        """Return the other nodes that could supply a new copy of the data. Raises OcfError."""
+        states = StateStore(self.context).published()
+        return [node for node in self.peers() if node != self.node() and states.get(node, "").split(":")[0] == "run"]
+
+    def forget_data(self) -> None:
+        """Make the next start join as an empty member, after the :meth:`replica` has been removed."""
+
+    def membership(self) -> Membership | None:
+        """Return the cluster in which the running instance serves clients, if any. Raises as :meth:`inspect` does."""
+        return None
+
+    def require_not_diverged(self) -> None:
+        """Raise :class:`Diverged` if this node, running or stopped, is known to have data that its peers lack."""
+
+    # --- actions
 
     def may_delay_start(self) -> bool:
         # An election needs all nodes to start together.

@@ -5,7 +5,6 @@ from __future__ import annotations
 from quorate.agents.common.clustered import (
     DATABASE_ABSENT_NODE_TIMEOUT,
     PEERS,
-    REPAIR_LIMIT,
     TRANSFER_WAIT,
     Clustered,
     disconnection_timeout_parameter,
@@ -33,6 +32,7 @@ from quorate.lib.system.process import Process, age
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.rebuild import Replica
     from quorate.agents.galera.datadir import Datadir
     from quorate.agents.galera.start import Start
     from quorate.lib.system.port_block import PortBlock
@@ -55,7 +55,7 @@ class Galera(Clustered):
         "every node publishes its UUID and seqno, the most advanced node bootstraps, and the others join it. A node "
         "never bootstraps while another is running or bootstrapping. It also waits for any absent node that may have "
         "newer data, unless an operator overrides this with quorate-recover. A long state transfer continues "
-        "after the start has returned. Damaged data is replaced only from a running majority. "
+        "after the start has returned. A server that cannot start keeps its data until an operator rebuilds it. "
         "The monitor queries the wsrep status over the local socket with unix_socket authentication, or "
         "with the password in credentials_file."
     )
@@ -129,7 +129,6 @@ class Galera(Clustered):
             longdesc="The monitor fails if an SST or IST changes no file in the data directory for this long.",
             reloadable=True,
         ),
-        REPAIR_LIMIT,
         log_parameter("/var/log/mysql/error.log", "The server's error log"),
     )
     actions = (
@@ -264,6 +263,26 @@ class Galera(Clustered):
                 self.client().set_suspect_timeout(seconds, self.check_deadline())
             except HealthCheckError as error:
                 self.log.warning(f"{self.context.action}: cannot set evs.suspect_timeout: {error}")
+
+    # --- rebuild
+
+    def replica(self) -> Replica:
+        from quorate.agents.common.rebuild import Replica
+        from quorate.agents.galera.layout import engine_files, server_options
+
+        datadir, options = self.datadir(), server_options(self.host, self.params, self.deadline)
+        paths = dict.fromkeys([*datadir.entries(), *engine_files(self.host, options, datadir.path)])
+        return Replica(self.params.text("user"), list(paths), datadir.path)
+
+    def serving_peers(self) -> list[str]:
+        states = self.store().node_states()
+        running = {name: state.uuid for name, state in states.items() if name != self.node() and state.phase == RUN}
+        return sorted(running) if len(set(running.values())) == 1 else []
+
+    def forget_data(self) -> None:
+        self.datadir().reset()
+        self.store().forget_failed_starts()
+        self.store().recovery().publish()
 
     # --- stop and notify
 

@@ -108,12 +108,16 @@ class Datadir:
         recorded = self._markers.read("joining").strip(), self._markers.read("cluster").strip()
         return next(filter(is_uuid, recorded), NO_UUID)
 
-    def discard(self, uuid: str) -> None:
-        """Mark the data, which belongs to cluster *uuid*, as an incomplete copy that the next SST may overwrite."""
-        self.begin_join(uuid)
+    def entries(self) -> list[str]:
+        """Return the paths of everything that an SST would replace. Raises OSError."""
+        names = [name for name in self._files.listdir(self.path) if name != "lost+found" and not name.endswith(".pem")]
+        return [f"{self.path}/{name}" for name in sorted(names)]
+
+    def reset(self) -> None:
+        """Mark the emptied directory as waiting for an SST. Otherwise it would count as an unmounted volume."""
+        self.begin_join(NO_UUID)
         self._write_grastate(Grastate())
-        # Its write sets must never be served to another node by IST.
-        self._files.remove(f"{self.path}/galera.cache")
+        self._markers.remove("cluster")
 
     # --- full disk
 

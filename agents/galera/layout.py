@@ -1,6 +1,8 @@
-"""The addresses in MariaDB's own configuration, and whether the peers can reach a server that uses them."""
+"""The addresses and directories in MariaDB's own configuration, and whether the peers can reach the server."""
 
 from __future__ import annotations
+
+import os
 
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system import addresses
@@ -13,6 +15,13 @@ if TYPE_CHECKING:
 
 # Seconds.
 READ_TIMEOUT = 5.0
+# The options that put an engine's files outside the datadir, and how the names of these files begin.
+ENGINE_DIRECTORIES = {
+    "innodb_data_home_dir": ("ibdata", "ib_buffer_pool"),
+    "innodb_log_group_home_dir": ("ib_logfile",),
+    "innodb_undo_directory": ("undo",),
+    "aria_log_dir_path": ("aria_log",),
+}
 
 
 def server_options(host: Host, params: Params, deadline: Deadline) -> dict[str, str]:
@@ -27,6 +36,16 @@ def server_options(host: Host, params: Params, deadline: Deadline) -> dict[str, 
     words = " ".join(f"{result.out} {params.text('options')}".split())
     pairs = (option.partition("=") for option in words.split(" --")[1:])
     return {name.replace("-", "_").removeprefix("loose_"): value for name, _, value in pairs}
+
+
+def engine_files(host: Host, options: dict[str, str], datadir: str) -> list[str]:
+    """Return the paths of the storage engines' files outside *datadir*, which an SST replaces too. Raises OSError."""
+    paths = []
+    for option, prefixes in ENGINE_DIRECTORIES.items():
+        directory = os.path.normpath(os.path.join(datadir, options.get(option, "")))
+        if host.files.exists(directory) and not f"{directory}/".startswith(f"{datadir}/"):
+            paths += [f"{directory}/{name}" for name in host.files.listdir(directory) if name.startswith(prefixes)]
+    return paths
 
 
 def client_address(options: dict[str, str]) -> str:

@@ -28,18 +28,17 @@ INTERRUPTED_EXIT_CODES = (TIMED_OUT, -SIGKILL, 126, 127)
 
 
 class UnreadableData(OcfError):
-    """``--wsrep-recover`` exited by itself without reporting a position. *log* holds the lines that it printed."""
+    """The datadir has no position that can be read. The cause may be damage, or a mistake in the configuration."""
 
-    def __init__(self, reason: str, log: list[str]) -> None:
+    def __init__(self, reason: str) -> None:
         super().__init__(ERR_GENERIC, reason)
-        self.log = log
 
 
 def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Log) -> NodeState:
     """Return the WAIT state for *datadir*. Call *wsrep_recover* unless ``grastate.dat`` records a clean shutdown.
 
     Raises:
-        UnreadableData: InnoDB recovery failed, and nothing suggests that an SST is wanted.
+        UnreadableData: There is data without a position, and no unfinished join explains that.
         OcfError: The recovery was interrupted. The data may still be intact, and the newest.
     """
     grastate = datadir.grastate()
@@ -52,12 +51,12 @@ def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Lo
         if grastate and grastate.seqno >= 0:
             uuid, seqno = grastate.uuid, grastate.seqno
         else:
-            uuid, seqno = _parse_recovery(wsrep_recover(), cluster)
+            uuid, seqno = _parse_recovery(wsrep_recover())
     except UnreadableData as error:
-        if intact or datadir.disk_full or cluster == NO_UUID:
+        if intact or datadir.disk_full or not datadir.joining:
             raise
         log.warning(f"start: {error.reason}")
-        return _unreadable_member(datadir, cluster)
+        return NodeState(WAIT, condition=INCOMPLETE_SST)
     if seqno < 0 and grastate and (interrupted_bootstrap := datadir.pending_bootstrap()):
         uuid, seqno = interrupted_bootstrap
         intact = intact and seqno >= 0
@@ -79,17 +78,12 @@ def _without_position(datadir: Datadir, cluster: str) -> NodeState:
         return NodeState(WAIT, condition=INCOMPLETE_SST if datadir.joining and not datadir.initialised else NORMAL)
     if cluster == NO_UUID:
         return NodeState(WAIT, condition=STANDALONE)
-    return _unreadable_member(datadir, cluster)
+    if not datadir.joining:
+        raise UnreadableData("InnoDB has lost its Galera position")
+    return NodeState(WAIT, condition=INCOMPLETE_SST)
 
 
-def _unreadable_member(datadir: Datadir, cluster: str) -> NodeState:
-    """Classify data that belongs to *cluster* but has no readable seqno."""
-    if datadir.joining:
-        return NodeState(WAIT, condition=INCOMPLETE_SST)
-    return NodeState(WAIT, cluster, condition=UNKNOWN)
-
-
-def _parse_recovery(result: Result, cluster: str) -> tuple[str, int]:
+def _parse_recovery(result: Result) -> tuple[str, int]:
     for line in reversed((result.err + result.out).splitlines()):
         _, marker, value = line.partition("Recovered position:")
         if marker:
@@ -105,6 +99,4 @@ def _parse_recovery(result: Result, cluster: str) -> tuple[str, int]:
             ERR_GENERIC,
             f"InnoDB crash recovery did not finish ({result.last_line()}): increase the start timeout or the memory",
         )
-    lines = result.err.splitlines()
-    cause = first_error(lines) or result.last_line()
-    raise UnreadableData(f"--wsrep-recover found no position: {cause[:200]} (cluster {cluster})", lines)
+    raise UnreadableData(first_error(result.err.splitlines()) or result.last_line())

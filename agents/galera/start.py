@@ -6,18 +6,17 @@ from typing import Protocol
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
+from quorate.agents.common.rebuild import advise_rebuild
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
 from quorate.agents.galera import election, options
 from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
 from quorate.agents.galera.datadir import Datadir
 from quorate.agents.galera.position import UnreadableData, read_position
-from quorate.agents.galera.repair import discard_if_damaged
 from quorate.agents.galera.state import (
     BOOT,
     CONDITIONS,
     DISK_FULL,
-    INCOMPLETE_SST,
     INTERRUPTED_DDL,
     JOIN,
     NORMAL,
@@ -60,7 +59,7 @@ DISCONNECTED_TIMEOUT = 2.0
 NON_PRIMARY_TIMEOUT = 5.0
 # Time for the server to parse its options. It usually needs 0.1 s.
 DRY_RUN_TIMEOUT = 10.0
-# Lines of the error log that are searched for signs of damage and rejected options.
+# Lines of the error log that are searched for rejected options.
 LOG_LINES = 500
 
 
@@ -77,7 +76,7 @@ class Server(Protocol):
     def on_running(self) -> None: ...
     def abort_start(self) -> None: ...
     def log_excerpt(self) -> str: ...
-    def boot_log(self, lines: int) -> list[str]: ...
+    def logged_error(self) -> str: ...
 
 
 class Start:
@@ -158,7 +157,7 @@ class Start:
             joining = decision.action is Step.JOIN
             own = self._follow_leaders(own, states, joining=joining)
             if joining and self._ready_to_join(running, states):
-                if self._join_or_repair(own, states[running[0]].uuid):
+                if self._try_join(own, states[running[0]].uuid):
                     return
                 self._join_turns.clear()
                 # The failed join may have changed the data.
@@ -354,20 +353,18 @@ class Start:
                 return False
         return True
 
-    def _join_or_repair(self, own: NodeState, cluster: str) -> bool:
-        """Like :meth:`join`, but also return False if the server exited on damaged data that an SST will replace."""
+    def _try_join(self, own: NodeState, cluster: str) -> bool:
+        """Like :meth:`join`, but the error of a server that has exited also names the command that rebuilds it."""
         self._require_corrected_options()
         try:
             return self.join(own, cluster)
-        except OcfError:
+        except OcfError as error:
             if self._server_is_alive():
                 raise
             if self._datadir.members():
                 # It crashed as a member. A server that found no primary component is not at fault.
                 self._store.record_failed_start()
-            if not self._discard_if_damaged(self._server.boot_log(LOG_LINES)):
-                raise
-        return False
+            raise advise_rebuild(self._server.logged_error() or error.reason, self._instance, self._me) from None
 
     def _require_corrected_options(self) -> None:
         """Raise OcfError if an option that made the server exit is still rejected."""
@@ -375,9 +372,6 @@ class Start:
         earlier = options.rejected_in(self._host.files.tail(self._params.text("log"), LOG_LINES))
         if earlier and (names := ", ".join(sorted(earlier & self._rejected_options()))):
             raise OcfError(ERR_GENERIC, f"MariaDB rejects option {names}: correct its name or value")
-
-    def _discard_if_damaged(self, log: list[str]) -> bool:
-        return discard_if_damaged(self._context, self._params, self._store, self._datadir, log)
 
     def join(self, own: NodeState, cluster: str) -> bool:
         """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
@@ -453,23 +447,15 @@ class Start:
     # --- reading the position
 
     def _read_and_report(self) -> NodeState:
-        """Read the position, discard data that is damaged or that the operator has given up, and publish the report."""
-        failure = None
+        """Read the position and publish the report. Raises OcfError if the data cannot be read."""
         try:
             own = self.position()
         except UnreadableData as error:
-            own, failure = NodeState(WAIT, self._datadir.last_cluster(), condition=UNKNOWN), error
-        if not own.empty and self._recovery.discard_approved(_data_state(own)):
-            self._log.warning(f"start: discarding the data at {own.uuid}:{own.seqno}, as the operator confirmed")
-            self._datadir.discard(own.uuid)
-            own, failure = NodeState(WAIT, condition=INCOMPLETE_SST), None
+            self._recovery.publish(DataState(Condition.UNREADABLE))
+            raise advise_rebuild(error.reason, self._instance, self._me) from None
         self._recovery.publish(
             self._recovery.empty_state() if own.empty and own.condition == NORMAL else _data_state(own)
         )
-        if failure and self._discard_if_damaged(failure.log):
-            return self._read_and_report()
-        if failure:
-            raise failure
         # A rejected option does not prove that the server will crash, so the node only loses ties and joins last.
         # As the first joiner, its crash would leave the bootstrap node outside the primary component.
         own.failures = self._store.failed_starts() or int(bool(self._rejected_options()))

@@ -100,7 +100,8 @@ def argument_parser() -> argparse.ArgumentParser:
         description="Show every resource by node: Pacemaker's state, whether the service answers, its replication "
         "state, and the cause and next step for each problem. The other nodes are checked over ssh.",
         epilog="Exit code, as for a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), "
-        "2 CRITICAL (a resource has no usable instance, or there is no quorum), 3 UNKNOWN (something was not checked).",
+        "2 CRITICAL (a resource has no usable instance, a node's data has diverged, or there is no quorum), "
+        "3 UNKNOWN (something was not checked).",
     )
     parser.add_argument("hosts", nargs="*", metavar="HOST", help="ask these nodes, as root or as USER@HOST with sudo")
     parser.add_argument("--local", action="store_true", help="check only this node, and trust Pacemaker for the others")

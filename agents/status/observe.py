@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass, field
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
 
 from quorate.agents import registry
-from quorate.agents.common.clustered import Joining
+from quorate.agents.common.clustered import Clustered, Diverged, Joining
 from quorate.lib.admin import crm_mon
 from quorate.lib.admin.doctor.node import Node, Request
 from quorate.lib.errors import Problem
@@ -34,6 +35,8 @@ class Check:
         replication: The replication state of a usable clustered service.
         peers: Whether the same port of each other node accepts a connection from here.
         joining: Whether the problem is only that it is still copying data from its peers.
+        diverged: Whether the problem is that it may have writes which its peers lack.
+        cluster, members: The identity and the node names of the cluster in which it serves clients, if it reports one.
     """
 
     running: bool
@@ -42,6 +45,9 @@ class Check:
     replication: str = ""
     peers: dict[str, bool] = field(default_factory=dict)
     joining: bool = False
+    diverged: bool = False
+    cluster: str = ""
+    members: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -85,8 +91,21 @@ def observe() -> Observation:
 def check(agent: Daemon, node: Node) -> Check:
     """Run the live check of *agent*. Never raises."""
     agent.deadline = Deadline(agent.host.clock, CHECK_TIMEOUT)
+    result = _check_instance(agent, node)
+    if isinstance(agent, Clustered) and result.answers:
+        # Without a membership, the instance is only left out of the comparison.
+        with suppress(HealthCheckError, OcfError, OSError):
+            if view := agent.membership():
+                return replace(result, cluster=view.cluster, members=list(view.members))
+    return result
+
+
+def _check_instance(agent: Daemon, node: Node) -> Check:
+    process = None
     try:
         process = agent.main_process()
+        if isinstance(agent, Clustered):
+            agent.require_not_diverged()
         if process is None:
             return Check(False, False, "The service is not running")
         if process.stopped:
@@ -99,6 +118,8 @@ def check(agent: Daemon, node: Node) -> Check:
         overload = agent.describe_overload(agent.host.clock.time()) if error.timed_out else ""
         detail = f"{overload}: {error.detail}" if overload else error.detail
         return Check(True, isinstance(error, SqlError), redact(detail))
+    except Diverged as error:
+        return Check(bool(process), bool(process), redact(error.reason), diverged=True)
     except OcfError as error:
         return Check(True, True, redact(error.reason), joining=isinstance(error, Joining))
     except Exception as error:

@@ -11,6 +11,8 @@ from dataclasses import asdict, dataclass, replace
 from enum import IntEnum
 
 from quorate.agents import registry
+from quorate.agents.common.membership import Membership, separated
+from quorate.agents.common.rebuild import rebuild_command
 from quorate.agents.status.observe import Check, Observation
 from quorate.lib.admin import crm_mon
 from quorate.lib.admin.crm_mon import ClusterStatus, Instance, NodeState
@@ -189,12 +191,30 @@ def build_report(observations: Sequence[Observation], *, complete: bool = True) 
     rows = list(_cluster_rows(view))
     unavailable = []
     for resource in dict.fromkeys(each.resource for each in view.instances):
-        found = list(_resource_rows(view, resource, by_node, complete))
+        found = _with_divergence(list(_resource_rows(view, resource, by_node, complete)), resource, by_node)
         rows += found
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in found)
         if not usable and not any(each.agent.startswith("stonith:") for each in _instances(view, resource)):
             unavailable.append(resource)
     return Report(tuple(rows), tuple(unavailable), tuple(each.node for each in observations if each.checks))
+
+
+def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:
+    """Return *rows*, with CRITICAL for each node that has diverged or that serves clients in a second cluster."""
+    checks = {name: each.checks[resource] for name, each in observations.items() if resource in each.checks}
+    views = {name: Membership(each.cluster, each.members) for name, each in checks.items() if each.members}
+    causes = {
+        name: f"It does not form one cluster with {', '.join(others)}, and may have writes that they lack"
+        for name, others in separated(views).items()
+    }
+    causes.update({name: each.problem for name, each in checks.items() if each.diverged})
+    advice = "keep the data of the other nodes by running this on {node}, which sets its own data aside: "
+    advice += rebuild_command("{resource}", "{node}")
+    unlisted = [Row(resource, name, "Stopped") for name in causes if all(row.node != name for row in rows)]
+    return [
+        replace(row, verdict=Verdict.CRITICAL, cause=causes[row.node], advice=advice) if row.node in causes else row
+        for row in (*rows, *unlisted)
+    ]
 
 
 def _instances(view: ClusterStatus, resource: str) -> list[Instance]:

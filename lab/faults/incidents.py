@@ -118,9 +118,7 @@ def damaged(name: str, kind: str, damage: str) -> Incident:
     command = service(name).commands[0]
     script = _DAMAGE_SCRIPT.format(files=STATE_FILES[name][kind], command=command, damage=DAMAGES[damage])
     description = f"kill {name} on one node, and {damage} its {kind.replace('-', ' ')}"
-    # The agents keep damaged copies and limit their number, so earlier runs would prevent this repair.
-    copies = f"/var/lib/mysql.damaged-* {_BROKER}*.set-aside-* {_NDB}.damaged-*"
-    return Incident(f"{damage}-{name}-{kind}", description, name, 3, f"rm -rf {copies}{script}")
+    return Incident(f"{damage}-{name}-{kind}", description, name, 3, script)
 
 
 DAMAGED_FILES = tuple(
@@ -310,7 +308,7 @@ ZEROED_REDO_LOG = Incident(
     "galera",
     3,
     "pkill -STOP mariadbd; dd if=/dev/zero of=/var/lib/mysql/ib_logfile0 bs=4096 count=3 conv=notrunc",
-    'quorate-recover galera --yes; quorate-recover galera --discard "$(crm_node --name)" --yes',
+    'quorate-recover galera --yes; quorate-recover galera --rebuild "$(crm_node --name)" --yes',
     helpers.ALL,
 )
 ROOT_PASSWORD = Incident(

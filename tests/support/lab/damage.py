@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 import random
+import re
 import time
 
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.incidents import Incident
 
-COPIES = ("find", "/var/lib", "-maxdepth", "3", "-name", "*.damaged-*", "-o", "-name", "*.set-aside-*")
+COPIES = ("find", "/var/lib", "-maxdepth", "3", "-name", "*.set-aside-*", "-prune")
+
+
+def advised_rebuild(lab: Lab, resource: str, node: str) -> list[str]:
+    """Return the rebuild command that an exit reason in ``crm_mon`` names for *node*, or nothing."""
+    match = re.search(rf"quorate-recover {resource} --rebuild {node}\b", lab.exec(node, ["crm_mon", "-1"]).out)
+    return match[0].split() if match else []
 
 
 def assert_rejoins(lab: Lab, fault: Incident, timeout: float = 150) -> None:
-    """Inject *fault*, and print how long the recovery took. The service must not restart on any other node."""
+    """Inject *fault*, run the rebuild command if an exit reason names it, and print how long the recovery took.
+
+    The service must not restart on any other node.
+    """
     node = lab.nodes[fault.position - 1]
 
     def peers() -> list[str]:
@@ -21,9 +31,16 @@ def assert_rejoins(lab: Lab, fault: Incident, timeout: float = 150) -> None:
 
     before, began = peers(), time.monotonic()
     with fault.inject(lab, random.Random(0)):
+        while not (command := advised_rebuild(lab, fault.service, node)) and health.health_problems(lab):
+            assert time.monotonic() - began < timeout, "the node has neither rejoined nor named the rebuild command"
+            time.sleep(1)
+        if command:
+            print(lab.exec(node, ["crm_mon", "-1", "--exclude=all", "--include=failures"]).out)
+            lab.exec(node, [*command, "--yes", "--timeout", f"{timeout:.0f}"], timeout=3 * timeout)
         health.wait_serving(lab, timeout)
     copies = lab.exec(node, COPIES).out.split()
-    print(f"{fault.name}: rejoined after {time.monotonic() - began:.0f} s; kept: {copies}")
+    assert copies or not command
+    print(f"{fault.name}: {'rebuilt' if command else 'healed'} after {time.monotonic() - began:.0f} s; kept: {copies}")
     lab.exec(node, ["rm", "-rf", *copies])
     assert peers() == before
     # Failures would add up to the migration-threshold.

@@ -114,7 +114,7 @@ def test_a_forced_bootstrap_waits_until_the_peers_have_stored_the_fork(waiting: 
     assert waiting.act("start") == (SUCCESS, "")
 
 
-def test_a_diverged_node_stays_out_until_its_data_is_discarded(cluster: FakeCluster) -> None:
+def test_a_diverged_node_stays_out_with_its_data_unchanged(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(43, 1)
     before = dict(node.host.files.content)
@@ -122,10 +122,6 @@ def test_a_diverged_node_stays_out_until_its_data_is_discarded(cluster: FakeClus
     assert node.act("start")[1].endswith(HINT)
     assert node.host.spawned == []
     assert before.items() <= node.host.files.content.items()
-    cluster.clock.at(1, lambda: node.act("start"))
-    assert recover_command.run(["galera", "--discard", "n1", "--yes"], node.host) == 0
-    assert not any("start-position" in option for option in node.host.spawned[0])
-    assert node.host.attributes.all("quorate-galera-approval") == {}
 
 
 def test_an_interrupted_ist_past_the_fork_is_not_divergence(cluster: FakeCluster) -> None:
@@ -161,7 +157,7 @@ def test_the_command_shows_the_risk_and_changes_nothing_without_confirmation(
     assert "committed on n3 after position 42" in output
 
 
-@pytest.mark.parametrize("argv", [["galera-clone"], ["galera", "--discard", "n3"], ["galera", "--discard", ""]])
+@pytest.mark.parametrize("argv", [["galera-clone"], ["galera", "--without", "n9"], ["galera", "--without", ""]])
 def test_the_command_rejects_bad_input(waiting: GaleraNode, argv: list[str]) -> None:
     writes = len(waiting.host.cluster.history)
     assert recover_command.run([*argv, "--yes"], waiting.host) == 1

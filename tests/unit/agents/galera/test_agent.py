@@ -204,7 +204,6 @@ def test_failed_wsrep_recover_fails_the_start(cluster: FakeCluster) -> None:
     node.host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page\n")
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert "found no position" in reason
     assert "InnoDB: corrupted page" in reason
     assert node.published_state() is None
 

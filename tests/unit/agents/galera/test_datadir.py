@@ -92,7 +92,8 @@ def test_incomplete_sst_has_no_position(host: FakeHost, datadir: Datadir) -> Non
     assert host.ran == []
     datadir.mark_running(U)
     host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
-    assert agent(host).start_procedure().position().encode() == f"wait:{U}:-1:unknown"
+    with pytest.raises(OcfError, match="corrupted page"):
+        agent(host).start_procedure().position()
 
 
 def test_crash_during_bootstrap_keeps_the_position(host: FakeHost, datadir: Datadir) -> None:

@@ -166,12 +166,10 @@ CORRUPT = """\
 """
 
 
-def damaged(log: str = CORRUPT, size: int = 1000) -> GaleraNode:
+def damaged(log: str = CORRUPT) -> GaleraNode:
     node = joining("Primary")
     node.grastate(-1, 0)
-    node.host.commands.update(
-        {"/usr/sbin/mariadbd": Result(1, "", log), "du": Result(0, f"{size}\t.", ""), "find": Result(0, "", "")}
-    )
+    node.host.commands["/usr/sbin/mariadbd"] = Result(1, "", log)
     return node
 
 
@@ -179,38 +177,21 @@ def is_untouched(node: GaleraNode) -> bool:
     return not node.host.spawned and U in node.host.files.read("/var/lib/mysql/grastate.dat").decode()
 
 
-@pytest.mark.parametrize(("size", "moved"), [(1000, True), (1 << 60, False)])
-def test_damaged_data_is_replaced_and_kept_if_it_fits(size: int, moved: bool) -> None:
-    node = damaged(size=size)
-    assert node.act("start") == (SUCCESS, "")
-    assert not [word for word in node.host.spawned[0] if "start-position" in word]
-    assert node.host.ran_as.get("find") == ("mysql" if moved else None)
-
-
-@pytest.mark.parametrize(
-    "cause",
-    ["InnoDB: Cannot allocate memory", "Permission denied", "unknown option '--x'", "Unable to lock ./ibdata1"],
-)
-def test_a_problem_of_the_host_is_not_damage(cause: str) -> None:
+@pytest.mark.parametrize("cause", ["InnoDB: Page is corrupt", "Can't create/write to file '/srv/x/ib1'", "x" * 300])
+def test_a_server_that_cannot_read_its_data_keeps_it_and_names_the_command(cause: str) -> None:
     node = damaged(f"0 [ERROR] {cause}\n{CORRUPT}")
     rc, reason = node.act("start")
-    assert (rc, cause in reason, is_untouched(node)) == (ERR_GENERIC, True, True)
+    assert (rc, is_untouched(node)) == (ERR_GENERIC, True)
+    assert reason.startswith(cause[:60])
+    assert reason[:127].endswith("quorate-recover galera --rebuild n1")
 
 
-@pytest.mark.parametrize("peer", [None, NodeState(WAIT, U, 20), NodeState(RUN, U.replace("6b", "7c"))])
-def test_no_repair_without_a_majority_of_the_same_cluster(peer: NodeState | None) -> None:
+def test_unreadable_data_without_grastate_is_not_overwritten() -> None:
     node = damaged()
-    node.host.cluster.write("n3", "quorate-galera", peer.encode() if peer else None)
-    assert (node.act("start")[0], is_untouched(node)) == (ERR_GENERIC, True)
-
-
-@pytest.mark.parametrize("limit", ["0", "2", "many"])
-def test_repairs_are_limited(limit: str) -> None:
-    node = damaged()
-    for number in (1, 2):
-        node.host.files.put(f"/var/lib/mysql.damaged-{number}/ibdata1")
-    rc, reason = node.act("start", repair_limit=limit)
-    assert (rc, "repair_limit" in reason, is_untouched(node)) == (ERR_GENERIC, True, True)
+    node.host.files.remove("/var/lib/mysql/grastate.dat")
+    node.host.files.put("/var/lib/mysql.cluster", U)
+    assert node.act("start")[1].endswith("--rebuild n1")
+    assert not node.host.spawned
 
 
 @pytest.mark.parametrize(("peers", "delayed"), [(NodeState(RUN, U), True), (NodeState(WAIT, U, 20), False)])

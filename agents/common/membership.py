@@ -1,0 +1,28 @@
+"""Decide whether the running instances of a service form one cluster, from what each of them reports. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+
+class Membership(NamedTuple):
+    """One serving instance's view: the *cluster*'s identity, or "" if it has none, and its *members*' node names."""
+
+    cluster: str
+    members: Sequence[str]
+
+
+def separated(views: Mapping[str, Membership]) -> dict[str, list[str]]:
+    """Return ``{node: the nodes of other clusters}`` for each node that is not on the larger side of a split.
+
+    The reports are not simultaneous, so one of them may predate a join or a departure. Two instances therefore count
+    as separate only if their identities differ, or if neither lists the other.
+    """
+
+    def apart(one: str, other: str) -> bool:
+        unrelated = len({views[one].cluster, views[other].cluster} - {""}) > 1
+        return unrelated or (one not in views[other].members and other not in views[one].members)
+
+    others = {node: sorted(other for other in views if other != node and apart(node, other)) for node in views}
+    return {node: names for node, names in others.items() if 2 * len(names) >= len(views)}

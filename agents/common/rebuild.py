@@ -1,0 +1,172 @@
+"""Replace one node's data with a copy from its peers, as ``patronictl reinit`` does. Only an operator starts this.
+
+Invariants:
+
+* The old data is moved aside. It is deleted only if the operator says so.
+* No server runs while the data is moved, and none starts on data that was moved only in part. A lock excludes the
+  agent's start, and a marker that survives a reboot blocks it after an interruption.
+* The files belong to the service's account, so the commands that move them run under that account.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorate.agents.common.recovery import COMMAND
+from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.redact import redact
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host, Result
+
+STATE_DIR = "/var/lib/quorate"
+SET_ASIDE = ".set-aside-"
+# Pacemaker keeps this many characters of an exit reason.
+EXIT_REASON_LENGTH = 127
+# However long the names are, an exit reason keeps this many characters of the cause.
+MIN_CAUSE_LENGTH = 50
+# Bytes that must remain free after a copy, so that it cannot fill a file system that other services use.
+RESERVE = 256 << 20
+# Seconds for measuring the data, and that a start waits for a rebuild to release its lock.
+MEASURE_TIMEOUT, START_LOCK_TIMEOUT = 120.0, 5.0
+POLL_INTERVAL = 0.1
+_ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8"}
+
+
+class Replica(NamedTuple):
+    """One node's copy of a service's data.
+
+    Attributes:
+        user: The account that owns the files.
+        paths: The existing files and directories that hold the data. Their last components must differ.
+        prefix: The data is set aside in the new directory ``PREFIX.set-aside-TIME``.
+    """
+
+    user: str
+    paths: Sequence[str]
+    prefix: str
+
+
+def rebuild_command(resource: str, node: str) -> str:
+    """Return the command line that rebuilds *resource* on *node*."""
+    return f"{COMMAND} {resource} --rebuild {node}"
+
+
+def advise_rebuild(cause: str, resource: str, node: str, *, certain: bool = False) -> OcfError:
+    """Return the error for a server that cannot start. *cause* is shortened, so that ``crm_mon`` shows the command.
+
+    Pass *certain* if nothing but a rebuild can help. Otherwise the cause may be a mistake in the configuration.
+    """
+    advice = f". {'Run' if certain else 'If damaged'}: {rebuild_command(resource, node)}"
+    cause, room = " ".join(redact(cause).split()).rstrip("."), max(EXIT_REASON_LENGTH - len(advice), MIN_CAUSE_LENGTH)
+    return OcfError(ERR_GENERIC, (cause if len(cause) <= room else f"{cause[: room - 2]}..") + advice)
+
+
+def is_majority(running: int, peers: int) -> bool:
+    """Return whether *running* of all *peers* are more than half."""
+    return 2 * running > peers
+
+
+@contextmanager
+def data_lock(host: Host, resource: str, timeout: float, busy: str) -> Iterator[None]:
+    """Hold the lock that starts and rebuilds share. The kernel releases it if the holder is killed.
+
+    Raises:
+        OcfError: ERR_GENERIC with the message *busy*, after waiting for *timeout* seconds.
+    """
+    host.files.make_dir(RUN_DIR, 0o700)
+    deadline = Deadline(host.clock, timeout)
+    while (unlock := host.files.try_lock(f"{RUN_DIR}/{resource}.lock")) is None:
+        if deadline.passed():
+            raise OcfError(ERR_GENERIC, busy)
+        host.clock.sleep(POLL_INTERVAL)
+    try:
+        yield
+    finally:
+        unlock()
+
+
+@contextmanager
+def starting(host: Host, resource: str, node: Callable[[], str]) -> Iterator[None]:
+    """Keep a rebuild away during a start. Raises OcfError if one is in progress or was interrupted."""
+    with data_lock(host, resource, START_LOCK_TIMEOUT, f"{COMMAND} is moving this node's data aside: wait for it"):
+        if host.files.exists(_marker(resource)):
+            raise advise_rebuild("A rebuild of this node was interrupted", resource, node(), certain=True)
+        yield
+
+
+@contextmanager
+def rebuilding(host: Host, resource: str) -> Iterator[None]:
+    """Block all starts until the body has once run to its end. The caller must hold :func:`data_lock`."""
+    host.files.make_dir(STATE_DIR, 0o755)
+    host.files.write(_marker(resource), b"")
+    yield
+    host.files.remove(_marker(resource))
+
+
+def _marker(resource: str) -> str:
+    return f"{STATE_DIR}/{resource}.rebuilding"
+
+
+def destination(host: Host, replica: Replica, directory: str = "") -> str:
+    """Return an unused path for the old data: beside it, or else in *directory*."""
+    prefix = f"{directory.rstrip('/')}/{replica.prefix.rpartition('/')[2]}" if directory else replica.prefix
+    time = int(host.clock.time())
+    while host.files.exists(f"{prefix}{SET_ASIDE}{time}"):
+        time += 1
+    return f"{prefix}{SET_ASIDE}{time}"
+
+
+def require_room(host: Host, replica: Replica, target: str) -> None:
+    """Raise OcfError unless the old data, in *target*, and a new copy of the same size both fit. Raises OSError."""
+    if not replica.paths:
+        return
+    # du also prints a total if it could not read some directory.
+    result = _run(host, replica, ["du", "-scxB1", "--", *replica.paths], MEASURE_TIMEOUT)
+    size, _, label = result.out.strip().rpartition("\n")[2].partition("\t")
+    if not size.isdecimal() or label != "total":
+        raise OcfError(ERR_GENERIC, f"Cannot measure the data as {replica.user}: {result.last_line()}")
+    directory = target.rpartition("/")[0]
+    needed, free = int(size) + RESERVE, host.files.free(directory)
+    if free < needed:
+        raise OcfError(
+            ERR_GENERIC, f"Keeping the old data needs {needed >> 20} MiB, but {directory} has {free >> 20} MiB free"
+        )
+
+
+def set_aside(host: Host, replica: Replica, target: str, timeout: float) -> None:
+    """Move the data into the new directory *target*, durably. Each step may take *timeout* seconds.
+
+    Across file systems, nothing is removed until the whole copy is on disk. Raises OcfError or OSError.
+    """
+    if not replica.paths:
+        return
+    host.files.make_dir(target, 0o700, replica.user)
+    sources = sorted({path.rpartition("/")[0] or "/" for path in replica.paths})
+    if len({host.file_id(path).rpartition(":")[0] for path in (target, *sources)}) == 1:
+        _require(host, replica, ["mv", "-n", "-t", target, "--", *replica.paths], timeout)
+        _require(host, replica, ["sync", "--", target, *sources], timeout)
+    else:
+        _require(host, replica, ["cp", "-a", "-t", target, "--", *replica.paths], timeout)
+        _require(host, replica, ["sync", "--file-system", "--", target], timeout)
+        delete(host, replica, timeout)
+
+
+def delete(host: Host, replica: Replica, timeout: float) -> None:
+    """Delete the data within *timeout* seconds. Raises OcfError."""
+    if replica.paths:
+        _require(host, replica, ["rm", "-rf", "--one-file-system", "--", *replica.paths], timeout)
+
+
+def _run(host: Host, replica: Replica, argv: list[str], timeout: float) -> Result:
+    return host.run(argv, timeout=timeout, user=replica.user, env=_ENVIRONMENT)
+
+
+def _require(host: Host, replica: Replica, argv: list[str], timeout: float) -> None:
+    result = _run(host, replica, argv, timeout)
+    if result.rc:
+        raise OcfError(ERR_GENERIC, f"{argv[0]} failed as user {replica.user}: {result.last_line()}")
