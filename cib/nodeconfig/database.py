@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.mysql_check import CHECK_USER
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -18,6 +19,7 @@ from quorate.lib.system.addresses import bracketed
 ACCOUNTS = "/etc/quorate/accounts.sql"
 DURABLE_COMMIT = "/etc/quorate/durable-commit.sql"
 GALERA_OPTIONS = "/etc/mysql/mariadb.conf.d/60-quorate.cnf"
+GALERA_TLS = "/etc/mysql/quorate-tls"
 
 _UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
 """Databases that a project uses although no configuration section names them."""
@@ -26,9 +28,7 @@ _UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*."""
     if galera := site.on(host, "galera"):
-        # Debian's MariaDB logs to the journal and has no log directory, but the agent reads the error log.
-        logs = (galera.parameters["log"].rpartition("/")[0], galera.parameters["user"])
-        yield ConfigFile(GALERA_OPTIONS, _galera_options(site, galera, host), log_directory=logs)
+        yield from _galera_files(site, galera, host, secrets)
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
     if site.on(host, "ndb-sql"):
@@ -40,20 +40,44 @@ def password(secrets: Secrets, project: str) -> str:
     return secrets.password(f"{project}-db-password")
 
 
+def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    mode, user, certificate = site.topology.tls, galera.parameters["user"], b""
+    if mode in ("none", "transition"):
+        site.warnings.add(f"tls: with '{mode}', anyone who can reach Galera's port can join it and read all data")
+    if mode != "none":
+        authority = Authority(secrets, "galera-tls", mutual=True)
+        certificate, key = authority.identity(host.name, ())
+        yield ConfigFile(f"{GALERA_TLS}/galera-ca.pem", authority.trusted)
+        yield ConfigFile(f"{GALERA_TLS}/galera.crt", certificate)
+        yield ConfigFile(f"{GALERA_TLS}/galera.key", key, "root", user, 0o640)
+    check = render_template("galera-tls.sh", **galera.parameters, mode=mode, certificate=certificate.decode())
+    # Debian's MariaDB logs to the journal and has no log directory, but the agent reads the error log.
+    logs = (galera.parameters["log"].rpartition("/")[0], user)
+    options = _galera_options(site, galera, host)
+    yield ConfigFile(GALERA_OPTIONS, options, log_directory=logs, precondition=check.decode())
+
+
 def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
     port = galera.parameters["group_port"]
     settings = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
-    # Galera listens on IPv4 only by default. A second wsrep_provider_options line would replace the first.
-    provider_options = [f"gmcast.listen_addr=tcp://[::]:{port}"] if site.ipv6 else []
-    if "wsrep_provider_options" in settings:
-        provider_options.append(settings.pop("wsrep_provider_options"))
+    # The IST receiver listens on wsrep_node_address by itself.
+    provider_options = {"gmcast.listen_addr": f"tcp://{bracketed(host.address)}:{port}"}
+    if site.topology.tls != "none":
+        names = {"ca": "galera-ca.pem", "cert": "galera.crt", "key": "galera.key"}
+        provider_options |= {f"socket.ssl_{option}": f"{GALERA_TLS}/{name}" for option, name in names.items()}
+    if site.topology.tls == "transition":
+        provider_options["socket.dynamic"] = "true"
+    # A second wsrep_provider_options line would replace the first.
+    pairs = (each.partition("=") for each in settings.pop("wsrep_provider_options", "").strip("\"'").split(";"))
+    provider_options |= {name.strip(): value.strip() for name, _, value in pairs if name.strip()}
     return render_template(
         "galera.cnf",
         site=site,
         galera=galera,
         host=host,
         members={name: f"{bracketed(peer.address)}:{port}" for name, peer in galera.hosts.items()},
-        provider_options=provider_options,
+        provider_options=";".join(map("=".join, provider_options.items())),
+        directory=GALERA_TLS,
         settings=settings,
     )
 

@@ -11,7 +11,8 @@ class ConfigFile:
 
     *key_store* is set for keys, which are replaced only on request. It is either *path*, or the directory that holds
     nothing but these keys and is replaced as a whole. *log_directory* is the (path, owner) of a directory that the
-    file refers to, which is created if it is missing.
+    file refers to, which is created if it is missing. *precondition* is shell code that ``install.sh`` runs before it
+    changes anything. It calls ``fail MESSAGE`` if the file would separate the node from its cluster.
     """
 
     path: str
@@ -21,3 +22,4 @@ class ConfigFile:
     mode: int = 0o644
     key_store: str = ""
     log_directory: tuple[str, str] | None = None
+    precondition: str = field(default="", repr=False)

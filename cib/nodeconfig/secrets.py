@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from quorate.agents.network.nsupdate import parse_key
 from quorate.lib.errors import Problem
@@ -30,16 +30,16 @@ class Secrets:
         """Return one line of printable ASCII. *forbidden* are characters that its file format cannot represent."""
         value = self._get(name, secrets.token_hex(32).encode()).rstrip(b"\r\n").decode("ascii", "replace")
         if re.fullmatch(r"[!-~]([ -~]*[!-~])?", value) is None:
-            raise self._problem(name, "must be one line of printable ASCII, without spaces at either end")
+            raise self.problem(name, "must be one line of printable ASCII, without spaces at either end")
         if set(value) & set(forbidden):
-            raise self._problem(name, f"must not contain any of these characters: {' '.join(forbidden)}")
+            raise self.problem(name, f"must not contain any of these characters: {' '.join(forbidden)}")
         return value
 
     def binary_key(self, name: str) -> bytes:
         """Return a key for Corosync or Pacemaker Remote."""
         value = self._get(name, secrets.token_bytes(256))
         if len(value) not in _COROSYNC_KEY_SIZES:
-            raise self._problem(name, f"must have 128 to 4096 bytes, not {len(value)}")
+            raise self.problem(name, f"must have 128 to 4096 bytes, not {len(value)}")
         return value
 
     def tsig_key(self, name: str, key_name: str) -> tuple[str, bytes]:
@@ -49,24 +49,32 @@ class Secrets:
         try:
             return parse_key(value).name, value
         except ValueError as error:
-            raise self._problem(name, str(error)) from None
+            raise self.problem(name, str(error)) from None
 
     def key_repository(self, name: str) -> dict[str, bytes]:
         """Return the keys in a Keystone key repository by index. A new one has a staged and a primary key."""
-        indexes = sorted(path.partition("/")[2] for path in self._values if path.partition("/")[0] == name)
         keys = {}
-        for index in indexes or ("0", "1"):
+        for index in self.names_in(name) or ("0", "1"):
             if not index.isdecimal():
-                raise self._problem(name, "must be a directory that contains only numbered key files")
+                raise self.problem(name, "must be a directory that contains only numbered key files")
             keys[index] = self._get(f"{name}/{index}", base64.urlsafe_b64encode(secrets.token_bytes(32)))
             if re.fullmatch(rb"[\w+/-]{43}=\s*", keys[index]) is None:
-                raise self._problem(f"{name}/{index}", "is not a Fernet key (32 bytes in base64)")
+                raise self.problem(f"{name}/{index}", "is not a Fernet key (32 bytes in base64)")
         return keys
 
-    def _get(self, name: str, fresh: bytes) -> bytes:
+    def names_in(self, directory: str) -> list[str]:
+        """Return the sorted names of the files in the subdirectory *directory*."""
+        return sorted(path.partition("/")[2] for path in self._values if path.partition("/")[0] == directory)
+
+    def file(self, name: str, generate: Callable[[], bytes]) -> bytes:
+        """Return the unchecked content of *name*. *generate* is called only if it does not exist."""
         if name not in self._values:
-            self._values[name] = self.generated[name] = fresh
+            self._values[name] = self.generated[name] = generate()
         return self._values[name]
 
-    def _problem(self, name: str, reason: str) -> Problem:
+    def _get(self, name: str, fresh: bytes) -> bytes:
+        return self.file(name, lambda: fresh)
+
+    def problem(self, name: str, reason: str) -> Problem:
+        """Return the error for the file *name*. *reason* continues the sentence "the file NAME"."""
         return Problem(f"the file {self._directory}/{name} {reason}")

@@ -8,6 +8,7 @@ from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib import options
 from quorate.cib.options import Kind
 from quorate.cib.topology.compute_keys import COMPUTE
+from quorate.cib.topology.model import TLS_MODES
 from quorate.cib.topology.shape import TEXT, VALUE, Either, Key, Record, Scalar, Sequence, Shape, Table
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Parameter
@@ -304,6 +305,7 @@ TOPOLOGY = Record(
         "resources": Key(Table(RESOURCE), "Resources managed by other agents."),
         "frontend": Key(FRONTEND, "Client-facing IP addresses and HAProxy."),
         "compute": Key(COMPUTE, "Settings to keep in place on the hypervisors."),
+        "tls": Key(Scalar(choices=TLS_MODES), "Which connections use TLS. Default: replication."),
         "config": Key(CONFIG, "Settings for `quorate config render`. They do not affect the CIB."),
         "defaults": Key(Sequence(DEFAULTS), "Rule-based resource and operation defaults."),
         "tags": Key(Table(Sequence(TEXT, min_items=1)), "Pacemaker tags: named lists of resource ids."),

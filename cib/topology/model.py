@@ -19,6 +19,9 @@ SENTINEL = Sentinel.name
 PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
 """HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
 
+TLS_MODES = ("replication", "all", "transition", "none")
+"""The values of the key ``tls``, with the default first. See docs/guides/tls.md."""
+
 _PROXY_PORT_OFFSET = 10_000
 """Added to the port of a service that is not in :data:`PROXY_PORTS`."""
 
@@ -281,6 +284,7 @@ class Topology:
     frontend: Frontend = Frontend()
     config: Config = Config()
     compute: Compute = Compute()
+    tls: str = TLS_MODES[0]
     fencing_enabled: bool = True
     implied: frozenset[str] = field(default=frozenset(), compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)

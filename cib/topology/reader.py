@@ -27,6 +27,7 @@ from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
+from quorate.cib.topology.tls import read_tls
 from quorate.cib.yaml_source import Entry, suggest
 
 DEFAULT_NAME = "quorate"
@@ -63,6 +64,7 @@ def _read_root(root: Entry) -> Topology:
     fencing = read_fencing(items["fencing"], member_names, remote_names)
     ordering = read_ordering(items["ordering"]) if "ordering" in items else "Optional"
     defaults = options.read_options(cluster.get("resource-defaults"), options.RESOURCE_META)
+    tls = read_tls(items.get("tls"))
     services = read_services(items["services"], nodes, ordering, dict(defaults))
     frontend, resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
     if "frontend" in items and "dns" in items["frontend"].items:
@@ -96,6 +98,7 @@ def _read_root(root: Entry) -> Topology:
         frontend=frontend,
         config=read_config(items["config"]) if "config" in items else Config(),
         compute=compute,
+        tls=tls,
         fencing_enabled=fencing.enabled,
         implied=_implied_settings(cluster),
         warnings=(*_warnings(items, members, fencing, cluster.get("options")), *resource_warnings),

@@ -19,10 +19,10 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
 from quorate.lab.cluster import cloud, health, iptables, provision, state
-from quorate.lab.cluster.config import gateway_files, node_files, server_files
+from quorate.lab.cluster.config import PEM, gateway_files, node_files, server_files, with_certificates
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.secrets import PLACEHOLDERS
+from quorate.lab.cluster.secrets import PLACEHOLDERS, save_certificates
 from quorate.lab.cluster.state import Record
 from quorate.lab.docker import archive, containers, disks, engine, systemd
 from quorate.lab.docker.archive import File
@@ -118,6 +118,8 @@ def _config_digest(lab: Lab) -> str:
     sources = (_GATEWAY_SOURCE, Path(containers.__file__), Path(disks.__file__))
     files = [file for node in lab.topology.nodes for file in node_files(lab.topology, PLACEHOLDERS, node)]
     files += [file for name in lab.layout.servers for file in server_files(lab.topology, PLACEHOLDERS, name)]
+    # Certificates are random.
+    files = [replace(file, content=b"") if file.content.startswith(PEM) else file for file in files]
     return hashlib.sha256(repr(files).encode() + b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 
 
@@ -236,7 +238,8 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     """Create the network and the containers, and return their ids. Only the gateway and the DNS server are started."""
     containers.create_network(lab.client, lab.layout)
     state.save_topology(lab.name, topology_text)
-    secrets = lab.secrets
+    secrets = with_certificates(lab.topology, lab.secrets)
+    save_certificates(lab.folder, secrets.certificates)
     gateway = containers.create_gateway(lab.client, lab.layout, image, layer)
     accounts = archive.read_accounts(gateway)
     archive.put_files(gateway, gateway_files(secrets, _GATEWAY_SOURCE.read_bytes()), accounts)

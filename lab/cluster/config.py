@@ -20,12 +20,22 @@ from quorate.lab.layout import HYPERVISOR
 DATABASE_PORT = PROXY_PORTS["galera"]
 REGION = "RegionOne"
 FENCING_SECRET = "/etc/quorate/fencing.secret"
+PEM = b"-----BEGIN "
+"""The start of a certificate or its key."""
 
 _NAMED_OPTIONS = b"""controls {};
 options { directory "/var/cache/bind"; pid-file none; session-keyfile none; recursion no; dnssec-validation no;
     notify no; rrset-order { order cyclic; }; };
 """
 _SETTINGS = Path(__file__).with_name("settings.yaml")
+
+
+def with_certificates(topology: Topology, secrets: Secrets) -> Secrets:
+    """Return *secrets* with the new CAs and certificates that a first ``quorate config render`` generates."""
+    store = _node_secrets(replace(secrets, certificates={}))
+    render(with_lab_settings(topology), store)
+    issued = {name: value.decode() for name, value in store.generated.items() if value.startswith(PEM)}
+    return replace(secrets, certificates=issued)
 
 
 def node_files(topology: Topology, secrets: Secrets, node: Node) -> tuple[File, ...]:
@@ -80,6 +90,7 @@ def _node_secrets(secrets: Secrets) -> NodeSecrets:
         "erlang-cookie": secrets.erlang_cookie,
         "amqp-password": secrets.amqp_password,
         **secrets.services,
+        **secrets.certificates,
         dns.KEY_SECRET: f'key "lab" {{ algorithm hmac-sha256; secret "{secrets.dns_key}"; }};\n',
         "horizon-secret-key": secrets.horizon_key,
         **{f"fernet-keys/{index}": key for index, key in enumerate(secrets.fernet_keys)},

@@ -7,7 +7,7 @@ import json
 import os
 import secrets
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
 
 from quorate.agents.openstack.oslo_service import OsloService
@@ -15,6 +15,7 @@ from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lib.errors import Failed
 
 FILE = "secrets.json"
+CERTIFICATES_FILE = "certificates.json"
 
 
 @dataclass(frozen=True, repr=False)
@@ -32,6 +33,7 @@ class Secrets:
     credential_keys: tuple[str, ...]
     dns_key: str  # base64 of 32 bytes
     services: dict[str, str]  # by the name that `quorate config render` uses
+    certificates: dict[str, str] = field(default_factory=dict)  # likewise, with their keys
 
     def __repr__(self) -> str:
         return "Secrets(...)"
@@ -39,7 +41,8 @@ class Secrets:
     def values(self) -> tuple[str, ...]:
         """Return every secret, for redaction and leak checks."""
         found: list[str] = []
-        for value in asdict(self).values():
+        keys = {name: pem for name, pem in self.certificates.items() if "PRIVATE KEY" in pem}
+        for value in asdict(replace(self, certificates=keys)).values():
             found += [value] if isinstance(value, str) else value.values() if isinstance(value, dict) else value
         return tuple(found)
 
@@ -55,9 +58,9 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
         return base64.urlsafe_b64encode(random_bytes(32)).decode()
 
     passwords = {
-        field.name: random_bytes(20).hex()
-        for field in fields(Secrets)
-        if field.name not in ("corosync_key", "fernet_keys", "credential_keys", "dns_key", "services")
+        each.name: random_bytes(20).hex()
+        for each in fields(Secrets)
+        if each.name not in ("corosync_key", "fernet_keys", "credential_keys", "dns_key", "services", "certificates")
     }
     projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, OsloService)})
     names = [
@@ -71,6 +74,7 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
         credential_keys=(fernet(), fernet()),
         dns_key=base64.b64encode(random_bytes(32)).decode(),
         services={name: random_bytes(20).hex() for name in names},
+        certificates={},
         **passwords,
     )
 
@@ -87,12 +91,21 @@ def load_or_generate(folder: Path) -> Secrets:
     if path.exists():
         return load(path)
     created = generate()
+    _write(path, {name: value for name, value in asdict(created).items() if name != "certificates"})
+    return created
+
+
+def save_certificates(folder: Path, certificates: dict[str, str]) -> None:
+    """Replace the certificates in *folder*. Unlike the other secrets, they depend on the topology."""
+    _write(folder / CERTIFICATES_FILE, certificates)
+
+
+def _write(path: Path, data: object) -> None:
     temporary = path.with_suffix(".new")
     handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(handle, "w", encoding="utf-8") as file:
-        json.dump(asdict(created), file, indent=1)
+        json.dump(data, file, indent=1)
     temporary.replace(path)
-    return created
 
 
 def load(path: Path) -> Secrets:
@@ -100,6 +113,8 @@ def load(path: Path) -> Secrets:
     try:
         data = json.loads(path.read_text(encoding="utf-8"))
         lists = {name: tuple(value) for name, value in data.items() if isinstance(value, list)}
+        if (certificates := path.with_name(CERTIFICATES_FILE)).exists():
+            data["certificates"] = json.loads(certificates.read_text(encoding="utf-8"))
         return Secrets(**{**data, **lists})
     except (OSError, ValueError, TypeError) as error:
         raise Failed(

@@ -1,92 +1,227 @@
-"""Galera with TLS for replication, client connections and SST (mariabackup)."""
+"""Galera's rendered TLS settings, on real servers without Pacemaker: outsiders, the switch to TLS, and renewal."""
 
 from __future__ import annotations
 
+import json
+import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
+import docker
 import pytest
 
-from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
-from quorate.lab.docker.archive import File
-from quorate.lab.faults import operations
-from tests.support.lab import certificates
-from tests.support.lab.certificates import TLS_DIR
-from tests.support.lab.tables import (
-    assert_one_primary_component,
-    kill,
-    prepare_database,
-    reset_datadir,
-    rows,
-    stopped,
-    write,
-)
+from quorate.cib.nodeconfig.certificates import Authority
+from quorate.cib.nodeconfig.database import GALERA_TLS
+from quorate.cib.nodeconfig.output import render_to
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.topology.reader import parse_topology
+from quorate.lab.docker import archive, engine
+from tests.support.lab.pair import listen_addresses
+from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 
-CONFIG = "/etc/mysql/mariadb.conf.d/70-tls.cnf"
-LOG = "/var/log/mysql/error.log"
+pytestmark = pytest.mark.timeout(1800)
 
-PROVIDER = f"socket.ssl_ca={TLS_DIR}/ca.pem;socket.ssl_cert={TLS_DIR}/node.pem;socket.ssl_key={TLS_DIR}/node.key"
-
-# The configuration from docs/guides/galera.md.
-SETTINGS = f"""\
-[mysqld]
-ssl_ca = {TLS_DIR}/ca.pem
-ssl_cert = {TLS_DIR}/node.pem
-ssl_key = {TLS_DIR}/node.key
-wsrep_provider_options = "{PROVIDER}"
-
-[sst]
-encrypt = 3
+NETWORK = "172.30.93."
+ADDRESSES = {f"n{number}": f"{NETWORK}1{number}" for number in (1, 2, 3)}
+TOPOLOGY = f"""
+nodes: {json.dumps([{"name": name, "address": address} for name, address in ADDRESSES.items()])}
+fencing: none
+services: {{galera: {{}}}}
+config:
+  galera:
+    wsrep_provider_options: gcache.size=16M
+    wsrep_sst_donor: n1
+    innodb_buffer_pool_size: 32M
+    innodb_log_file_size: 8M
 """
+LOG = "/var/log/mysql/error.log"
+SST, IST = 4444, 4568
+MEMBER, FOREIGN = f"{GALERA_TLS}/galera", "/tmp/foreign"
+
+
+class Cluster:
+    """Three nodes, and the operator's output directory *site*."""
+
+    def __init__(self, site: Path) -> None:
+        self.site = site
+        self.nodes: dict[str, Sandbox] = {}
+        self.rows = 0
+
+    def install(self, name: str, tls: str = "replication", site: Path | None = None, option: str = "") -> Outcome:
+        site = site or self.site
+        render_to(parse_topology(f"{TOPOLOGY}tls: {tls}"), site)
+        self.put(name, "/root/install.sh", (site / "nodes" / name / "install.sh").read_bytes())
+        return self.nodes[name].run("sh", "-c", f"sh -s -- {option} < /root/install.sh")
+
+    def put(self, name: str, path: str, content: bytes) -> None:
+        root = archive.Accounts({"root": 0}, {"root": 0})
+        archive.put_files(self.nodes[name].container, [archive.File(path, content)], root)
+
+    def sql(self, name: str, statement: str) -> str:
+        outcome = self.nodes[name].run("mariadb", "-NBe", statement)
+        return "" if outcome.rc else outcome.output.strip()
+
+    def status(self, name: str, variable: str) -> str:
+        return self.sql(name, f"SHOW STATUS LIKE 'wsrep_{variable}'").rpartition("\t")[2]
+
+    def launch(self, name: str, options: str = "") -> None:
+        self.nodes[name].sh(f"""install -d -o mysql /run/mysqld; install -o mysql /dev/null {LOG}
+            setsid runuser -u mysql -- mariadbd {options} </dev/null >/dev/null 2>&1 &""")
+
+    def start(self, name: str, options: str = "") -> None:
+        self.launch(name, options)
+        self.until(name, "mariadb -e \"SHOW STATUS LIKE 'wsrep_local_state_comment'\" | grep -q Synced")
+
+    def stop(self, name: str) -> None:
+        self.nodes[name].sh("mariadb-admin shutdown")
+        self.until(name, "! pgrep -x mariadbd")
+
+    def abort(self, name: str) -> None:
+        """End a server that cannot finish joining, and wait until the cluster has dropped it."""
+        self.until(name, "! pkill -KILL -u mysql")
+        self.until("n1", "mariadb -e \"SHOW STATUS LIKE 'wsrep_cluster_size'\" | grep -qw 2")
+        self.until("n1", "mariadb -e \"SHOW STATUS LIKE 'wsrep_local_state_comment'\" | grep -q Synced")
+
+    def until(self, name: str, condition: str) -> None:
+        deadline = time.monotonic() + 180
+        while self.nodes[name].run("bash", "-c", condition).rc:
+            assert time.monotonic() < deadline, f"{condition}\n{self.nodes[name].sh(f'tail -n 60 {LOG}')}"
+            time.sleep(0.5)
+
+    def form(self, tls: str, *joiners: str) -> None:
+        for name in self.nodes:
+            assert self.install(name, tls, option="--replace-keys").rc == 0
+        self.start("n1", "--wsrep-new-cluster")
+        self.sql("n1", "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)")
+        for name in joiners:
+            self.start(name)
+
+    def write(self, name: str) -> None:
+        self.rows += 1
+        self.nodes[name].sh(f"mariadb -e 'INSERT INTO d.t VALUES ({self.rows})'")
+
+    def has_all_rows(self, name: str) -> bool:
+        return self.sql(name, "SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM d.t") == str(self.rows)
+
+    def restart_each(self) -> None:
+        """Restart one node at a time, while another one commits."""
+        for name, other in (("n3", "n1"), ("n2", "n1"), ("n1", "n2")):
+            self.stop(name)
+            self.write(other)
+            self.start(name, "--wsrep-sst-donor=")
+            assert (self.status(name, "cluster_size"), self.has_all_rows(name)) == ("3", True)
+            assert "Proceeding with SST" not in self.nodes[name].sh(f"cat {LOG}")
 
 
 @pytest.fixture
-def encrypted(lab: Lab) -> Iterator[Lab]:
-    """The lab with TLS enabled. Switching needs a full stop, because TLS and plain members cannot be mixed."""
-    try:
-        with stopped(lab):
-            certificates.issue(lab)
-            for node in lab.nodes:
-                lab.put(node, [File(CONFIG, SETTINGS.encode())])
-        health.wait_serving(lab, 180)
-        yield lab
-    finally:
-        with stopped(lab):
-            certificates.remove(lab)
-            for node in lab.nodes:
-                lab.exec(node, ["rm", "-f", CONFIG])
-        health.wait_serving(lab, 180)
-        health.wait_serving(lab)
+def cluster(node_image: str, tmp_path: Path) -> Iterator[Cluster]:
+    client, created = engine.connect(), Cluster(tmp_path / "site")
+    foreign = Authority(Secrets({}), "galera-tls", mutual=True).identity("n3", ())
+    with ExitStack() as stack:
+        ipam = docker.types.IPAMConfig(pool_configs=[docker.types.IPAMPool(subnet=f"{NETWORK}0/24")])
+        network = client.networks.create("quorate-galera-tls-test", internal=True, ipam=ipam)
+        stack.callback(network.remove)
+        for name, address in ADDRESSES.items():
+            node = created.nodes[name] = stack.enter_context(open_sandbox(client, node_image, name=name))
+            client.networks.get("none").disconnect(node.container)
+            network.connect(node.container, ipv4_address=address)
+            created.put(name, f"{FOREIGN}.crt", foreign.certificate)
+            created.put(name, f"{FOREIGN}.key", foreign.key)
+        yield created
 
 
-@pytest.mark.timeout(1200)
-def test_replication_clients_and_sst_are_encrypted(encrypted: Lab, tmp_path: Path) -> None:
-    lab, password = encrypted, prepare_database(encrypted)
-    for node in lab.nodes:
-        write(lab, node, password, 20)
-        assert "socket.ssl = YES" in lab.exec(node, ["mariadb", "-NBe", "SELECT @@wsrep_provider_options"]).out
-    assert_one_primary_component(lab)
+def accepts(cluster: Cluster, server: str, port: int, identity: str) -> bool:
+    """Whether a client on n2 completes a handshake. With TLS 1.3, it would finish before the server has verified it."""
+    options = f"-cert {identity}.crt -key {identity}.key" if identity else ""
+    command = f"timeout 60 openssl s_client -tls1_2 -connect {ADDRESSES[server]}:{port} {options} </dev/null"
+    outcome = cluster.nodes["n2"].run("sh", "-c", command)
+    assert "CONNECTED" in outcome.output, outcome.output
+    return outcome.rc == 0
 
-    certificates.assert_client_verifies_servers(lab, password, tmp_path)
 
-    # Force an SST by wiping one node.
-    *_, joiner = lab.nodes
-    ban = ["crm_resource", "--resource", "galera-clone", "--node", joiner]
-    lab.exec(joiner, [*ban, "--ban"])
-    try:
-        operations.await_state("galera gone", lambda: joiner not in operations.active_nodes(lab, "galera-clone"))
-        reset_datadir(lab, joiner)
-        lab.exec(joiner, ["truncate", "--size=0", LOG])
-    finally:
-        lab.exec(joiner, [*ban, "--clear"])
-    health.wait_serving(lab, 300)
-    log = lab.exec(joiner, ["cat", LOG]).out
-    assert "mariabackup" in log
-    assert "Using openssl based encryption" in log
-    assert {rows(lab, node, password) for node in lab.nodes} == {20 * len(lab.nodes)}
+def has_connected(node: Sandbox, peer: str) -> bool:
+    return node.run("grep", f"connection established to .*{ADDRESSES[peer]}", LOG).rc == 0
 
-    kill(lab, *lab.nodes)
-    health.wait_serving(lab)
-    assert_one_primary_component(lab)
-    assert {rows(lab, node, password) for node in lab.nodes} == {20 * len(lab.nodes)}
+
+def test_outsiders_can_neither_join_nor_take_part_in_a_state_transfer(cluster: Cluster) -> None:
+    cluster.form("replication", "n2")
+    donor, bystander, joiner = cluster.nodes.values()
+    assert listen_addresses(donor, 3306) == listen_addresses(donor, 4567) == {ADDRESSES["n1"]}
+
+    # The foreign server trusts the cluster's CA, so only the members can refuse the connection.
+    foreign = f"socket.ssl_ca={MEMBER}-ca.pem;socket.ssl_cert={FOREIGN}.crt;socket.ssl_key={FOREIGN}.key"
+    for provider in ("", foreign):
+        cluster.launch("n3", f"--wsrep-provider-options='gcache.size=16M;pc.wait_prim_timeout=PT8S;{provider}'")
+        cluster.until("n3", f"grep -q 'failed to open gcomm backend' {LOG} && ! pgrep -x mariadbd")
+        assert not has_connected(donor, "n3")
+
+    cluster.start("n3")
+    assert has_connected(donor, "n3")
+    cluster.stop("n3")
+    joiner.sh("cp -a /var/lib/mysql /tmp/data")
+
+    def join() -> None:
+        joiner.sh("find /var/lib/mysql -mindepth 1 -delete; cp -a /tmp/data/. /var/lib/mysql")
+        cluster.write("n1")
+        cluster.launch("n3")
+
+    for port in (SST, IST):
+        # Pose as the donor, while the real one is held up. A listener accepts only one connection.
+        joiner.sh(f"iptables -A INPUT -s {ADDRESSES['n1']} -p tcp --dport {port} -j DROP")
+        for identity in ("", FOREIGN, MEMBER):
+            join()
+            cluster.until("n3", f"ss -Hltn | grep -q :{port}")
+            assert listen_addresses(joiner, port) == {ADDRESSES["n3"]}
+            assert accepts(cluster, "n3", port, identity) == (identity == MEMBER), (port, identity)
+            donor.sh(f"iptables -A OUTPUT -p tcp --dport {port} -j REJECT --reject-with tcp-reset")
+            cluster.abort("n3")
+            cluster.until("n1", f"! ss -Htn state syn-sent | grep -q :{port}")
+            donor.sh("iptables -F")
+        joiner.sh("iptables -F")
+
+        # Pose as the joiner, by diverting the donor's connection.
+        donor.sh(f"iptables -t nat -A OUTPUT -p tcp --dport {port} -j DNAT --to-destination {ADDRESSES['n2']}")
+        for identity in (FOREIGN, MEMBER):
+            bystander.sh(f"""setsid socat -d -d -u OPENSSL-LISTEN:{port},reuseaddr,verify=0,cert={identity}.crt,\
+key={identity}.key CREATE:/tmp/received </dev/null >/tmp/listener 2>&1 &""")
+            join()
+            cluster.until("n2", "grep -qE 'starting data transfer|SSL_accept' /tmp/listener")
+            assert ("starting data transfer" in bystander.sh("cat /tmp/listener")) == (identity == MEMBER)
+            bystander.run("pkill", "-x", "socat")
+            cluster.abort("n3")
+        donor.sh("iptables -t nat -F")
+
+    join()
+    cluster.until("n3", "mariadb -e 'SELECT * FROM d.t'")
+    assert cluster.has_all_rows("n3")
+
+
+def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.form("none", "n2", "n3")
+    first = cluster.nodes["n1"]
+    before = first.sh("find /etc/mysql -type f | xargs sha256sum")
+    refused = cluster.install("n1", option="--replace-keys")
+    assert (refused.rc, "tls: transition" in refused.output) == (2, True)
+    assert first.sh("find /etc/mysql -type f | xargs sha256sum") == before
+
+    for tls in ("transition", "replication"):
+        for name in cluster.nodes:
+            assert cluster.install(name, tls).rc == 0
+        if tls == "transition":
+            # The running server decides, not the files.
+            assert cluster.install("n1").rc == 2
+        cluster.restart_each()
+    assert [accepts(cluster, "n1", 4567, each) for each in ("", FOREIGN, MEMBER)] == [False, False, True]
+
+    # A renewed certificate needs no restart.
+    (cluster.site / "secrets/galera-tls/n1.crt").unlink()
+    assert cluster.install("n1").rc == 0
+    first.sh("mariadb -e \"SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'\"")
+    served = f"openssl s_client -connect {ADDRESSES['n1']}:4567 </dev/null 2>/dev/null | openssl x509"
+    assert first.sh(served) == first.sh(f"cat {MEMBER}.crt")
+
+    cluster.stop("n3")
+    for name in ("n1", "n3"):
+        assert "could not rejoin" in cluster.install(name, "none").output
+        assert "present CA" in cluster.install(name, site=tmp_path / "lost", option="--keep-keys").output

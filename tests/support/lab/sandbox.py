@@ -6,12 +6,13 @@ import re
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 from typing import Any, NamedTuple
 
 from docker import DockerClient
 from docker.models.containers import Container
 
-from quorate.cib.nodeconfig.database import GALERA_OPTIONS
+from quorate.cib.nodeconfig.database import GALERA_OPTIONS, GALERA_TLS
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.cluster.config import node_files
 from quorate.lab.cluster.secrets import PLACEHOLDERS
@@ -70,12 +71,20 @@ class Sandbox:
         assert "passed all tests" in outcome.output
 
 
+@cache
+def _galera_files() -> tuple[archive.File, ...]:
+    """Render once, so that all sandboxes of a test run have the same CA."""
+    topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
+    files = node_files(topology, PLACEHOLDERS, topology.nodes[0])
+    (options,) = (each.content for each in files if each.path == GALERA_OPTIONS)
+    options = re.sub(rb"(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;]*;", b"", options)
+    options = options.replace(b"bind-address = 127.0.0.1", b"bind-address = 0.0.0.0")
+    return (archive.File(GALERA_OPTIONS, options), *(each for each in files if each.path.startswith(GALERA_TLS)))
+
+
 def configure_galera(container: Container) -> None:
     """Install the lab's Galera options, except for the names and addresses, which tests pass to the agent."""
-    topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
-    (file,) = (each for each in node_files(topology, PLACEHOLDERS, topology.nodes[0]) if each.path == GALERA_OPTIONS)
-    content = re.sub(rb"(?m)^wsrep_(node_|cluster_address).*\n", b"", file.content)
-    archive.put_files(container, [archive.File(file.path, content)], archive.Accounts({"root": 0}, {"root": 0}))
+    archive.put_files(container, _galera_files(), archive.read_accounts(container))
 
 
 @contextmanager

@@ -15,7 +15,7 @@ from quorate.lab.services import PROFILES
 
 TOPOLOGY = read_topology(paths.DEFAULT_TOPOLOGY)
 NODES = TOPOLOGY.nodes
-SECRETS = secrets.generate()
+SECRETS = config.with_certificates(TOPOLOGY, secrets.generate())
 FILES = {file.path: file for file in config.node_files(TOPOLOGY, SECRETS, NODES[0])}
 
 NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
@@ -29,6 +29,10 @@ ALLOWED_FILES = {
     "nova-service-password": {NOVA},
     "memcache-secret-key": {NOVA},
     "dns_key": {"/etc/quorate/dns-alias.key"},
+    "galera-tls/n1.key": {"/etc/mysql/quorate-tls/galera.key"},
+    "galera-tls/n2.key": set(),
+    "galera-tls/n3.key": set(),
+    "galera-tls/ca-key.pem": set(),
     "admin_password": set(),
     "demo_password": set(),
     "horizon_key": {"/etc/openstack-dashboard/local_settings.d/_6000_quorate.py"},
@@ -39,14 +43,15 @@ ALLOWED_FILES = {
 
 
 def values(name: str) -> tuple[bytes, ...]:
-    value = SECRETS.services.get(name) or getattr(SECRETS, name)
+    value = SECRETS.services.get(name) or SECRETS.certificates.get(name) or getattr(SECRETS, name)
     if name == "corosync_key":
         return (FILES["/etc/corosync/authkey"].content,)
     return tuple(text.encode() for text in ((value,) if isinstance(value, str) else value))
 
 
 def test_every_secret_has_a_rule() -> None:
-    names = {field.name for field in dataclasses.fields(secrets.Secrets)} - {"services"}
+    names = {field.name for field in dataclasses.fields(secrets.Secrets)} - {"services", "certificates"}
+    names |= {name for name, pem in SECRETS.certificates.items() if pem in SECRETS.values()}
     used = {name for name in SECRETS.services if any(values(name)[0] in file.content for file in FILES.values())}
     assert names | used == set(ALLOWED_FILES)
 
