@@ -22,7 +22,6 @@ from quorate.agents.common.recovery import (
     Approval,
     Condition,
     DataState,
-    Operation,
     Report,
     approval_attribute,
     read_reports,
@@ -238,7 +237,7 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
         raise Refused("This partition has no quorum")
     if not options.yes:
         _confirm()
-    approval = Approval(Operation.START_WITHOUT, nodes, data, int(host.clock.time()) + options.timeout)
+    approval = Approval(nodes, data, int(host.clock.time()) + options.timeout)
     starting = [node for node in situation.peers if node not in nodes]
     try:
         host.attributes.set(approval_attribute(resource), approval.encode())

@@ -81,33 +81,25 @@ class Report(NamedTuple):
         return cls(tuple(peers.split(",")), timelines.decode(timeline), DataState.decode(data), was_member == "1")
 
 
-class Operation(StrEnum):
-    """What an operator can approve."""
-
-    START_WITHOUT = "start-without"
-    DISCARD = "discard"
-
-
 class Approval(NamedTuple):
-    """The operator accepts losing what only *nodes* have.
+    """The operator approves a start without *nodes*, and accepts losing what only they have.
 
     It is valid until *expires* (seconds since the epoch), and only while the state that the operator was shown still
-    holds: *data* is the state to start from, or the state to discard.
+    holds: *data* is the state to start from.
     """
 
-    operation: Operation
     nodes: tuple[str, ...]
     data: DataState
     expires: int
 
     def encode(self) -> str:
-        return f"{self.operation}|{','.join(self.nodes)}|{self.data.encode()}|{self.expires}"
+        return f"{','.join(self.nodes)}|{self.data.encode()}|{self.expires}"
 
     @classmethod
     def decode(cls, text: str) -> Approval:
         """Parse the output of :meth:`encode`. Raises ValueError."""
-        operation, nodes, data, expires = text.split("|")
-        return cls(Operation(operation), tuple(nodes.split(",")), DataState.decode(data), int(expires))
+        nodes, data, expires = text.split("|")
+        return cls(tuple(nodes.split(",")), DataState.decode(data), int(expires))
 
 
 def report_attribute(resource: str) -> str:
@@ -227,12 +219,7 @@ class RecoveryState:
 
     def approved_absent(self, position: int) -> frozenset[str]:
         """Return the nodes without which the operator has approved a start from *position*."""
-        approvals = self._approvals(Operation.START_WITHOUT)
-        return frozenset(node for each in approvals if each.data.position == position for node in each.nodes)
-
-    def discard_approved(self, data: DataState) -> bool:
-        """Return whether the operator has approved discarding exactly this *data* on this node."""
-        return any(self._node in each.nodes and each.data == data for each in self._approvals(Operation.DISCARD))
+        return frozenset(node for each in self._approvals() if each.data.position == position for node in each.nodes)
 
     def needs_operator(self, cause: str) -> OcfError:
         """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""
@@ -244,13 +231,13 @@ class RecoveryState:
             return self.needs_operator(decision.reason)
         return OcfError(ERR_GENERIC, f"Could not join or bootstrap in {seconds:.0f} s: {obstacle or decision.reason}")
 
-    def _approvals(self, operation: Operation) -> list[Approval]:
+    def _approvals(self) -> list[Approval]:
         valid = []
         for text in self._host.attributes.all(approval_attribute(self._resource)).values():
             try:
                 approval = Approval.decode(text)
             except ValueError:
                 continue
-            if approval.operation is operation and self._host.clock.time() < approval.expires:
+            if self._host.clock.time() < approval.expires:
                 valid.append(approval)
         return valid

@@ -71,14 +71,19 @@ class ManagementClient:
                 break
         return node
 
-    def _status_replies(self, deadline: Deadline) -> Iterator[dict[int, NodeStatus]]:
+    def is_api_node_connected(self, node_id: int, deadline: Deadline) -> bool:
+        """Return whether any management node reports *node_id* as connected. Raises ManagementUnavailable."""
+        replies = self._status_replies(deadline, "API")
+        return any(node_id in statuses and statuses[node_id].status not in NOT_CONNECTED for statuses in replies)
+
+    def _status_replies(self, deadline: Deadline, node_type: str = "NDB") -> Iterator[dict[int, NodeStatus]]:
         """Yield each management node's reply. One that is isolated or has just started sees no data nodes."""
         first_error = ""
         responded = False
         for address in self._addresses:
             limit = Deadline(self._host.clock, deadline.at_most(STATUS_TIMEOUT))
             try:
-                statuses = status(self._host, address, "NDB", limit, self._certificate)
+                statuses = status(self._host, address, node_type, limit, self._certificate)
             except HealthCheckError as error:
                 first_error = first_error or error.detail
                 continue

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS, REPAIR_LIMIT, TRANSFER_WAIT, Joining
+from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS, TRANSFER_WAIT, Diverged, Joining
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -12,11 +12,17 @@ from quorate.agents.common.parameters import (
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementUnavailable
-from quorate.agents.ndb.state import DataNodeStore
+from quorate.agents.ndb.state import RUN, DataNodeStore
+from quorate.agents.ndb.sysfile import GCI_TOLERANCE
 from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.common.membership import Membership
+    from quorate.agents.common.rebuild import Replica
 
 # Seconds between status requests. A management node that had just started saw no data nodes for 0.35 s.
 STATUS_RETRY_INTERVAL = 0.5
@@ -28,6 +34,14 @@ class StillStarting(HealthCheckError):
     """The data node is connected to a management node, but has not completed its start phases."""
 
 
+class RestartingAgain(StillStarting):
+    """The previous node restart failed, so waiting may not help."""
+
+
+class SecondCluster(HealthCheckError):
+    """The data node accepts writes that a larger cluster does not receive."""
+
+
 class NdbData(NdbNode):
     name = "ndb-data"
     starts_after = ("ndb-mgmd",)
@@ -37,7 +51,8 @@ class NdbData(NdbNode):
         "After a total outage, the nodes publish their last global checkpoint and start together, provided that "
         "Pacemaker has quorum. They start without an absent node only if their system files prove that it has no "
         "newer data, or an operator confirms it with quorate-recover. A new cluster is created only if all nodes are "
-        "empty. The agent never deletes data and never passes --initial. The monitor queries the management nodes, "
+        "empty. The agent never deletes or moves data and never passes --initial: a node that cannot use its files "
+        "stays stopped until an operator rebuilds it with quorate-recover. The monitor queries the management nodes, "
         "and reports degraded, not failed, if none responds."
     )
     parameters = (
@@ -72,7 +87,6 @@ class NdbData(NdbNode):
         ),
         DATABASE_ABSENT_NODE_TIMEOUT,
         TRANSFER_WAIT,
-        REPAIR_LIMIT,
         CERTIFICATES,
         Parameter(
             "certificate_days",
@@ -90,7 +104,8 @@ class NdbData(NdbNode):
             default="",
             shortdesc="Additional options",
             longdesc="Command-line options for the data node, separated by spaces. Do not put secrets here: every "
-            "local user can read a command line. A change causes a rolling restart.",
+            "local user can read a command line. A change causes a rolling restart. The agent overrides --initial, "
+            "--initial-start, --nowait-nodes and --ndb-connectstring, here and in option files.",
             reloadable=True,
         ),
         check_timeout_parameter(longdesc="The monitor fails if no management node sees the data node for this long."),
@@ -137,14 +152,17 @@ class NdbData(NdbNode):
         ids = ",".join(str(config.node_id(self.first_node_id, peers, node)) for node in without)
         argv = [
             params.text("binary"),
+            *params.text("options").split(),
+            # The last occurrence of an option counts, also over my.cnf. --initial would erase the data.
+            "--skip-initial",
+            "--skip-initial-start",
+            f"--nowait-nodes={ids}",
             "--foreground",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",
-            f"--nowait-nodes={ids}" if ids else "",
             *self.tls_options(),
-            *params.text("options").split(),
         ]
-        return Command([arg for arg in argv if arg], user=params.text("user"), cwd=params.text("datadir"))
+        return Command(argv, user=params.text("user"), cwd=params.text("datadir"))
 
     def prepare(self) -> None:
         self.host.files.make_dir(self.params.text("datadir"), 0o750, self.params.text("user"))
@@ -166,21 +184,41 @@ class NdbData(NdbNode):
     def boot_log(self, lines: int) -> list[str]:
         """Return the error log's entry for the current process, which is the only place that says why it exited."""
         record = self.pid_record()
-        return self.errors_of(record.pid) if record else []
+        error = self.error_of(record.pid) if record else ""
+        return [f"ERROR -- {error}"] if error else []
 
-    def errors_of(self, pid: int) -> list[str]:
-        """Return the error on which the data node with this *pid* exited, if any, as a log line."""
+    def error_of(self, pid: int) -> str:
+        """Return the error on which the data node with this *pid* exited, or ""."""
         from quorate.agents.ndb.error_log import find_error
 
         try:
             text = self.host.files.read(f"{self.params.text('datadir')}/ndb_{self.own_id()}_error.log")
         except OSError:
-            return []
-        error = find_error(text.decode("utf-8", "replace"), pid)
-        return [f"ERROR -- {error}"] if error else []
+            return ""
+        return find_error(text.decode("utf-8", "replace"), pid)
 
     def on_running(self) -> None:
         self.store().publish_running()
+
+    # --- rebuild
+
+    def replica(self) -> Replica:
+        from quorate.agents.common.rebuild import Replica
+
+        path = f"{self.params.text('datadir').rstrip('/')}/ndb_{self.own_id()}_fs"
+        return Replica(self.params.text("user"), [path] if self.host.files.exists(path) else [], path)
+
+    def serving_peers(self) -> list[str]:
+        """Return the other started data nodes, or none unless they include a node of every node group."""
+        try:
+            started = [node for node in self._started(self.check_deadline()) if node != self.node()]
+        except HealthCheckError as error:
+            raise OcfError(ERR_GENERIC, error.detail) from None
+        return started if all(set(group).intersection(started) for group in self.groups()) else []
+
+    def forget_data(self) -> None:
+        self.store().forget_failed_restart()
+        self.store().recovery().publish()
 
     # --- stop
 
@@ -191,8 +229,13 @@ class NdbData(NdbNode):
 
         deadline = self.deadline.share(GRACEFUL_STOP_SHARE)
         try:
-            if record := self.pid_record():
-                stop_gracefully(self.context, self.management_client(), self.own_id(), record, deadline)
+            record = self.pid_record()
+            if record and self.main_process():
+                # A node restart that is interrupted here has not failed.
+                self.store().forget_restart()
+                # NDB would refuse to stop the last node of a second cluster, which would go on accepting writes.
+                if not self._find_larger_cluster(self.check_deadline()):
+                    stop_gracefully(self.context, self.management_client(), self.own_id(), record, deadline)
         except Exception as error:
             # A stop must also work with invalid parameters or without management nodes.
             self.log.info(f"stop: graceful stop failed; using signals instead: {error}")
@@ -207,8 +250,12 @@ class NdbData(NdbNode):
         while True:
             node = client.data_node_status(own_id, deadline)
             if node.status == STARTED:
+                if others := self._find_larger_cluster(deadline):
+                    raise SecondCluster(f"Second cluster: this data node runs apart from {', '.join(others)}")
                 return
             if node.status not in NOT_CONNECTED:
+                if cause := self.store().failed_restart():
+                    raise RestartingAgain(f"Node restart failed and is being retried: {cause}")
                 raise StillStarting(f"Data node has not finished starting ({node})")
             not_connected = HealthCheckError(f"Data node is not connected to any management node ({node})")
             if self.context.action == "start":
@@ -219,6 +266,31 @@ class NdbData(NdbNode):
             if remaining <= STATUS_RETRY_INTERVAL:
                 raise not_connected
 
+    def _started(self, deadline: Deadline) -> list[str]:
+        """Return the nodes whose data node is started. Raises ManagementUnavailable."""
+        statuses = self.management_client().data_node_statuses(deadline)
+        names = config.names_by_id(self.first_node_id, self.peers())
+        return [node for number, node in names.items() if number in statuses and statuses[number].status == STARTED]
+
+    def _members(self) -> list[str]:
+        """Return the nodes that took part in this node's last global checkpoint, or none if that is unknown."""
+        last = self.store().checkpoints()
+        return [node for node, gci in last.items() if gci >= max(last.values()) - GCI_TOLERANCE]
+
+    def _find_larger_cluster(self, deadline: Deadline) -> list[str]:
+        """Return the started data nodes outside this node's cluster, if they outnumber it. Raises HealthCheckError.
+
+        The management nodes show every data node as started, whichever cluster it belongs to.
+        """
+        total = len(self.peers())
+        if total < 3 or not 0 < 2 * len(self._members()) < total:
+            return []
+        started = self._started(deadline)
+        # A node takes part in checkpoints before it is started, so read the members after the statuses.
+        members = self._members()
+        others = [node for node in started if node not in members]
+        return others if 0 < len(members) < len(others) else []
+
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # A restart would not help: the cluster works without management nodes, and a slow start would only begin again.
         if self.context.action != "start" and isinstance(error, (StillStarting, ManagementUnavailable)):
@@ -228,10 +300,30 @@ class NdbData(NdbNode):
     def inspect(self) -> str:
         try:
             super().inspect()
+        except SecondCluster as error:
+            raise Diverged(ERR_GENERIC, error.detail) from None
+        except RestartingAgain as error:
+            raise OcfError(DEGRADED, error.detail) from None
         except StillStarting as error:
             raise Joining(error.detail) from None
         statuses = self.management_client().data_node_statuses(self.check_deadline()).values()
         return f"{sum(each.status == STARTED for each in statuses)} of {len(statuses)} data nodes started"
+
+    def membership(self) -> Membership | None:
+        from quorate.agents.common.membership import Membership
+
+        # NDB has no cluster id.
+        return Membership("", self._members()) if self.node() in self._started(self.check_deadline()) else None
+
+    def require_not_diverged(self) -> None:
+        from quorate.agents.ndb.election import divergence
+
+        if self.main_process():
+            return
+        store = self.store()
+        running = {node: state for node, state in store.node_states().items() if state.phase == RUN}
+        if store.checkpoints() and (cause := divergence(self.node(), store.position(), running)):
+            raise Diverged(ERR_GENERIC, cause)
 
     def deep_check(self) -> None:
         from quorate.agents.ndb.monitor import check_certificates, check_restart_due

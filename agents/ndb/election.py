@@ -10,16 +10,15 @@ rejoined it. Nothing is proven until every such node is present with its data. A
 whose data has diverged (:mod:`quorate.agents.common.timeline`), counts as absent.
 
 Each node decides only once its own state is visible, and with it every earlier one. NDB waits for every node that is
-not excluded, and of any two nodes at most one can exclude the other. Two clusters therefore cannot form.
+not excluded, and of any two nodes at most one can exclude the other. Two clusters therefore cannot form,
+unless someone starts a data node by hand. :func:`check_join` and :func:`find_split_brain` protect the data then.
 """
 
 from __future__ import annotations
 
 from quorate.agents.common.decision import Decision, Step
 from quorate.agents.ndb.state import EMPTY, RUN, UNREACHABLE, UNREADABLE, WAIT, NodeState
-
-# In a crash, the last global checkpoint may have reached only some of the nodes.
-GCI_TOLERANCE = 1
+from quorate.agents.ndb.sysfile import GCI_TOLERANCE
 
 
 def decide(
@@ -98,6 +97,37 @@ def _start_if_loss_accepted(
     if given_up.issuperset(missing) and not restarting:
         return Decision(Step.BOOTSTRAP, f"no longer waiting for {names}", missing, unproven=True)
     return Decision(Step.WAIT, f"Cannot start: {names} may have newer data", unproven=not restarting)
+
+
+def check_join(me: str, own: NodeState, running: dict[str, NodeState]) -> Decision | None:
+    """Return why node *me* with the data *own* may not join the *running* nodes, or None if it may.
+
+    Invariant: a node restart overwrites no checkpoint that the cluster lacks. NDB does not check this, and it
+    reinitialises a file system whose system files it cannot read.
+    """
+    if own.gci == UNREADABLE:
+        return Decision(Step.REFUSE, "Cannot read the system file DBDIH/P0.sysfile")
+    if cause := divergence(me, own, running):
+        return Decision(Step.REFUSE, cause)
+    if all(_missed_last_checkpoint(node, own) and me not in state.shared for node, state in running.items()):
+        return Decision(Step.WAIT, f"{', '.join(running)} has not published its checkpoints")
+    return None
+
+
+def divergence(me: str, own: NodeState, running: dict[str, NodeState]) -> str:
+    """Return a message if node *me* with the data *own* has checkpoints that a *running* node lacks, or else "".
+
+    A running node that missed our last checkpoint has started since. It then published the last checkpoint that it
+    shares with us, which is our last one unless it belongs to another cluster.
+    """
+    shared = [state.shared.get(me, own.gci) for node, state in running.items() if _missed_last_checkpoint(node, own)]
+    if own.gci > min(shared, default=own.gci) + GCI_TOLERANCE:
+        return f"Data diverged from the cluster after position {min(shared)}"
+    return ""
+
+
+def _missed_last_checkpoint(node: str, state: NodeState) -> bool:
+    return state.down.get(node, state.gci) < state.gci - GCI_TOLERANCE
 
 
 def find_split_brain(states: dict[str, NodeState]) -> tuple[str, str] | None:

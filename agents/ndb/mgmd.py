@@ -78,7 +78,7 @@ class NdbMgmd(NdbNode):
             minimum=3,
             maximum=1000,
             longdesc="Size of each data node's redo log, in units of 64 MB (NoOfFragmentLogFiles). Changing it later "
-            "requires a manual rolling restart of the data nodes with --initial.",
+            "requires quorate-recover --rebuild on one data node after the other.",
         ),
         Parameter(
             "gcp_interval",

@@ -26,6 +26,7 @@ from quorate.lib.system.addresses import connectable, numeric
 from quorate.lib.system.deadline import Deadline
 
 STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
+NODE_ID_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_cluster_node_id'"
 # Seconds that a starting server waits for the data nodes, and for schema synchronisation, before accepting clients.
 WAIT_CONNECTED, WAIT_SETUP = 10, 20
 
@@ -38,7 +39,7 @@ class NdbSql(NdbNode):
         "Runs mysqld with the ndbcluster storage engine as an anonymous clone. Every instance can read and write the "
         "same tables. The monitor queries the number of ready data nodes over the local socket. "
         "A server that reaches none is degraded while the data nodes are down, because it reconnects automatically. "
-        "It fails if it stays disconnected while they are running."
+        "It fails if it stays disconnected while they are running, or, at depth 10, if it uses another NDB cluster."
     )
     parameters = (
         PEERS,
@@ -163,10 +164,26 @@ class NdbSql(NdbNode):
             SqlNodeStore(self.context).reset_no_data_nodes()
 
     def deep_check(self) -> None:
+        if self._is_in_another_cluster():
+            raise OcfError(ERR_GENERIC, "Second cluster: this SQL node uses other data nodes than those of ndb-mgmd")
         try:
             SqlMonitor(self.host, self.params).require_free_connections(self.check_deadline())
         except HealthCheckError as error:
             raise OcfError(DEGRADED, f"Cannot query the number of connections: {error.detail}") from None
+
+    def _is_in_another_cluster(self) -> bool:
+        """Return whether the server has data nodes, but not the started ones that our management nodes know."""
+        client, monitor, deadline = self.management_client(), SqlMonitor(self.host, self.params), self.check_deadline()
+        try:
+            # It differs from own_id() if the server was started by hand.
+            node_id = int(monitor.query(NODE_ID_QUERY, deadline)[0][-1])
+            return (
+                any(node.status == STARTED for node in client.data_node_statuses(deadline).values())
+                and not client.is_api_node_connected(node_id, deadline)
+                and monitor.query(STATUS_QUERY, deadline)[0][-1] != "0"
+            )
+        except (HealthCheckError, IndexError, ValueError):
+            return False
 
     def inspect(self) -> str:
         try:

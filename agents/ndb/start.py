@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from typing import Protocol
 
-from quorate.agents.common import repair
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
-from quorate.agents.common.recovery import Condition, DataState
+from quorate.agents.common.rebuild import advise_rebuild
+from quorate.agents.common.recovery import Condition, DataState, read_reports
 from quorate.agents.common.timeline import Survey
 from quorate.agents.ndb import config, sysfile
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementClient, ManagementUnavailable, NodeStatus
-from quorate.agents.ndb.election import decide, launch_is_obsolete, peer_needs_recovery, peers_not_starting
+from quorate.agents.ndb.election import check_join, decide, launch_is_obsolete, peer_needs_recovery, peers_not_starting
 from quorate.agents.ndb.monitor import current_config_digest
-from quorate.agents.ndb.state import EMPTY, RUN, UNREACHABLE, UNREADABLE, WAIT, DataNodeStore, NodeState
+from quorate.agents.ndb.state import EMPTY, RUN, TRANSFER, UNREACHABLE, UNREADABLE, WAIT, DataNodeStore, NodeState
 from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
@@ -31,13 +30,8 @@ PEER_START_TIMEOUT = 15.0
 MIN_ABSENT_WAIT = 8.0
 # After this start phase, NDB has all the nodes that it needs.
 LAST_WAITING_PHASE = 1
-# NDB's classes of file system errors (https://dev.mysql.com/doc/ndb-internals/en/ndbd-error-classifications.html). It
-# checks much of what it reads only with assertions, so a failed one counts too. It reports a truncated redo log like a
-# changed FragmentLogFileSize, which also needs an initial node restart.
-DAMAGE = re.compile(
-    r"file system (?:inconsistency )?error|initial node restart|failed ndbrequire|invalid file size for redo",
-    re.IGNORECASE,
-)
+# A starting data node exits with this error when another one fails.
+PEER_FAILED = "(error 2308)"
 
 
 class DataNode(Protocol):
@@ -53,7 +47,7 @@ class DataNode(Protocol):
     def abort_start(self) -> None: ...
     def log_excerpt(self) -> str: ...
     def pid_record(self) -> PidRecord | None: ...
-    def errors_of(self, pid: int) -> list[str]: ...
+    def error_of(self, pid: int) -> str: ...
 
 
 class Start:
@@ -70,6 +64,7 @@ class Start:
     ) -> None:
         self._host = context.host
         self._log = context.log
+        self._resource = context.instance
         self._params = params
         self._deadline = deadline
         self._store = store
@@ -79,7 +74,6 @@ class Start:
         self._peers = tuple(store.peers())
         self._names = config.names_by_id(config.FIRST_DATA_ID, self._peers)
         self._own = NodeState(WAIT)
-        self._corrupt_sysfile = ""
         self._started_at = context.host.clock.monotonic()
         # The management nodes' last report, by node id. Empty if none responded.
         self._statuses: dict[int, NodeStatus] = {}
@@ -95,8 +89,11 @@ class Start:
         while True:
             states = self._read_states()
             decision = self._decide(states)
+            obstacle = self._find_obstacle(decision, states)
             now = clock.monotonic()
-            if decision.action is not Step.WAIT or not (
+            if obstacle:
+                decision = obstacle
+            elif decision.action is not Step.WAIT or not (
                 decision.unproven or peers_not_starting(self._me, self._peers, states)
             ):
                 last_progress_at = now
@@ -113,7 +110,7 @@ class Start:
                 raise self._recovery.needs_operator(decision.reason)
             if decision.action is not Step.WAIT:
                 self._choose_timeline(decision, states)
-                if self._launch_or_repair(decision):
+                if self._launch(decision):
                     return
                 last_progress_at = clock.monotonic()
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
@@ -123,33 +120,23 @@ class Start:
     # --- election
 
     def _publish_position(self) -> None:
-        """Read the stopped node's system files, move its data aside if the operator approved that, and publish."""
-        names, own_id = self._names, self._data_node.own_id()
-        directory = self._params.text("datadir")
+        """Read the stopped node's system files, and publish its position."""
+        own_id, directory = self._data_node.own_id(), self._params.text("datadir")
         if foreign := sysfile.foreign_file_systems(self._host.files, directory, own_id):
             # Treating the directory as empty could create a new cluster beside the old data.
             raise OcfError(
                 ERR_ARGS,
                 f"{directory} contains {foreign[0]}, but this is data node {own_id}: restore the order of peers",
             )
-        attempt, self._corrupt_sysfile = round(self._host.clock.time() * 1000), ""
+        attempt = round(self._host.clock.time() * 1000)
         try:
-            system = sysfile.read(self._host.files, directory, own_id)
+            self._own = self._store.position(attempt)
         except (ValueError, OSError) as error:
             self._log.warning(f"start: cannot determine this node's last global checkpoint: {error}")
             self._own = NodeState(WAIT, UNREADABLE, attempt=attempt)
-            # An OSError may be the host's fault.
-            self._corrupt_sysfile = str(error) if isinstance(error, ValueError) else ""
         else:
-            down = {names[node]: system.last[node] for node in system.down if node in names and node != own_id}
-            self._own = NodeState(WAIT, system.last.get(own_id, 0), down, attempt=attempt)
-            suffix = f", completed without {', '.join(sorted(down))}" if down else ""
+            suffix = f", completed without {', '.join(sorted(self._own.down))}" if self._own.down else ""
             self._log.info(f"start: this node's data is at global checkpoint {self._own.gci}{suffix}")
-        if self._own.gci != EMPTY and self._recovery.discard_approved(_data_state(self._own)):
-            path = f"{directory}/ndb_{own_id}_fs"
-            self._host.files.rename(path, f"{path}.discarded-{attempt}")
-            self._log.warning(f"start: moved the data to {path}.discarded-{attempt}, as the operator confirmed")
-            self._own, self._corrupt_sysfile = NodeState(WAIT, EMPTY, attempt=attempt), ""
         self._recovery.publish(self._recovery.empty_state() if self._own.gci == EMPTY else _data_state(self._own))
         self._store.publish(self._own.encode())
 
@@ -171,13 +158,76 @@ class Start:
             if node == self._me:
                 continue
             if node_id in self._statuses and self._statuses[node_id].status == STARTED:
-                states[node] = NodeState(RUN)
+                states[node] = NodeState(RUN, shared=states[node].shared if node in states else None)
             elif node in states and states[node].phase == RUN:
                 states[node] = NodeState(UNREACHABLE)
         return states
 
     def _survey(self, states: dict[str, NodeState]) -> Survey:
         return self._recovery.survey({node: state.gci for node, state in states.items() if state.gci > EMPTY})
+
+    def _find_obstacle(self, decision: Decision, states: dict[str, NodeState]) -> Decision | None:
+        """Return a WAIT if *decision* cannot be carried out yet. Raises OcfError if it would endanger any data."""
+        if decision.action in (Step.WAIT, Step.REFUSE):
+            return None
+        try:
+            self._require_own_file_system()
+        except HealthCheckError as error:
+            return Decision(Step.WAIT, f"cannot read the configuration: {error.detail}")
+        if decision.action is Step.BOOTSTRAP:
+            self._store.forget_restart()
+            self._require_no_lost_volume(states)
+            return None
+        running = {node: state for node, state in states.items() if node != self._me and state.phase == RUN}
+        objection = check_join(self._me, self._own, running)
+        if objection and objection.action is Step.REFUSE:
+            # Unreadable files may only have the wrong owner.
+            raise advise_rebuild(objection.reason, self._resource, self._me, certain=self._own.gci != UNREADABLE)
+        self._report_failed_restart()
+        return objection
+
+    def _require_own_file_system(self) -> None:
+        """Raise OcfError unless the data node will use the files that the election read. Raises HealthCheckError.
+
+        With other files, NDB could create an empty cluster. After the correction, that would overwrite the real data.
+        """
+        lines = self._client.show_config(self._data_node.own_id(), self._data_node.check_deadline())
+        settings = {name: value for name, _, value in (line.partition("=") for line in lines)}
+        if settings.get("Diskless", "0") != "0":
+            raise OcfError(ERR_GENERIC, "Diskless would lose all data in an outage: remove it from options of ndb-mgmd")
+        own = self._params.text("datadir")
+        used = settings.get("FileSystemPath", own)
+        if used != own and self._host.file_id(used) != (self._host.file_id(own) or None):
+            raise OcfError(ERR_GENERIC, f"ndb-mgmd puts the data in {used}, but parameter datadir is {own}")
+
+    def _require_no_lost_volume(self, states: dict[str, NodeState]) -> None:
+        """Raise OcfError instead of creating a cluster if a node has lost its data, which may only be unmounted.
+
+        NDB has no cluster id, so the old data would later join the empty cluster and be overwritten.
+        """
+        if any(state.gci > EMPTY for state in states.values()):
+            return
+        for node, report in read_reports(self._host, self._resource).items():
+            if node in self._peers and report.data.condition is Condition.ERASED:
+                marker = f"{self._params.text('datadir').rstrip('/')}.timeline"
+                raise OcfError(
+                    ERR_GENERIC, f"The datadir of {node} is empty: mount it, or for a new cluster delete {marker}"
+                )
+
+    def _report_failed_restart(self) -> None:
+        """Raise OcfError once if the last data node exited during its node restart, after its start had returned."""
+        if pid := self._store.unfinished_restart():
+            cause = self._data_node.error_of(pid) or "it exited without logging an error"
+            self._store.record_failed_restart(cause)
+            self._store.forget_restart()
+            raise self._explain_exit(f"Node restart failed: {cause}")
+
+    def _explain_exit(self, cause: str) -> OcfError:
+        """Return the error for a data node that has exited. It names the rebuild command if that could help."""
+        self._log.error(f"start: the data node failed: {cause}")
+        if self._own.gci == EMPTY or cause.endswith(PEER_FAILED):
+            return OcfError(ERR_GENERIC, cause)
+        return advise_rebuild(cause, self._resource, self._me)
 
     def _choose_timeline(self, decision: Decision, states: dict[str, NodeState]) -> None:
         """Store the timeline that the data node is about to follow. Raises OcfError if its data has diverged."""
@@ -238,49 +288,9 @@ class Start:
 
     # --- running the data node
 
-    def _launch_or_repair(self, decision: Decision) -> bool:
-        """Like :meth:`_launch`, but also return False if the node exited on damaged data, which was moved aside."""
-        # Reading a large redo log takes longer than a start waits, so the previous process may have found the damage.
-        damage = self._repairable_damage(decision, self._store.unfinished_restart())
-        try:
-            if not damage:
-                self._store.forget_restart()
-                return self._launch(decision)
-        except OcfError:
-            if not (damage := self._repairable_damage(decision, self._pid())):
-                raise
-        path = f"{self._params.text('datadir')}/ndb_{self._data_node.own_id()}_fs"
-        target = repair.next_copy(self._host, f"{path}.damaged-", self._params.number("repair_limit"), damage)
-        repair.require_room(self._host, path, self._params.text("user"), damage)
-        self._data_node.abort_start()
-        self._host.files.rename(path, target)
-        self._store.forget_restart()
-        self._log.warning(
-            f"start: copying the data from the peers, because it is damaged ({damage}); moved to {target}"
-        )
-        self._publish_position()
-        return False
-
     def _pid(self) -> int:
         record = self._data_node.pid_record()
         return record.pid if record else 0
-
-    def _repairable_damage(self, decision: Decision, pid: int | None) -> str:
-        """Return the damage on which process *pid* exited, or "" if there is none or the peers cannot repair it.
-
-        NDB aborts on corrupt system files without writing its error log, so they explain an exit without an entry.
-        """
-        if not pid:
-            return ""
-        errors = self._data_node.errors_of(pid)
-        damage = repair.find_damage(errors, DAMAGE) if errors else self._corrupt_sysfile
-        return damage if damage and decision.action is Step.JOIN and self._peers_have_all_data() else ""
-
-    def _peers_have_all_data(self) -> bool:
-        """Return whether a majority is running, with a node of every group. A diverged node is never launched."""
-        running = {node for node, state in self._read_states().items() if node != self._me and state.phase == RUN}
-        groups = self._data_node.groups()
-        return repair.is_majority(len(running), len(self._peers)) and all(map(running.intersection, groups))
 
     def _launch(self, decision: Decision) -> bool:
         """Start the data node. Return False, with the node stopped, if the election must be repeated."""
@@ -288,7 +298,10 @@ class Start:
         data_node.spawn(data_node.node_command(decision.without))
         last_progress_at = last_waiting_at = clock.monotonic()
         while True:
-            problem = data_node.startup_problem()
+            try:
+                problem = data_node.startup_problem()
+            except OcfError as error:
+                raise self._explain_exit(data_node.error_of(self._pid()) or error.reason) from None
             if not problem:
                 self._adopt_cluster_timeline()
                 self._record_configuration()
@@ -311,7 +324,7 @@ class Start:
                 self._store.record_restart(self._pid())
                 self._store.mark_publish_pending()
                 # Until it has started, peers read this as UNREACHABLE, and so do not wait for it.
-                self._store.publish(RUN)
+                self._store.publish(TRANSFER)
                 self._log.info(f"start: the node restart continues; the monitor reports degraded until then: {problem}")
                 return True
             if not self._is_waiting_for_nodes() or not launch_is_obsolete(decision, current):

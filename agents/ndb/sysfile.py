@@ -24,6 +24,8 @@ RESTART_BITS, NEWEST_GCI = 7, 11
 INITIAL_START_ONGOING = 1
 ACTIVE, DOWN = 0, 1
 MAX_DATA_NODE_ID = 144
+# In a crash, the last global checkpoint may have reached only some of the nodes.
+GCI_TOLERANCE = 1
 
 
 class Sysfile:
@@ -60,7 +62,8 @@ def decode(data: bytes) -> Sysfile | None:
             gci_offset += 1
         if bits & 7 in (ACTIVE, DOWN):
             last[node] = gci
-        if bits & 7 == DOWN:
+        # NDB changes the status only with the next local checkpoint, which can take hours on an idle cluster.
+        if bits & 7 == DOWN or (bits & 7 == ACTIVE and gci < words[NEWEST_GCI] - GCI_TOLERANCE):
             down.add(node)
     return Sysfile(last, frozenset(down))
 

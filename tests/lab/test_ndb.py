@@ -342,8 +342,8 @@ def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> No
         wait_until("the others accept writes", lambda: query(lab, others[0], insert, check=False))
         lab.power_on(absent)
         wait_for_exit_reason(lab, "Data diverged from the cluster")
-        recover(lab, "ndb-data", "--discard", absent)
-        lab.exec(absent, ["sh", "-c", f"rm -r {config.DATA_DIR}/*.discarded-*"])
+        lab.exec(absent, ["quorate-recover", "ndb-data", "--rebuild", absent, "--yes"], timeout=630)
+        lab.exec(absent, ["sh", "-c", f"rm -r {config.DATA_DIR}/*.set-aside-*"])
     finally:
         lab.power_on(absent)
         lab.wait_online(120)

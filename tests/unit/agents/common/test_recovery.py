@@ -8,7 +8,7 @@ import pytest
 
 from quorate.agents import recover_command
 from quorate.agents.common import timeline
-from quorate.agents.common.recovery import Approval, Condition, DataState, Operation, Report
+from quorate.agents.common.recovery import Approval, Condition, DataState, Report
 from quorate.agents.common.timeline import Fork, Survey, Timeline
 from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
 from quorate.agents.registry import BY_NAME
@@ -49,7 +49,7 @@ def waiting(cluster: FakeCluster) -> GaleraNode:
 
 def approve(cluster: FakeCluster, position: int, valid_for: int = 600) -> None:
     data = DataState(Condition.USABLE, U, position)
-    approval = Approval(Operation.START_WITHOUT, ("n3",), data, int(cluster.clock.time()) + valid_for)
+    approval = Approval(("n3",), data, int(cluster.clock.time()) + valid_for)
     cluster.write("n2", "quorate-galera-approval", approval.encode())
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents import recover_command
+from quorate.agents.common.clustered import Diverged, Joining
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
 from quorate.agents.ndb.start import MIN_ABSENT_WAIT
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, Rc
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, OcfError, Rc
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog, context, run_action
@@ -75,6 +75,11 @@ class Site:
             node=name,
             log=self.log,
         )
+
+    def data_node(self, name: str = "n1", peers: dict[str, str] = PEERS) -> NdbData:
+        """Return the agent as ``quorate status`` and ``quorate-recover`` use it."""
+        host = self.hosts[name]
+        return NdbData(context(host, action="monitor", instance="ndb-data"), Params(NdbData.parameters, peers))
 
     def publish(self, name: str, value: str | None) -> None:
         self.cluster.write(name, "quorate-ndb-data", value)
@@ -189,7 +194,7 @@ def test_start_with_all_nodes_present_excludes_none(site: Site) -> None:
     assert site.act(NdbData, "start") == (SUCCESS, "")
     (argv,) = site.hosts["n1"].spawned
     assert "--ndb-connectstring=10.0.0.1:1186,10.0.0.2:1186,10.0.0.3:1186" in argv
-    assert not any("nowait" in value or "initial" in value for value in argv)
+    assert "--nowait-nodes=" in argv
     values = [value or "" for node, name, value in site.cluster.history if (node, name) == ("n1", "quorate-ndb-data")]
     assert [value.partition(":")[0] for value in values] == ["wait", "run"]
     assert values[0].endswith(":50::")
@@ -246,7 +251,7 @@ def test_node_that_returns_at_the_last_moment_is_not_excluded(site: Site) -> Non
     site.cluster.clock.sleep(60)
     site.cluster.clock.at(MIN_ABSENT_WAIT - 2, lambda: site.publish("n3", "wait:1:200:n1=90,n2=90:"))
     assert site.act(NdbData, "start", absent_node_timeout="60s") == (SUCCESS, "")
-    assert "--nowait-nodes" not in " ".join(site.hosts["n1"].spawned[0])
+    assert "--nowait-nodes=" in site.hosts["n1"].spawned[0]
 
 
 def test_data_of_another_node_id_is_not_treated_as_empty(site: Site) -> None:
@@ -352,7 +357,7 @@ def test_changed_api_slots_restart_the_data_node(site: Site) -> None:
 def test_rolling_restart_waits_until_all_nodes_are_started(site: Site) -> None:
     running_node(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
-    digest = (site.cluster.views["n1"]["quorate-ndb-data", "n1"]).partition(":")[2]
+    digest = (site.cluster.views["n1"]["quorate-ndb-data", "n1"]).split(":")[1]
     site.publish("n2", f"run:{digest}")
     site.publish("n3", f"run:{digest}")
     site.config = "DataMemory=2"
@@ -437,20 +442,16 @@ def test_stale_absence_timer_is_ignored(site: Site) -> None:
     assert site.hosts["n1"].spawned == []
 
 
-def test_a_diverged_data_node_neither_starts_nor_joins_until_it_is_discarded(site: Site) -> None:
+def test_a_diverged_data_node_neither_starts_nor_joins(site: Site) -> None:
     host = site.hosts["n1"]
     site.write_sysfile("n1", 200, n2=90, n3=90)
     site.hosts["n2"].files.put(f"{DATA}.timeline", "[1@90@n1]")
     run_action(NdbData, site.hosts["n2"], "monitor", PEERS, instance="ndb-data", probe=True, node="n2")
     assert site.act(NdbData, "start")[1].endswith("Run: quorate-recover ndb-data")
     site.states[12] = "STARTED"
-    site.publish("n2", "run:1")
+    site.publish("n2", "run:1:n1=200")
     assert site.act(NdbData, "start")[1].startswith("Data diverged")
     assert host.spawned == []
-    site.cluster.clock.at(1, lambda: site.act(NdbData, "start"))
-    assert recover_command.run(["ndb-data", "--discard", "n1", "--yes"], site.hosts["n3"]) == 0
-    assert len(host.spawned) == 1
-    assert any("ndb_11_fs.discarded-" in path for path in host.files.content)
 
 
 @pytest.mark.parametrize("given", [{}, {"absent_node_timeout": "48h"}, {"absent_node_timeout": "soon"}])
@@ -536,66 +537,144 @@ def test_start_returns_during_a_long_node_restart(site: Site, monkeypatch: pytes
     host = joins_running_peers(site, monkeypatch)
     assert site.act(NdbData, "start") == (SUCCESS, "")
     assert site.act(NdbData, "monitor")[0] == DEGRADED
+    assert host.attributes.all("quorate-ndb-data")["n1"] == "transfer"
     host.clock.sleep(20)
     assert site.act(NdbData, "monitor") == (SUCCESS, "")
     assert host.attributes.all("quorate-ndb-data")["n1"].startswith("run:")
 
 
+REBUILD = ": quorate-recover ndb-data --rebuild n1"
+
+
+def exit_with(host: FakeHost, pid: int, message: str, code: int = 2310) -> None:
+    entry = f"Message: {message}\nError: {code}\nError data: D8\nPid: {pid} thr: 2\n***EOM***"
+    host.files.put(f"{DATA}/ndb_11_error.log", entry)
+    host.kill(pid, 9)
+
+
+def data_files(host: FakeHost) -> dict[str, bytes]:
+    return {path: content for path, content in host.files.content.items() if "_fs" in path}
+
+
 @pytest.mark.parametrize(
-    ("error", "n3", "repaired"),
+    ("message", "code", "names_command"),
     [
-        ("Error while reading the REDO log (Ndbd file system inconsistency error)", "STARTED", True),
-        ("Error while reading the REDO log (Ndbd file system inconsistency error)", "NO_CONTACT", False),
-        ("Invalid file size for redo logfile,  size only changable with --initial", "STARTED", True),
-        ("Memory allocation failure, please decrease some configuration parameters", "STARTED", False),
+        ("Error while reading the REDO log (Ndbd file system inconsistency error)", 2310, True),
+        ("Invalid file size for redo logfile,  size only changable with --initial", 2350, True),
+        ("Another node failed during system restart", 2308, False),
     ],
 )
-def test_only_damage_is_repaired_and_only_from_a_majority(
-    site: Site, monkeypatch: pytest.MonkeyPatch, error: str, n3: str, repaired: bool
+def test_no_error_message_moves_the_data(
+    site: Site, monkeypatch: pytest.MonkeyPatch, message: str, code: int, names_command: bool
 ) -> None:
     host = joins_running_peers(site, monkeypatch)
-    site.states[13] = n3
-
-    def start(process: FakeProcess) -> None:
-        if len(host.spawned) > 1:
-            site.start_data_node("n1", process)
-            return
-        host.files.put(f"{DATA}/ndb_11_error.log", f"Message: {error}\nPid: {process.pid} thr: 2\n***EOM***")
-        host.kill(process.pid, 9)
-
-    host.on_spawn = start
-    assert site.act(NdbData, "start")[0] == (SUCCESS if repaired else ERR_GENERIC)
-    assert any("_fs.damaged-" in path for path in host.files.content) == repaired
+    before = data_files(host)
+    host.on_spawn = lambda process: exit_with(host, process.pid, message, code)
+    rc, reason = site.act(NdbData, "start")
+    assert (rc, message[:30] in reason, reason.endswith(REBUILD)) == (ERR_GENERIC, True, names_command)
+    assert (len(host.spawned), data_files(host)) == (1, before)
 
 
-@pytest.mark.parametrize("outcome", ["aborts", "starts", "out of memory"])
-def test_unreadable_system_file_is_repaired_if_the_node_aborts(
-    site: Site, monkeypatch: pytest.MonkeyPatch, outcome: str
+@pytest.mark.parametrize("content", [None, b"", bytes(100)])
+def test_tables_without_a_readable_system_file_are_not_handed_to_ndb(
+    site: Site, monkeypatch: pytest.MonkeyPatch, content: bytes | None
 ) -> None:
-    """NDB writes no error log then. If it does start, the file is in a format that the agent does not know."""
+    """NDB would reinitialise the directory."""
     host = joins_running_peers(site, monkeypatch)
-    for disk in ("D1", "D2"):
-        host.files.put(f"{DATA}/ndb_11_fs/{disk}/DBDIH/P0.sysfile", "\0" * 100)
-
-    def start(process: FakeProcess) -> None:
-        if outcome == "out of memory":
-            host.files.put(f"{DATA}/ndb_11_error.log", f"Message: Memory allocation failure\nPid: {process.pid}\n")
-        if outcome != "starts" and len(host.spawned) == 1:
-            host.kill(process.pid, 9)
-        else:
-            site.start_data_node("n1", process)
-
-    host.on_spawn = start
-    assert site.act(NdbData, "start")[0] == (ERR_GENERIC if outcome == "out of memory" else SUCCESS)
-    assert any("_fs.damaged-" in path for path in host.files.content) == (outcome == "aborts")
+    host.files.put(f"{DATA}/ndb_11_fs/LCP/0/T2F0.ctl")
+    del host.files.content[path := f"{DATA}/ndb_11_fs/D1/DBDIH/P0.sysfile"]
+    if content is not None:
+        host.files.content[path] = content
+    assert site.act(NdbData, "start")[1].endswith(REBUILD)
+    assert host.spawned == []
 
 
-def test_damage_found_after_the_start_has_returned_is_repaired(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_node_restart_that_fails_after_its_start_is_reported(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     host = joins_running_peers(site, monkeypatch)
     assert site.act(NdbData, "start") == (SUCCESS, "")
-    (pid,) = host.processes
-    host.files.put(f"{DATA}/ndb_11_error.log", f"Message: Invalid LCP (Ndbd file system error)\nPid: {pid}\n***EOM***")
-    host.kill(pid, 9)
+    exit_with(host, *host.processes, "Invalid LCP")
     assert site.act(NdbData, "stop") == (SUCCESS, "")
+    rc, reason = site.act(NdbData, "start")
+    assert (rc, "Invalid LCP" in reason, reason.endswith(REBUILD)) == (ERR_GENERIC, True, True)
+    host.clock.sleep(20)
     assert site.act(NdbData, "start") == (SUCCESS, "")
-    assert any("_fs.damaged-" in path for path in host.files.content)
+    with pytest.raises(OcfError, match="Invalid LCP") as raised:
+        site.data_node().inspect()
+    assert not isinstance(raised.value, Joining)
+    host.clock.sleep(20)
+    assert site.act(NdbData, "monitor") == (SUCCESS, "")
+    assert not site.data_node().store().failed_restart()
+
+
+def test_node_restart_that_was_stopped_has_not_failed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    joins_running_peers(site, monkeypatch)
+    for action in ("start", "stop", "start"):
+        assert site.act(NdbData, action) == (SUCCESS, "")
+    assert not any(request.startswith(b"stop") for request in site.requests)
+
+
+@pytest.mark.parametrize("setting", ["Diskless=1", "FileSystemPath=/srv/other"])
+def test_data_node_that_would_use_other_files_is_not_started(site: Site, setting: str) -> None:
+    site.states[12], site.config = "STARTED", setting
+    assert site.act(NdbData, "start")[0] == ERR_GENERIC
+    assert site.hosts["n1"].spawned == []
+    site.config = f"FileSystemPath={DATA}"
+    assert site.act(NdbData, "start") == (SUCCESS, "")
+
+
+def test_no_cluster_is_created_on_an_unmounted_volume(site: Site) -> None:
+    site.hosts["n2"].files.put(f"{DATA}.timeline", "[]")
+    site.act(NdbData, "start", "n2")
+    for name in ("n2", "n3"):
+        site.publish(name, "wait:1:0::")
+    assert site.act(NdbData, "start")[1].startswith("The datadir of n2 is empty")
+    assert site.hosts["n1"].spawned == []
+
+
+# --- a second cluster
+
+
+def test_smaller_cluster_is_stopped_at_once_and_keeps_its_data(site: Site) -> None:
+    host = running_node(site)
+    site.write_sysfile("n1", 200, n2=90, n3=90)
+    site.publish("n2", "run:1:n1=50,n2=50,n3=50")
+    assert site.data_node().membership() == ("", ["n1"])
+    with pytest.raises(Diverged):
+        site.data_node().inspect()
+    assert site.act(NdbData, "monitor")[0] == ERR_GENERIC
+    assert site.act(NdbData, "stop") == (SUCCESS, "")
+    assert not any(request.startswith(b"stop") for request in site.requests)
+    assert site.act(NdbData, "start")[1].endswith(f"Run{REBUILD}")
+    assert len(host.spawned) == 1
+    with pytest.raises(Diverged):
+        site.data_node().require_not_diverged()
+
+
+@pytest.mark.parametrize(("down", "n3"), [({"n3": 90}, "STARTED"), ({"n2": 90, "n3": 90}, "NO_CONTACT")])
+def test_cluster_that_is_not_outnumbered_keeps_running(site: Site, down: dict[str, int], n3: str) -> None:
+    running_node(site)
+    site.write_sysfile("n1", 200, **down)
+    site.states[13] = n3
+    assert site.act(NdbData, "monitor") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize(("n1_gci", "joins"), [(20, False), (89, True), (90, True)])
+def test_node_does_not_join_a_cluster_that_was_started_from_older_data(site: Site, n1_gci: int, joins: bool) -> None:
+    """n3 went down at 20. It has either rejoined through n2, or was started by hand with --nowait-nodes."""
+    site.write_sysfile("n1", 90, n3=20)
+    site.states[12] = "STARTED"
+    assert site.act(NdbData, "start", "n3") == (SUCCESS, "")
+    site.states[12] = "NO_CONTACT"
+    site.publish("n3", None)
+    assert site.act(NdbData, "start")[1].endswith("n3 has not published its checkpoints")
+    site.write_sysfile("n3", 500, n1=n1_gci, n2=n1_gci)
+    run_action(NdbData, site.hosts["n3"], "monitor", PEERS, instance="ndb-data", probe=True, node="n3")
+    assert (site.act(NdbData, "start")[0] == SUCCESS) == bool(site.hosts["n1"].spawned) == joins
+
+
+def test_rebuild_needs_a_started_node_in_every_node_group(site: Site) -> None:
+    peers = {"peers": f"{PEERS['peers']} n4=10.0.0.4", "replicas": "2"}
+    site.states |= {12: "STARTING", 13: "STARTED", 14: "STARTED"}
+    assert site.data_node(peers=peers).serving_peers() == []
+    site.states[12] = "STARTED"
+    assert site.data_node(peers=peers).serving_peers() == ["n2", "n3", "n4"]

@@ -148,6 +148,7 @@ def test_state_encoding_round_trips(state: NodeState) -> None:
         "",
         "unreachable",
         "run:1:2",
+        "run:1:n1=2:3",
         "wait",
         "wait:1:2:3",
         "wait:1:²::",

@@ -159,6 +159,12 @@ def test_sysfile_lists_down_nodes_and_their_last_gci() -> None:
     assert (system.last, system.down) == ({11: 90, 12: 90, 13: 20}, {13})
 
 
+def test_node_that_missed_checkpoints_is_down_before_its_status_says_so() -> None:
+    system = ndb_sysfile.decode(sysfile(90, down={12: 89, 13: 20}, marked_down=False))
+    assert system is not None
+    assert system.down == {13}
+
+
 def test_truncated_sysfile_is_rejected() -> None:
     complete = sysfile(90, down={13: 20})
     assert all(ndb_sysfile.decode(complete[:length]) is None for length in range(len(complete) - 4))

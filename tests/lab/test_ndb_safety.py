@@ -1,0 +1,278 @@
+"""NDB alone under Corosync and Pacemaker, in three containers: mistakes, damaged files and a second cluster.
+
+With one small table, a node restart takes a fraction of the time that it does in the lab. Run with ``-s`` to see the
+exit reasons.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+import uuid
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from xml.etree import ElementTree
+
+import pytest
+
+from quorate.agents.ndb.config import DATA_DIR
+from quorate.agents.status.observe import Observation
+from quorate.agents.status.report import Verdict, build_report
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.render import render
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.topology.build import build
+from quorate.cib.topology.reader import parse_topology
+from quorate.lab.docker import engine
+from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
+from quorate.lab.images.mysql_cluster import PREFIX
+from tests.support.lab.bind import install
+from tests.support.lab.sandbox import Sandbox, open_sandbox
+
+pytestmark = [pytest.mark.ndb, pytest.mark.timeout(900)]
+
+NODES = ("n1", "n2", "n3")
+TOPOLOGY = """
+cluster: {{options: {{dc-deadtime: 5s, load-threshold: 9000%}}}}
+nodes: {nodes}
+fencing: none
+services:
+  ndb-mgmd: {{parameters: {{data_memory: 64M, redo_files: "4", heartbeat_interval: 5s}}}}
+  ndb-data: {{}}
+  ndb-sql: {{parameters: {{options: --plugin-dir={prefix}/plugin --performance-schema=OFF}}}}
+  sentinel: {{}}
+"""
+FILES = f"{DATA_DIR}/ndb_13_fs"
+REBUILD = "quorate-recover ndb-data --rebuild n3"
+ROWS = 999
+TABLE = f"""CREATE DATABASE kept; CREATE TABLE kept.t (i INT PRIMARY KEY, v VARBINARY(4000)) ENGINE=ndbcluster;
+INSERT INTO kept.t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {ROWS})
+SELECT i, REPEAT('x', 4000) FROM n"""
+
+
+class Cluster:
+    """The three *nodes*. The tests harm n3."""
+
+    def __init__(self, nodes: list[Sandbox]) -> None:
+        self.nodes = nodes
+        self.n1, self.n2, self.n3 = nodes
+        self.addresses = [node.sh("ip -4 -o address show eth0").split()[3].partition("/")[0] for node in nodes]
+
+    def start(self) -> None:
+        nodes = [{"name": name, "address": address} for name, address in zip(NODES, self.addresses, strict=True)]
+        topology = parse_topology(TOPOLOGY.format(nodes=json.dumps(nodes), prefix=PREFIX))
+        files = render(topology, Secrets({})).files
+        cib = ConfigFile("/root/cib.xml", render_cib(build(topology)).encode())
+        for name, node in zip(NODES, self.nodes, strict=True):
+            install(node, [*(file for file in files[name] if "corosync" in file.path), cib])
+            node.sh("systemctl start pacemaker")
+        self.wait(lambda: "Online: [ n1 n2 n3 ]" in self.n1.run("crm_mon", "-1").output)
+        self.n1.sh("xmllint --xpath /cib/configuration /root/cib.xml | cibadmin --replace -o configuration -p")
+        self.wait_healthy()
+        self.sql(self.n1, TABLE)
+        self.n1.sh(f"{PREFIX}/bin/ndb_mgm -c {self.addresses[0]} -e 'ALL DUMP 7099'")  # Start a local checkpoint.
+
+    def wait(self, condition: Callable[[], object], timeout: float = 300) -> None:
+        deadline = time.monotonic() + timeout
+        while not condition():
+            assert time.monotonic() < deadline, self.n1.sh("crm_mon -1 --failcounts")
+            time.sleep(2)
+
+    def sql(self, node: Sandbox, statement: str) -> str:
+        outcome = node.run("timeout", "60", "mariadb", "--no-defaults", "-NBe", statement)
+        assert outcome.rc == 0, outcome.output
+        return outcome.output.strip()
+
+    def status(self) -> tuple[Verdict, str]:
+        """Return the verdict and the text of ``quorate status``."""
+        outputs = [node.run("quorate-status", "--observe").output for node in self.nodes]
+        report = build_report([Observation.decode(name, text, text) for name, text in zip(NODES, outputs, strict=True)])
+        return report.verdict, report.as_text()
+
+    def data_nodes(self) -> str:
+        """Return what the first management node says about the data nodes."""
+        return self.n1.run(f"{PREFIX}/bin/ndb_mgm", "-c", self.addresses[0], "-e", "ALL STATUS").output
+
+    def all_started(self) -> bool:
+        return self.data_nodes().count(": started") == len(NODES)
+
+    def wait_healthy(self) -> None:
+        self.wait(lambda: self.all_started() and self.status()[0] is Verdict.OK)
+
+    def exit_reason(self) -> str:
+        """Return why the last start of ndb-data on n3 failed, or ""."""
+        status = ElementTree.fromstring(self.n1.sh("cibadmin --query --scope status"))
+        path = "node_state[@uname='n3']//lrm_resource[@id='ndb-data']/lrm_rsc_op[@operation='start'][@rc-code='1']"
+        return "".join(operation.get("exit-reason", "") for operation in status.findall(path)[:1])
+
+    def wait_for_outcome(self) -> str:
+        """Wait until n3's data node has started again, or return the exit reason of a start that failed."""
+        self.wait(lambda: not self.all_started())
+        self.wait(lambda: self.exit_reason() or self.all_started())
+        return self.exit_reason()
+
+    def set(self, resource: str, name: str, value: str) -> None:
+        self.n1.sh(f"crm_resource -r {resource} " + (f"-p {name} -v '{value}'" if value else f"-d {name}"))
+
+    def copies(self) -> list[str]:
+        return self.n3.sh(f"find {DATA_DIR} -maxdepth 1 -name 'ndb_13_fs.*'").split()
+
+    def rebuild(self) -> None:
+        print(self.n3.sh(f"{REBUILD} --yes"))
+        assert self.all_started()
+        (copy,) = self.copies()
+        self.n3.sh(f"test -e {copy}/ndb_13_fs/D1/canary; rm -r {copy}")
+
+    @contextmanager
+    def peers_undisturbed(self) -> Iterator[None]:
+        before = [node.sh("pgrep -x ndbmtd") for node in (self.n1, self.n2)]
+        yield
+        assert [node.sh("pgrep -x ndbmtd") for node in (self.n1, self.n2)] == before
+
+    @contextmanager
+    def checked(self) -> Iterator[None]:
+        """Begin with a healthy cluster. Afterwards, it must become healthy by itself and have all rows."""
+        self.wait_healthy()
+        self.n3.sh(f"runuser -u mysql touch {FILES}/D1/canary")
+        if "Failed Resource Actions" in self.n1.sh("crm_mon -1"):
+            self.n1.sh("crm_resource --cleanup; crm_resource --wait")
+        began = time.monotonic()
+        yield
+        self.wait_healthy()
+        assert self.sql(self.n3, "SELECT COUNT(*) FROM kept.t") == str(ROWS)
+        print(f"Healthy again after {time.monotonic() - began:.0f} s")
+
+
+@pytest.fixture(scope="module")
+def running(ndb_image: str) -> Iterator[Cluster]:
+    client = engine.connect()
+    with ExitStack() as stack:
+        network = client.networks.create(f"quorate-ndb-{uuid.uuid4().hex[:8]}", internal=True)
+        stack.callback(network.remove)
+        nodes = [open_sandbox(client, ndb_image, systemd=True, name=name, network=str(network.name)) for name in NODES]
+        cluster = Cluster([stack.enter_context(node) for node in nodes])
+        cluster.start()
+        yield cluster
+
+
+@pytest.fixture
+def cluster(running: Cluster) -> Iterator[Cluster]:
+    with running.checked():
+        yield running
+
+
+def option_file(line: str) -> tuple[str, str]:
+    return f"printf '[ndbd]\\n{line}\\n' >/etc/my.cnf", "rm /etc/my.cnf"
+
+
+def parameter(name: str, wrong: str, right: str = "") -> tuple[str, str]:
+    """Return the commands that change a parameter of ndb-mgmd, and change it back."""
+    command = "crm_resource -r ndb-mgmd"
+    correction = f"{command} -p {name} -v {right}" if right else f"{command} -d {name}"
+    return f"{command} -p {name} -v '{wrong}'; crm_resource --wait", correction
+
+
+def owner(pattern: str) -> tuple[str, str]:
+    return f"chown root: {FILES}/{pattern}", f"chown mysql: {FILES}/{pattern}"
+
+
+MISTAKES = {
+    "unknown-option": option_file("no-such-option"),
+    "initial": option_file("initial"),
+    "redo-log-owner": owner("D*/DBLQH/*"),
+    "system-file-owner": owner("D?/DBDIH/P0.sysfile"),
+    "too-much-memory": parameter("data_memory", "16000G", "64M"),
+    "too-little-memory": parameter("data_memory", "2M", "64M"),
+    "too-few-attributes": parameter("options", "MaxNoOfAttributes=32 MaxNoOfTables=8"),
+    "redo-file-size": parameter("options", "FragmentLogFileSize=32M"),
+    "redo-file-count": parameter("redo_files", "6", "4"),
+    "redo-log-parts": parameter("options", "NoOfFragmentLogParts=8"),
+    "replicas": parameter("replicas", "1"),
+    "other-directory": parameter("data_datadir", "/tmp"),
+    "diskless": parameter("options", "Diskless=1"),
+    "encryption-without-password": parameter("options", "EncryptedFileSystem=1"),
+}
+
+
+@pytest.mark.parametrize("name", MISTAKES)
+def test_mistake_leaves_the_files_and_the_node_returns_after_its_correction(cluster: Cluster, name: str) -> None:
+    mistake, correction = MISTAKES[name]
+    try:
+        cluster.n3.sh(f"{mistake}; pkill -KILL -x ndbmtd")
+        print(f"{name}: {cluster.wait_for_outcome() or 'started'}")
+    finally:
+        cluster.n3.sh(correction)
+    cluster.wait_healthy()
+    assert cluster.copies() == []
+    cluster.n3.sh(f"test -e {FILES}/D1/canary")
+
+
+@pytest.mark.parametrize("fault", [each for each in DAMAGED_FILES if each.service == "ndb-data"], ids=lambda f: f.name)
+def test_damaged_node_heals_or_names_the_command(cluster: Cluster, fault: Incident) -> None:
+    with cluster.peers_undisturbed():
+        cluster.n3.sh(fault.cause)
+        reason = cluster.wait_for_outcome()
+        print(f"{fault.name}: {reason or 'healed'}")
+        if reason:
+            assert reason.endswith(REBUILD)
+            assert cluster.copies() == []
+            cluster.rebuild()
+
+
+def test_stop_of_a_restarting_node_does_not_harm_its_only_donor(cluster: Cluster) -> None:
+    rule = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000:"
+    slow = [f"{rule} -j DROP", f"{rule} -m limit --limit 2/s -j ACCEPT"]
+    donor = cluster.n1.sh("pgrep -x ndbmtd")
+    try:
+        cluster.n1.sh("for node in n2 n3; do crm_resource --ban -r ndb-data-clone -N $node; crm_resource --wait; done")
+        cluster.n3.sh(f"rm -r {FILES}; iptables -I {slow[0]}; iptables -I {slow[1]}")
+        cluster.n1.sh("crm_resource --clear -r ndb-data-clone -N n3; crm_resource --wait")
+        cluster.wait(lambda: "Node 13: starting (Last completed phase 4)" in cluster.data_nodes())
+        time.sleep(10)
+        assert "Node 13: starting" in cluster.data_nodes()
+        began = time.monotonic()
+        cluster.n1.sh("crm_resource --ban -r ndb-data-clone -N n3; crm_resource --wait")
+        print(f"The stop took {time.monotonic() - began:.0f} s")
+        assert "ndbmtd" not in cluster.n3.sh("ps -e")
+        cluster.sql(cluster.n1, "UPDATE kept.t SET v = 'y' WHERE i = 1")
+    finally:
+        cluster.n3.sh("iptables -F INPUT; crm_resource --clear -r ndb-data-clone")
+    cluster.wait_healthy()
+    assert cluster.n1.sh("pgrep -x ndbmtd") == donor
+
+
+def test_node_restart_that_fails_after_its_start_has_returned_shows_the_cause(cluster: Cluster) -> None:
+    cluster.set("ndb-data", "transfer_wait", "0")
+    try:
+        cluster.n1.sh("crm_resource --wait")
+        cluster.n3.sh(next(each.cause for each in DAMAGED_FILES if each.name == "zero-ndb-data-redo-log"))
+        assert cluster.wait_for_outcome().startswith("Node restart failed")
+        reports = {cluster.status()[1] for _ in range(10)}
+        print(*reports, sep="\n")
+        assert not any("wait until it has joined" in text for text in reports)
+        cluster.rebuild()
+    finally:
+        cluster.set("ndb-data", "transfer_wait", "")
+
+
+def test_second_cluster_is_stopped_and_keeps_its_data(cluster: Cluster) -> None:
+    """Start n3's data node by hand, behind a firewall that lets only the management nodes see both clusters."""
+    n3, by_hand = cluster.n3, f"{PREFIX}/bin/ndbmtd -c {cluster.addresses[0]} --ndb-nodeid=13 --nowait-nodes=11,12"
+    with cluster.peers_undisturbed():
+        try:
+            n3.sh("crm node standby n3; crm_resource --wait; crm node maintenance n3; crm node online n3")
+            n3.sh("iptables -I INPUT -p tcp -m multiport --ports 2202 ! -i lo -j DROP")
+            n3.sh(f"cd {DATA_DIR}; runuser -u mysql -- {by_hand}")
+            cluster.wait(cluster.all_started)
+            n3.sh("crm_resource --refresh -r ndb-data -N n3")
+            cluster.wait(lambda: cluster.status()[0] is Verdict.CRITICAL)
+            print(cluster.status()[1])
+            n3.sh("crm node ready n3")
+            cluster.wait(cluster.exit_reason)
+        finally:
+            n3.sh("iptables -F INPUT; crm node ready n3")
+        assert cluster.exit_reason().startswith("Data diverged")
+        assert "ndbmtd" not in n3.sh("ps -e")
+        assert cluster.status()[0] is Verdict.CRITICAL
+        cluster.rebuild()
