@@ -312,6 +312,8 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
         raise Refused(f"{error.reason}. Free some space, or add --copy-to DIRECTORY or --no-copy") from None
     print(f"The data of {resource} on {node} will be replaced by a copy from {', '.join(serving) or 'another node'}.")
     print(f"The old data is kept in {target}." if target else f"WILL BE LOST: everything that only {node} has.")
+    if replica.caveat:
+        print(replica.caveat)
     if options.dry_run:
         return
     if not options.yes:

@@ -33,12 +33,12 @@ PEERS = Parameter(
 DEAD_PEER_TIMEOUT = 3.0
 
 
-def absent_node_timeout_parameter(longdesc: str, default: str = "10m") -> Parameter:
+def absent_node_timeout_parameter(longdesc: str) -> Parameter:
     """Declare how long to wait for an absent node after a total outage. *longdesc* explains what happens then."""
     return Parameter(
         "absent_node_timeout",
         "time",
-        default,
+        "0",
         shortdesc="Time to wait for an absent node",
         minimum=0,
         maximum=86400,
@@ -58,8 +58,7 @@ def disconnection_timeout_parameter(name: str, shortdesc: str, longdesc: str) ->
 DATABASE_ABSENT_NODE_TIMEOUT = absent_node_timeout_parameter(
     "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
     "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
-    "start without it after this time, which can lose acknowledged writes.",
-    default="0",
+    "start without it after this time, which can lose acknowledged writes."
 )
 
 
@@ -74,20 +73,6 @@ TRANSFER_WAIT = Parameter(
     "running peer after this time returns, and the monitor reports degraded until the transfer ends. The transfer may "
     "take longer than the start timeout.",
     reloadable=True,
-)
-REPAIR_LIMIT = Parameter(
-    "repair_limit",
-    "integer",
-    "3",
-    shortdesc="Automatic repairs of damaged data",
-    minimum=0,
-    maximum=100,
-    longdesc="If the service cannot read its files while a majority of the peers is running, the agent moves the data "
-    "aside and gets a new copy from them. It stops doing so once this many damaged copies exist on the node, until you "
-    "delete one. Galera overwrites data that is too large to keep, and counts that too. 0 disables the repair, and so "
-    "does an invalid value.",
-    reloadable=True,
-    safest="0",
 )
 
 
@@ -187,6 +172,10 @@ class Clustered(Daemon):
 
     def require_not_diverged(self) -> None:
         """Raise :class:`Diverged` if this node, running or stopped, is known to have data that its peers lack."""
+
+    def missing_safeguard(self) -> str:
+        """Describe a configured protection that the serving instance lacks, or return "". Raises OcfError."""
+        return ""
 
     # --- actions
 

@@ -44,11 +44,13 @@ class Replica(NamedTuple):
         user: The account that owns the files.
         paths: The existing files and directories that hold the data. Their last components must differ.
         prefix: The data is set aside in the new directory ``PREFIX.set-aside-TIME``.
+        caveat: What the peers cannot replace, as a sentence for the operator.
     """
 
     user: str
     paths: Sequence[str]
     prefix: str
+    caveat: str = ""
 
 
 def rebuild_command(resource: str, node: str) -> str:

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import Clustered
+from quorate.agents.common.clustered import Clustered, Diverged
 from quorate.agents.common.state import StateStore
 from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.state import RUN, NodeState
 from quorate.lib.ocf.declare import Action, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, SUCCESS, OcfError, Rc
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, SUCCESS, OcfError, Rc
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.absent_peers import AbsentPeers
+    from quorate.agents.common.membership import Membership
+    from quorate.agents.common.rebuild import Replica
     from quorate.agents.rabbitmq.broker import Broker
+    from quorate.agents.rabbitmq.cluster_status import Status
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
@@ -28,8 +31,8 @@ class RabbitMQ(Clustered):
     longdesc = (
         "Runs RabbitMQ on every node as one cluster. An existing member starts with its database and reconnects to its "
         "peers. An empty node joins the running cluster. If all nodes are empty, the first peer forms the cluster. "
-        "After a total outage, a node that is absent for longer than absent_node_timeout is removed, and joins as a "
-        "new member when it returns. The agent never deletes a data directory: it moves it aside. A policy mirrors "
+        "A node that was removed from the cluster joins as a new member. A broker that cannot read its data stays "
+        "stopped until quorate-recover rebuilds it. The agent never deletes a data directory. A policy mirrors "
         "classic queues. All nodes must share the Erlang cookie. The monitor checks the AMQP handshake. At depth 10 it "
         "also checks for partitions and alarms, and publishes a test message if credentials_file is set. At depth 20 "
         "it also checks members, queues and certificates, and restores the mirroring policy."
@@ -72,6 +75,7 @@ class RabbitMQ(Clustered):
         self.state = NodeState(self.host, context.instance, params.text("home"), self._store.attribute)
         self._broker: Broker | None = None
         self._endpoint: tuple[str, int] | None = None
+        self._inspected: Status = {}
 
     @property
     def broker(self) -> Broker:
@@ -119,7 +123,7 @@ class RabbitMQ(Clustered):
         try:
             self.broker.pin_configured_env()
             data = self.broker.data_directory()
-            data.require_no_other_database(self.params.text("home"))
+            data.require_no_other_database(self.params.text("home"), self.broker.last_database())
             # An existing cluster has its policy, and checking it slows the start. But a database that this version has
             # not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
@@ -135,6 +139,7 @@ class RabbitMQ(Clustered):
         self.state.clear_election_markers()
         self._store.clear_disconnection()
         self._absent_peers().reset()
+        self.broker.record_database()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
 
@@ -162,6 +167,51 @@ class RabbitMQ(Clustered):
             self.state.policy_applied.write()
         except (OcfError, OSError) as error:
             self.log.warning(f"{self.context.action}: {error}")
+
+    # --- quorate-recover and quorate status
+
+    def replica(self) -> Replica:
+        return self.broker.data_directory().replica()
+
+    def serving_peers(self) -> list[str]:
+        return self.broker.serving_peers()
+
+    def forget_data(self) -> None:
+        self.broker.synchronise_membership()
+        self.broker.membership().record_removal(self.node())
+        self.state.clear_election_markers()
+        self.state.last_database.remove()
+
+    def inspect(self) -> str:
+        from quorate.agents.rabbitmq.deep_monitor import inspect
+
+        super().inspect()
+        return inspect(self.broker, self._cluster_status())
+
+    def _cluster_status(self) -> Status:
+        self._inspected = self._inspected or self.broker.control().mapping("cluster_status")
+        return self._inspected
+
+    def membership(self) -> Membership:
+        from quorate.agents.common.membership import Membership
+        from quorate.agents.rabbitmq.cluster_status import string_list
+
+        running = string_list(self._cluster_status().get("running_nodes"))
+        return Membership("", [node for node in self.peers() if self.broker.name_of(node) in running])
+
+    def require_not_diverged(self) -> None:
+        from quorate.agents.rabbitmq.datadir import DataDirectory
+
+        last = self.broker.last_database()
+        if last and DataDirectory(self.host, last, self.params.text("user")).is_separate():
+            raise Diverged(ERR_GENERIC, "Its broker has formed a second cluster, and may have accepted messages there")
+
+    def missing_safeguard(self) -> str:
+        from quorate.agents.rabbitmq import minority_guard
+
+        if self.params.flag("inject_code") and minority_guard.is_missing(self.broker.control()):
+            return "The broker runs without the minority guard (inject_code), and can lose messages in a partition"
+        return ""
 
     # --- stop
 
@@ -205,12 +255,6 @@ class RabbitMQ(Clustered):
             self._store.track_disconnection()
         return diagnosis
 
-    def inspect(self) -> str:
-        from quorate.agents.rabbitmq.deep_monitor import inspect
-
-        super().inspect()
-        return inspect(self.broker)
-
     def sentinel_check(self, deadline: Deadline) -> str:
         problem = super().sentinel_check(deadline)
         if deadline.passed():
@@ -220,7 +264,11 @@ class RabbitMQ(Clustered):
 
     def is_healthy(self) -> bool:
         # A real monitor has to run to clear these markers.
-        return super().is_healthy() and not (self.state.last_write.exists() or self.state.failed.exists())
+        pending = self.state.last_write.exists() or self.state.failed.exists()
+        return super().is_healthy() and not pending and not self._may_be_separate()
+
+    def _may_be_separate(self) -> bool:
+        return self.state.lists_minority(len(self.params.text("peers").split()))
 
     def monitor(self, depth: int) -> Rc:
         if self.context.probe and self.state.membership.exists():
@@ -228,6 +276,11 @@ class RabbitMQ(Clustered):
             self.broker.try_synchronise_membership()
         try:
             rc = super().monitor(depth)
+            # The deep monitors always check this, but run less often.
+            if rc == SUCCESS and depth < 10 and self._may_be_separate():
+                from quorate.agents.rabbitmq.partitions import fail_if_separate
+
+                fail_if_separate(self.broker)
         except OcfError as error:
             if error.rc == DEGRADED:
                 self._clear_failed()

@@ -6,8 +6,6 @@ values described in :mod:`quorate.agents.rabbitmq.state`. A paused broker is one
 
 from __future__ import annotations
 
-import re
-
 from quorate.agents.rabbitmq.state import PAUSED, RUN, Candidate, encode_boot_request
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -27,14 +25,6 @@ HUNG_PEER_CHECK_DELAY = 12.0
 # Seconds for which a peer must be unresponsive to count as hung.
 HUNG_PEER_THRESHOLD = 5.0
 AMQP_HANDSHAKE_TIMEOUT = 1.0
-
-# A crash with a stack frame in a module that reads stored state, or Mnesia's and RabbitMQ's own reports of a bad file.
-DAMAGE = re.compile(
-    r"\b(?:ra_log|ra_snapshot|rabbit_msg_store|rabbit_queue_index|rabbit_classic_queue_(?:index|store)"
-    r"|rabbit_recovery_terms|rabbit_version)\w*[:,]\w+[/,]\d+"
-    r"|corrupt_log_file|FATAL \*\* mnesia_tm crashed"
-    r"|cannot_read_serial_file|Unable to (?:recover|initialize) vhost"
-)
 
 _TABLES_SYNCED = "Successfully synced tables"
 
@@ -57,9 +47,9 @@ def has_collided(log: list[str]) -> bool:
     return _contains(log, "mnesia_monitor crashed", "{connect_nodes,")
 
 
-def suggests_removal(log: list[str]) -> bool:
-    """Return whether the peers rejected (Mnesia) or ignored (Khepri) the broker, as they do with a removed member."""
-    return _contains(log, "disagrees", "timeout_waiting_for_leader")
+def has_crash_report(log: list[str]) -> bool:
+    """Return whether a process seems to have crashed. Clients can forge this, so it only justifies a closer look."""
+    return _contains(log, "crasher:")
 
 
 def is_waiting_for_peers(log: list[str], *, khepri: bool) -> bool:

@@ -96,6 +96,28 @@ class Broker:
     def _configured_env(self) -> NodeEnv:
         return resolve(self.host, self.params, self.node(), self.deadline().at_most(ENV_TIMEOUT))
 
+    def last_database(self) -> NodeEnv | None:
+        """Return the name and directory of the database that last served on this node, or None if unknown."""
+        try:
+            return NodeEnv.decode(self.state.last_database.read())
+        except (OSError, ValueError):
+            return None
+
+    def record_database(self) -> None:
+        """Record the serving broker's database for :meth:`last_database`. Errors are only logged."""
+        try:
+            last, current = self.last_database(), self.env().encode()
+            if not last or last.encode() != current:
+                self.state.last_database.write(current)
+        except (OSError, OcfError) as error:
+            self.log.warning(f"{self.context.action}: cannot write {self.state.last_database.path}: {error}")
+
+    def needs_rebuild(self, cause: str, *, certain: bool = True) -> OcfError:
+        """Return the error that quotes *cause* and names the command that rebuilds this node from its peers."""
+        from quorate.agents.common.rebuild import advise_rebuild
+
+        return advise_rebuild(cause, self.context.instance, self.node(), certain=certain)
+
     def data_directory(self) -> DataDirectory:
         from quorate.agents.rabbitmq.datadir import DataDirectory
 
@@ -141,7 +163,9 @@ class Broker:
             alone: Whether no peer can resolve this broker's in-doubt transactions.
         """
         params = self.params
-        env = {**self._variables(), "ERL_AFLAGS": f"{code_preload.flags()} {minority_guard.flags()}"}
+        env = self._variables()
+        if params.flag("inject_code"):
+            env["ERL_AFLAGS"] = f"{code_preload.flags()} {minority_guard.flags()}"
         prefix, _, hostname = self.name().partition("@")
         log = params.text("log").replace("{nodename}", prefix).replace("{node}", hostname)
         argv = [params.text("binary"), "-rabbit", "cluster_partition_handling", params.text("partition_handling")]
@@ -183,6 +207,12 @@ class Broker:
         # A broker paused by pause_minority refuses AMQP connections, but its Erlang VM still listens for peers.
         vm_alive = accepts(self.host, (address, self.params.number("distribution_port")), CONNECT_TIMEOUT)
         return PAUSED if vm_alive else DOWN
+
+    def serving_peers(self) -> list[str]:
+        """Return the other nodes that publish ``run`` and accept AMQP connections. Raises OcfError."""
+        states = self.state.published_states()
+        others = self.other_peers().items()
+        return [node for node, address in others if states.get(node) == RUN and self.status_at(address) == RUN]
 
     def is_paused(self) -> bool:
         amqp_closed = refuses(self.host, self.endpoint(), CONNECT_TIMEOUT)

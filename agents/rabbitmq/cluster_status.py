@@ -136,6 +136,14 @@ def has_replaceable_member(row: Row, broker: str) -> bool:
     return missing and str(row.get("leader") or "") in online and 2 * len(online) > len(members)
 
 
+def exists_only_on(row: Row, broker: str) -> bool:
+    """Return whether the stopped *broker* has the only copy of a queue, given a ``list_queues`` row of another one."""
+    if members := string_list(row.get("members")):
+        return members == [broker]
+    # A classic queue keeps the pid of its stopped leader unless a mirror has taken over.
+    return str(row.get("pid")).startswith(f"<{broker}.")
+
+
 def summarise(problems: Iterable[tuple[str, str]]) -> list[str]:
     """Turn (problem, queue name) pairs into one message per problem, the most severe first."""
     names: dict[str, list[str]] = {}

@@ -19,6 +19,7 @@ PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 # Exit statuses (sysexits.h).
 EX_USAGE = 64  # This version does not have the command or column.
 EX_DATAERR = 65  # The object does not exist.
+EX_UNAVAILABLE = 69  # A health check has failed, or the broker is unreachable.
 EX_TEMPFAIL = 75  # The broker did not respond in time.
 # The agent killed the tool. On an overloaded host, it may never have contacted the broker.
 TOOL_TIMED_OUT = 124

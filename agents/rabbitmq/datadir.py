@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from quorate.agents.common.rebuild import SET_ASIDE, Replica
 from quorate.agents.rabbitmq.environment import DEFAULT_BASE, is_node_name
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 
@@ -15,10 +16,12 @@ if TYPE_CHECKING:
 MEMBERS = "cluster_nodes.config"
 RUNNING = "nodes_running_at_shutdown"
 SCHEMA = "schema.DAT"
-SET_ASIDE = ".set-aside-"
+# Marks a database that has served as a cluster of its own. It is inside the directory, so that it moves with the data,
+# and so that rabbitmqctl deletes it when it resets the node to join a cluster.
+SEPARATE = "quorate.separate"
 # Bytes 4 to 7 of every DETS file.
 DETS_MAGIC = b"\x00\xab\xcd\xef"
-MOVE_TIMEOUT = 20.0
+CHANGE_TIMEOUT = 20.0
 DEFAULT_VHOST_CONFIG = b"{segment_entry_count, 2048}.\n"
 
 _LIST = r"\[([^\[\]]*)\]"
@@ -73,18 +76,44 @@ class DataDirectory:
             return False
         return (self.has_database() or len(members) > 1) and self._read(f"{self.path}/{SCHEMA}")[4:8] != DETS_MAGIC
 
-    def require_no_other_database(self, home: str) -> None:
-        """Raise OcfError(ERR_ARGS) if the broker would start empty beside a database of another name or location."""
+    def belongs_to_another_node(self) -> bool:
+        """Whether the database was certainly written by a broker with another Erlang node name."""
+        members = self.members()
+        return bool(members) and self._env.name not in members and not self.schema_mentions(self._env.name)
+
+    def will_force_boot(self) -> bool:
+        """Whether ``rabbitmqctl force_boot`` has been run since the last boot."""
+        return "force_load" in self._list(self.path)
+
+    def is_separate(self) -> bool:
+        """Whether :meth:`mark_separate` is in effect."""
+        return SEPARATE in self._list(self.path)
+
+    def mark_separate(self, *, separate: bool = True) -> None:
+        """Record whether this database forms a cluster of its own. Raises OcfError."""
+        if separate != self.is_separate():
+            self._change(*(("touch",) if separate else ("rm", "-f")), "--", f"{self.path}/{SEPARATE}")
+
+    def require_no_other_database(self, home: str, last: NodeEnv | None) -> None:
+        """Raise OcfError(ERR_ARGS) if the broker would start empty beside a database of another name or location.
+
+        *last* is the database that served on this node before, if that is known.
+        """
         if self.has_database():
             return
+        if last and self._is_database(last.directory):
+            raise self._other_database(last.directory)
         for base in dict.fromkeys((self._env.base, self.path.rpartition("/")[0], f"{home}/mnesia", DEFAULT_BASE)):
             for name in self._list(base):
                 if is_node_name(name) and SET_ASIDE not in name and self._is_database(f"{base}/{name}"):
-                    raise OcfError(
-                        ERR_ARGS,
-                        f"Found database {base}/{name}, but {self._env.name} would start empty in {self.path}: "
-                        "set NODENAME and MNESIA_BASE in rabbitmq-env.conf, or move that database away",
-                    )
+                    raise self._other_database(f"{base}/{name}")
+
+    def _other_database(self, path: str) -> OcfError:
+        return OcfError(
+            ERR_ARGS,
+            f"Found database {path}, but {self._env.name} would start empty in {self.path}: "
+            "set NODENAME and MNESIA_BASE in rabbitmq-env.conf, or move that database away",
+        )
 
     def corrupt_status_files(self) -> list[str]:
         """Paths of the cluster status files that RabbitMQ cannot parse. It recreates them only if they are missing."""
@@ -98,21 +127,41 @@ class DataDirectory:
         the messages: for existing queues, RabbitMQ then assumes the segment size of versions before 3.8.17
         (``rabbit_vhost:ensure_config_file``).
         """
-        files, vhosts = self._host.files, f"{self.path}/msg_stores/vhosts"
-        paths = [f"{vhosts}/{name}/.config" for name in self._list(vhosts)]
-        empty = [path for path in paths if files.exists(path) and not self._read(path).strip(b"\0")]
+        files = self._host.files
+        empty = [path for path, content in self._vhost_configs().items() if not content]
         for path in empty:
             files.write(path, DEFAULT_VHOST_CONFIG, 0o640, user=self._user)
         return empty
 
+    def has_truncated_vhost_config(self) -> bool:
+        """Whether a virtual host's ``.config`` has content, but no complete Erlang term. The boot would hang."""
+        return any(content and not re.search(rb"\}\s*\.", content) for content in self._vhost_configs().values())
+
+    def _vhost_configs(self) -> dict[str, bytes]:
+        vhosts = f"{self.path}/msg_stores/vhosts"
+        paths = [f"{vhosts}/{name}/.config" for name in self._list(vhosts)]
+        return {path: self._read(path).strip(b"\0") for path in paths if self._host.files.exists(path)}
+
+    def replica(self) -> Replica:
+        """Describe the files that a rebuild moves. The directory itself stays, because it may be a mount point."""
+        names = [name for name in self._list(self.path) if name != "lost+found"] if self.has_database() else []
+        paths = [f"{self.path}/{name}" for name in names]
+        if paths and self._host.files.exists(self.feature_flags_path):
+            paths.append(self.feature_flags_path)
+        caveat = "Queues without a replica on another node are deleted from the cluster, with their bindings."
+        return Replica(self._user, paths, self.path, caveat)
+
     def set_aside(self, path: str) -> str:
         """Rename *path* durably and return its new name. Raises OcfError."""
         target = f"{path}{SET_ASIDE}{int(self._host.clock.time())}"
-        for argv in (["mv", "-f", "-T", "--", path, target], ["sync", "--", path.rpartition("/")[0] or "/"]):
-            result = self._host.run(argv, timeout=MOVE_TIMEOUT, user=self._user, env={"PATH": "/usr/bin:/bin"})
-            if result.rc:
-                raise OcfError(ERR_GENERIC, f"Cannot move {path} aside as {self._user}: {result.last_line()}")
+        self._change("mv", "-f", "-T", "--", path, target)
+        self._change("sync", "--", path.rpartition("/")[0] or "/")
         return target
+
+    def _change(self, *argv: str) -> None:
+        result = self._host.run(argv, timeout=CHANGE_TIMEOUT, user=self._user, env={"PATH": "/usr/bin:/bin"})
+        if result.rc:
+            raise OcfError(ERR_GENERIC, f"{argv[0]} failed as user {self._user}: {result.last_line()}")
 
     def _is_database(self, path: str) -> bool:
         return any(name in (SCHEMA, "msg_stores") or name.endswith(".DCD") for name in self._list(path))

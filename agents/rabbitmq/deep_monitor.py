@@ -25,13 +25,12 @@ if TYPE_CHECKING:
     Check = Literal["status", "message"]
 
 
-def inspect(broker: Broker) -> str:
+def inspect(broker: Broker, status: Status) -> str:
     """Check the broker as a client would, without recording or repairing anything. See :meth:`Daemon.inspect`."""
     import os
 
     from quorate.agents.rabbitmq import amqp_check
 
-    status = broker.control().mapping("cluster_status")
     if problems := cluster_status.service_problems(status):
         raise OcfError(DEGRADED, "; ".join(problems))
     if path := broker.params.text("credentials_file"):
@@ -85,7 +84,7 @@ class DeepMonitor:
             problems += self._check_cluster(status)
         if problems:
             raise OcfError(DEGRADED, "; ".join(problems))
-        if self._depth < 20:
+        if self._depth < 20 and self._params.flag("inject_code"):
             # This comes last because it may use all the remaining time.
             orphaned_consumers.scan_if_scheduled(self._broker, self._may_change)
 
@@ -102,6 +101,7 @@ class DeepMonitor:
         cache.clear()
         status = self._query_status(message_sent=message_sent)
         partitions.fail_if_minority(self._broker, status)
+        partitions.fail_if_separate(self._broker, status)
         if status.get("alarms"):
             # An alarm blocks publishers on purpose.
             self._clear_failure("message")

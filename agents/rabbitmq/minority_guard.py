@@ -12,6 +12,10 @@ before the listeners close is not covered. Neither process starts on RabbitMQ 4,
 
 from __future__ import annotations
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.rabbitmq.ctl import Control
+
 # For channels that open before the peers are lost: a channel interceptor makes that first check when the channel opens.
 # It changes no message. It is compiled after the boot so as not to delay it, and registered again after each pause.
 _CHECK_NEW_CHANNELS = """\
@@ -41,6 +45,7 @@ end
 # A failed match is ignored: a paused broker has no listeners, and under Khepri, Mnesia lists no peers.
 _DISCONNECT_CLIENTS = """\
 fun() ->
+  register(quorate_minority_guard, self()),
   net_kernel:monitor_nodes(true),
   (fun Watch() ->
     receive
@@ -73,6 +78,18 @@ _GUARD = f"""\
 code:which(rabbit_mirror_queue_master) =/= non_existing andalso
   {{spawn({_CHECK_NEW_CHANNELS}), spawn_opt({_DISCONNECT_CLIENTS}, [{{priority, high}}])}}
 """
+# The guard is needed only where RabbitMQ has mirrored queues and pauses a minority.
+_IS_MISSING = """\
+code:which(rabbit_mirror_queue_master) =/= non_existing
+  andalso application:get_env(rabbit, cluster_partition_handling) =:= {ok, pause_minority}
+  andalso not (is_pid(whereis(quorate_minority_guard))
+    andalso lists:keymember(quorate_minority_guard, 1, rabbit_registry:lookup_all(channel_interceptor))).
+"""
+
+
+def is_missing(control: Control) -> bool:
+    """Return whether the running broker needs the guard, and lacks either of its parts. Raises ControlError."""
+    return control.text("eval", " ".join(_IS_MISSING.split())).strip() == "true"
 
 
 def flags() -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import (
     PEERS,
-    REPAIR_LIMIT,
     absent_node_timeout_parameter,
     disconnection_timeout_parameter,
 )
@@ -129,12 +128,23 @@ PARAMETERS = (
         "cluster partitioned. Changing it requires a restart of the brokers.",
     ),
     absent_node_timeout_parameter(
+        "Opt-in to a forced start. "
         "After a total outage, how long to wait for a member that may have stopped last and whose node is offline. "
         "Then, if the partition has quorum, the node with the newest data removes that member (forget_cluster_node) "
         "and boots first. The cluster loses queues and messages that only the absent node had. When that node "
         "returns, its data is moved aside and it joins as a new member. 0 waits forever."
     ),
-    REPAIR_LIMIT,
+    Parameter(
+        "inject_code",
+        "boolean",
+        "true",
+        shortdesc="Run the agent's Erlang code in the broker",
+        longdesc="The agent runs its own Erlang code in the broker. That code keeps a RabbitMQ 3 broker in the "
+        "minority from confirming messages that are then lost, shortens the boot, unblocks mirror synchronisation, "
+        "checks and corrects the log references of quorum queues, and disconnects orphaned consumers. With 'false', "
+        "the agent uses only RabbitMQ's documented commands, and none of this is done. Changing it restarts the "
+        "brokers.",
+    ),
     disconnection_timeout_parameter(
         "pause_timeout",
         "Time a broker may stay paused",

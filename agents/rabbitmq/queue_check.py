@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from quorate.agents.rabbitmq import cluster_status, policies, queue_repair
+from quorate.agents.rabbitmq import cluster_status, policies, queue_repair, stores
 from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN, version_of
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, TOOL_TIMED_OUT, Control, ControlError
 from quorate.agents.rabbitmq.state import RUN
@@ -43,11 +43,11 @@ def repair_mirrors_after_pause(broker: Broker, may_change: MayChange) -> None:
     try:
         status = control.mapping("cluster_status")
         if version_of(status, broker.name()) < MIRRORING_REMOVED_IN:
-            queue_repair.unblock_queues(broker.log, control)
+            queue_repair.unblock_queues(broker, control)
             queues = QueueCheck(broker, may_change, status, control=control)
             if queues.add_missing_mirrors(queues.scan()):
                 # That resynchronises every queue of the policy, which can block them again.
-                queue_repair.unblock_queues(broker.log, control)
+                queue_repair.unblock_queues(broker, control)
     except OcfError as error:
         broker.log.info(f"monitor: mirror repair postponed to the next depth-20 monitor: {error.reason}")
 
@@ -100,8 +100,13 @@ class QueueCheck:
         added, synchronised = self.add_missing_mirrors(scan), self._synchronise_mirrors(scan)
         if added or synchronised:
             scan = self.scan()
+        if self._has_quorum_queues and scan.problems and stores.are_quorum_queues_down(self._broker):
+            # A member that was deleted now could not be added again.
+            return [
+                self._broker.needs_rebuild("Quorum queues are down on this broker: restart it", certain=False).reason
+            ]
         problems: list[str] = []
-        if self._has_quorum_queues:
+        if self._has_quorum_queues and self._broker.params.flag("inject_code"):
             problems += run_check(self._deadline, "quorum queue logs", self._check_local_members)
         if down_before := scan.local_member_down:
             # Scan again, because a member also appears to be down while its queue is being declared.
@@ -154,7 +159,7 @@ class QueueCheck:
             timed_out = error.status in (EX_TEMPFAIL, TOOL_TIMED_OUT) or "unresponsive" in error.reason
             if not (timed_out and has_mirroring and self._may_change("unblock queues")):
                 raise
-            if not queue_repair.unblock_queues(self._log, self._control):
+            if not queue_repair.unblock_queues(self._broker, self._control):
                 raise
         return self._control.rows(*args)
 

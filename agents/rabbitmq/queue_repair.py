@@ -6,6 +6,7 @@ from quorate.agents.rabbitmq.ctl import Control, ControlError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.rabbitmq.broker import Broker
     from quorate.lib.ocf.log import Log
 
     # (virtual host, queue name)
@@ -64,16 +65,18 @@ Before =:= [] orelse timer:sleep(2000),
 """
 
 
-def unblock_queues(log: Log, control: Control) -> int:
+def unblock_queues(broker: Broker, control: Control) -> int:
     """Abort stuck mirror synchronisations on all brokers, and return their number. Raises ControlError.
 
     RabbitMQ can start to synchronise a mirror that is just disappearing, as in a partition between two of three
     brokers. The syncer process then waits forever, and the queue is unresponsive until that process exits.
     """
+    if not broker.params.flag("inject_code"):
+        return 0
     output = control.text("eval", " ".join(_KILL_STUCK_SYNCERS.split())).strip()
     count = int(output) if output.isdigit() else 0
     if count:
-        log.warning(f"monitor: aborted {count} queue synchronisation(s) blocked by unresponsive mirrors")
+        broker.log.warning(f"monitor: aborted {count} queue synchronisation(s) blocked by unresponsive mirrors")
     return count
 
 
@@ -99,7 +102,8 @@ def check_local_members(log: Log, control: Control, *, repair: bool) -> list[Que
 def replace_member(log: Log, control: Control, broker: str, queue: QueueId) -> bool:
     """Delete and re-add the member of a quorum queue on *broker*. Return whether that succeeded.
 
-    A majority of the members must be online, which guarantees that they have every confirmed message.
+    A majority of the members must be online, which guarantees that they have every confirmed message. A power
+    loss needs this: see :func:`check_local_members`.
     """
     vhost, name = queue
     try:

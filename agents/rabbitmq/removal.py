@@ -5,7 +5,7 @@ These functions run during a start and raise OcfError if a command fails.
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN, members_of, string_list, version_of
+from quorate.agents.rabbitmq.cluster_status import abbreviate, exists_only_on, members_of, string_list
 from quorate.agents.rabbitmq.ctl import ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
@@ -49,9 +49,32 @@ def is_member_according_to(broker: Broker, peer: str) -> bool | None:
     return broker.name() in members
 
 
+def queues_only_here(broker: Broker, peer: str) -> list[str]:
+    """Return the names of the queues that the running *peer* knows, and that only the stopped local broker has."""
+    control, via_peer = broker.control(), ("--node", broker.name_of(peer))
+    return [
+        str(row.get("name"))
+        for vhost in control.rows("list_vhosts", "name", *via_peer)
+        for row in control.rows("list_queues", "--vhost", str(vhost.get("name")), "name", "pid", "members", *via_peer)
+        if exists_only_on(row, broker.name())
+    ]
+
+
+def require_nothing_to_lose(broker: Broker, peer: str) -> None:
+    """Raise OcfError if joining *peer* as a new member would give up queues whose messages may still exist.
+
+    An empty data directory does not prove that they are lost: its volume may not be mounted. If the agent's files in
+    the home directory are gone too, the node has a new disk or was rebuilt.
+    """
+    has_database = broker.data_directory().has_database() and not broker.state.joining.exists()
+    if (has_database or broker.last_database()) and (queues := queues_only_here(broker, peer)):
+        cause = "This node is recorded as removed" if has_database else "Empty data directory: mount it"
+        raise broker.needs_rebuild(f"{cause}; no peer has queue {abbreviate(queues)}", certain=False)
+
+
 def prepare_join_as_new(broker: Broker, peer: str) -> None:
-    """Have the running *peer* drop this node's old replicas, then move the data directory aside."""
-    empty = not broker.data_directory().has_data()
+    """Have the running *peer* drop this node's old replicas and membership, then move the data directory aside."""
+    empty = not broker.data_directory().has_database() or broker.state.joining.exists()
     me, control = broker.name(), broker.control()
     via_peer = ("--node", broker.name_of(peer))
     # A quorum queue member that returns without its Raft log could vote for a leader that lacks messages.
@@ -60,12 +83,13 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
         if not (empty and "last node" in error):
             raise OcfError(ERR_GENERIC, f"Cannot remove this node's outdated replica of quorum queue {queue}: {error}")
         broker.log.warning(f"start: quorum queue {queue} had its only replica on this node and is now empty")
-    status = control.mapping("cluster_status", *via_peer)
-    # Before 4.0, a node that is still listed can join, and its classic queues keep their bindings.
-    if me in string_list(status.get("disk_nodes")) and version_of(status, broker.name_of(peer)) >= MIRRORING_REMOVED_IN:
-        broker.log.warning("start: removing this node's old membership, including the classic queues it hosted")
+    # RabbitMQ 4 refuses an empty node that is still listed. RabbitMQ 3 accepts it, but if it hosted a classic queue,
+    # every boot fails in rabbit_variable_queue:move_messages_to_vhost_store, which looks for that queue's files.
+    if me in members_of(control.mapping("cluster_status", *via_peer)):
+        broker.log.warning("start: removing this node's old membership, and the classic queues that only it had")
         control.text("forget_cluster_node", me, *via_peer)
     set_data_aside(broker)
+    broker.state.last_database.remove()
 
 
 def finish_join_as_new(broker: Broker) -> None:

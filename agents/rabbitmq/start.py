@@ -6,13 +6,11 @@ decisions. All durations are in seconds.
 
 from __future__ import annotations
 
-from quorate.agents.common import repair
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
-from quorate.agents.rabbitmq import boot, definitions, election, removal
+from quorate.agents.rabbitmq import boot, definitions, election, removal, stores
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.cluster_status import members_of
 from quorate.agents.rabbitmq.ctl import ControlError
-from quorate.agents.rabbitmq.datadir import SET_ASIDE
 from quorate.agents.rabbitmq.election import Decision, StartAction
 from quorate.agents.rabbitmq.state import (
     DATA,
@@ -29,7 +27,7 @@ from quorate.agents.rabbitmq.state import (
     statuses_of,
 )
 from quorate.lib.probes.tcp import accepts
-from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
@@ -39,6 +37,7 @@ if TYPE_CHECKING:
     from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.rabbitmq.state import States
     from quorate.lib.ocf.declare import Command
+    from quorate.lib.system.process import Process
 
     class Server(Protocol):
         """The process control that a start needs from the agent."""
@@ -47,12 +46,13 @@ if TYPE_CHECKING:
         def startup_problem(self) -> str: ...
         def wait_until_ready(self, deadline: Deadline) -> None: ...
         def boot_log(self, lines: int) -> list[str]: ...
+        def logged_error(self) -> str: ...
+        def main_process(self) -> Process | None: ...
         def abort_start(self) -> None: ...
         def terminate(self) -> None: ...
 
 
 POLL_INTERVAL = 0.5
-READY_POLL_INTERVAL = 0.2
 # How long to wait for a peer that is not being started. Then this start fails, and Pacemaker starts both together.
 PEER_START_TIMEOUT = 12.0
 # The same for a paused peer while a node with data is booting, which will let it resume.
@@ -66,6 +66,8 @@ LATE_PUBLISH_WINDOW = 10.0
 BOOT_STAGGER = 2.0
 # A broker with a running peer normally has its tables by then. The check costs a second of CPU time.
 COOKIE_CHECK_DELAY = 8.0
+# A supervisor in the broker restarts a crashing store for about this long before it gives up.
+CRASH_LOOP_TIME = 6.0
 LOG_LINES = 1000
 
 # Actions that only one node may take at a time.
@@ -111,11 +113,8 @@ class Coordinator:
         self._broker.record_last_write()
         self._refresh_membership()
         self.stopped_earlier = self._record_stopped_earlier()
-        if not self.removed and self._data.has_lost_schema():
-            self._replace_damaged_database(f"{self._data.path}/schema.DAT is missing or corrupt")
-        # RabbitMQ fails on this file before it opens its log.
-        if not self.removed and self._data.has_corrupt_feature_flags():
-            self._replace_damaged_database(f"{self._data.feature_flags_path} is corrupt")
+        if not self.removed:
+            self._require_bootable_database()
         if self._is_standalone():
             self._require_only_database()
         # Publish before reading: a peer that is about to remove this node either sees our state, or we see its state.
@@ -169,8 +168,11 @@ class Coordinator:
         if PAUSED in peer_states:
             # The paused broker will return, so no peer is removed until then.
             return self._candidate().encode()
-        timed_out = self._absent.timed_out(node for node in self._peers if node not in states and node != self._me)
-        return self._candidate(timed_out).encode()
+        others = [node for node in self._peers if node != self._me]
+        timed_out = self._absent.timed_out(node for node in others if node not in states)
+        # The operator has given up the data of a rebuilt node, so Mnesia must not wait for it.
+        rebuilt = {node for node in others if states.get(node) == FRESH and self._membership.is_removed(node)}
+        return self._candidate(timed_out | rebuilt).encode()
 
     def decide(self, states: States, own_state: str | None = None) -> Decision:
         """Apply the election rule that fits the situation. *own_state* defaults to the published state."""
@@ -215,19 +217,23 @@ class Coordinator:
         self._membership.record_removal(self._me)
         self.removed = True
 
-    def can_repair(self, damage: str) -> bool:
-        """Return whether a running majority can replace this node's data. Raises OcfError if a limit prevents it."""
-        if self.query_own_membership() is None:
-            return False
-        params, path = self._broker.params, self._data.path
-        repair.next_copy(self._host, f"{path}{SET_ASIDE}", params.number("repair_limit"), damage)
-        repair.require_room(self._host, path, params.text("user"), damage)
-        return True
-
     def query_own_membership(self) -> bool | None:
-        """Poll, then ask a running peer whether this broker is a member. Return None without a running majority."""
-        running = [node for node, value in self.poll().items() if value == RUN and node != self._me]
+        """Ask a running peer whether this broker is a member. Return None without a running majority.
+
+        Raises ControlError if that peer does not answer.
+        """
+        running = self._broker.serving_peers()
         return removal.is_member_according_to(self._broker, running[0]) if running else None
+
+    def was_forgotten(self) -> bool:
+        """Return whether a running majority has removed the broker that this database belongs to."""
+        last = self._broker.last_database()
+        if last and last.name != self._broker.name():
+            return False
+        try:
+            return self.query_own_membership() is False
+        except ControlError:
+            return False
 
     def require_same_cluster(self, states: States) -> None:
         """Raise OcfError if booting the local database would create a second cluster."""
@@ -243,15 +249,32 @@ class Coordinator:
             # Khepri has no status files. Ask the broker, but only until the agent has started it once.
             members = frozenset(members_of(self._broker.control().mapping("cluster_status")))
         if non_members := self._membership.non_members(members):
-            self._refuse_conflicts(election.conflicting_peers(self._me, self._peers, self.poll(), non_members))
+            conflicts = election.conflicting_peers(self._me, self._peers, self.poll(), non_members)
+            if conflicts:
+                self._data.mark_separate()
+            self._refuse_conflicts(conflicts)
 
     def _non_members(self) -> frozenset[str]:
-        """Return the peers that are certainly unknown to the database that this node is going to boot."""
-        if self._non_member_status() or self._data.uses_khepri():
+        """Return the peers that are certainly unknown to this node's database."""
+        if self._data.is_separate():
+            return frozenset(self._peers) - {self._me}
+        if self._is_fresh() or self._data.uses_khepri() or (self.removed and not self._data.has_database()):
             return frozenset()
         unlisted = self._membership.non_members(self._data.members())
         # The status file lags behind the schema during a join, and after RabbitMQ has recreated it.
         return frozenset(node for node in unlisted if not self._data.schema_mentions(self._broker.name_of(node)))
+
+    def _require_bootable_database(self) -> None:
+        """Raise OcfError if RabbitMQ would erase the database's tables, or fail or hang without saying why."""
+        if self._data.has_lost_schema():
+            raise self._broker.needs_rebuild("schema.DAT is missing or corrupt")
+        if self._data.has_corrupt_feature_flags():
+            raise self._broker.needs_rebuild("The feature flags file is corrupt")
+        if self._data.has_truncated_vhost_config():
+            raise self._broker.needs_rebuild("A virtual host's .config file is truncated")
+        if self._data.belongs_to_another_node():
+            reason = f"The database does not belong to {self._broker.name()}: correct NODENAME in rabbitmq-env.conf"
+            raise OcfError(ERR_ARGS, reason)
 
     def _is_standalone(self) -> bool:
         return 0 < len(self._non_members()) == len(self._peers) - 1
@@ -267,8 +290,6 @@ class Coordinator:
         conflicts = frozenset(marker.read().split() if marker.exists() else ())
         while True:
             states = self.poll()
-            if self.removed:
-                return
             pending = self._host.attributes.members().intersection(self._peers) - states.keys() - {self._me}
             conflicts &= pending
             conflicts |= election.conflicting_peers(self._me, self._peers, states, self._non_members())
@@ -282,6 +303,8 @@ class Coordinator:
         self._refuse_conflicts(conflicts)
 
     def _refuse_conflicts(self, peers: frozenset[str]) -> None:
+        if peers and 2 * len(self._broker.serving_peers()) > len(self._peers):
+            raise self._broker.needs_rebuild(f"Database is not clustered with {', '.join(sorted(peers))}")
         if peers:
             raise OcfError(
                 ERR_GENERIC,
@@ -348,12 +371,6 @@ class Coordinator:
         self._broker.synchronise_membership()
         self.removed = self._membership.is_removed(self._me)
 
-    def _replace_damaged_database(self, problem: str) -> None:
-        """Arrange to join as a new member if a majority of the peers is running. Otherwise raise OcfError."""
-        if not self.can_repair(problem):
-            raise OcfError(ERR_GENERIC, f"{problem}: restore it, or start a majority of the brokers without this node")
-        self.mark_removed(problem)
-
     def _record_stopped_earlier(self) -> frozenset[str]:
         """Return the peers missing from ``nodes_running_at_shutdown``, as saved by the first start after the outage.
 
@@ -389,7 +406,6 @@ class Start:
         self._hung_peers = boot.HungPeerDetector(broker.host, self._others, broker.params.number("port"))
         self._collided = False
         self._cookie_checked = False
-        self._damage_seen = False
 
     def run(self) -> StartAction:
         """Start the broker, and return the action that succeeded once it serves clients. Raises OcfError."""
@@ -451,10 +467,12 @@ class Start:
         if action in (*USES_OWN_TABLES, *USES_PEER_TABLES):
             try:
                 self._coordinator.verify_same_cluster()
+                self._verify_stores()
             except OcfError:
                 self._server.terminate()
                 raise
         self._state.joining.remove()
+        self._data.mark_separate(separate=False)
         if self._coordinator.removed and action in (*JOINS, StartAction.FORM):
             removal.finish_join_as_new(broker)
         return True
@@ -463,10 +481,19 @@ class Start:
         """Check the decision with the peers before changing any data. Return whether it still holds."""
         if decision.action in EXCLUSIVE:
             return self._coordinator.claim_bootstrap(decision.action)
+        broker, coordinator = self._broker, self._coordinator
         joins_empty = decision.action is StartAction.JOIN and not self._data.has_data()
-        if joins_empty and removal.is_member_according_to(self._broker, decision.peers[0]):
-            self._coordinator.mark_removed("this node is listed as a member but has lost its data")
+        if joins_empty and removal.is_member_according_to(broker, decision.peers[0]):
+            removal.require_nothing_to_lose(broker, decision.peers[0])
+            coordinator.mark_removed("this node is listed as a member but has lost its data")
+            self._state.last_database.remove()
             return False
+        if decision.action is StartAction.JOIN_AS_NEW:
+            removal.require_nothing_to_lose(broker, decision.peers[0])
+        boots_alone = coordinator.stopped_earlier.issuperset(self._others) or self._data.will_force_boot()
+        if decision.action is StartAction.REJOIN and boots_alone:
+            # This broker will not wait for its peers. If it cannot reach the running ones, it would serve beside them.
+            coordinator.query_own_membership()
         return True
 
     def _prepare(self, decision: Decision) -> None:
@@ -497,49 +524,42 @@ class Start:
         try:
             if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
                 return False
-            damage = self._watch_for_damage() if action in USES_PEER_TABLES else ""
-        except OcfError:
+            self._server.wait_until_ready(self._deadline)
+        except OcfError as error:
             if action not in USES_PEER_TABLES:
                 raise
-            log = self._boot_log()
-            if boot.suggests_removal(log) and coordinator.query_own_membership() is False:
+            if not self._record_first_collision(self._boot_log()):
+                if not coordinator.was_forgotten():
+                    raise self._explain(error) from None
                 coordinator.mark_removed("this broker is no longer a cluster member")
-            elif not (self._record_first_collision(log) or self._repair(repair.find_damage(log, boot.DAMAGE))):
-                raise
             return False
+        return True
+
+    def _verify_stores(self) -> None:
+        """Raise OcfError if the broker serves without one of its stores, and a majority can serve in its place."""
+        broker = self._broker
+        if not boot.has_crash_report(self._boot_log()) or 2 * len(broker.serving_peers()) <= len(self._peers):
+            return
+        self._clock.sleep(self._deadline.at_most(CRASH_LOOP_TIME))
         try:
-            if self._repair(damage):
-                return False
+            self._server.wait_until_ready(self._deadline)
         except OcfError as error:
-            # A broker with one damaged queue is better than none.
-            if self._server.startup_problem():
-                raise
-            self._log.warning(f"start: {error.reason}")
-        self._server.wait_until_ready(self._deadline)
-        return True
+            raise self._explain(error) from None
+        try:
+            down = "Quorum queues" if stores.are_quorum_queues_down(broker) else ""
+        except ControlError:
+            # An unanswered question is no reason to stop a broker that serves.
+            return
+        if down := down or ("Virtual host" if stores.is_vhost_down(broker) else ""):
+            raise broker.needs_rebuild(f"{down} down: {self._server.logged_error()}", certain=False)
 
-    def _watch_for_damage(self) -> str:
-        """Wait until the broker serves, or logs damage, which may hang its boot. Return the damage, or ""."""
-        while True:
-            ready = not self._server.startup_problem()
-            damage = repair.find_damage(self._boot_log(), boot.DAMAGE)
-            if ready or damage or self._deadline.passed():
-                return damage
-            self._clock.sleep(READY_POLL_INTERVAL)
-
-    def _repair(self, damage: str) -> bool:
-        """Return whether to boot again because of *damage*: first with the same data, then as a new member.
-
-        Queues without a replica leave the cluster with the data directory, so one crash is not enough evidence.
-        """
-        if not (damage and self._coordinator.can_repair(damage)):
-            return False
-        if self._damage_seen:
-            self._coordinator.mark_removed(f"the data is damaged ({damage})")
-        else:
-            self._log.warning(f"start: booting again to confirm that the data is damaged: {damage}")
-        self._damage_seen = True
-        return True
+    def _explain(self, error: OcfError) -> OcfError:
+        """Add the rebuild command to the *error* of a broker that has begun to boot, but does not serve."""
+        cause = self._server.logged_error() if self._boot_log() else ""
+        exited = self._server.main_process() is None
+        return (
+            self._broker.needs_rebuild(cause, certain=False) if cause and (exited or self._deadline.passed()) else error
+        )
 
     def _wait_for_tables(self, action: StartAction) -> bool:
         """Follow the peers' states until the broker has loaded its tables. Return False to cancel the boot.

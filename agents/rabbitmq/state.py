@@ -140,6 +140,8 @@ class NodeState:
         prefix = f"{home}/quorate-{instance}"
         # The record of the membership module.
         self.membership = Marker(host, f"{prefix}.membership")
+        # The NodeEnv of the database that last served on this node. A missing database is then not a new one.
+        self.last_database = Marker(host, f"{prefix}.database")
         # Exists from just before a join until the join has been verified.
         self.joining = Marker(host, f"{prefix}.joining")
         # Exists once the agent has applied its mirroring policy.
@@ -162,7 +164,7 @@ class NodeState:
         self.node_env = Marker(host, f"{prefix}.node-env")
         # Exists while this node publishes "failed".
         self.failed = Marker(host, f"{prefix}.failed")
-        # Exists once a monitor has found this broker serving on the minority side of a partition.
+        # Exists once a monitor has found this broker serving apart from the majority.
         self.minority = Marker(host, f"{prefix}.minority")
         # "DEPTH CHECK since TIME": the deep check that failed last, and when the failures began.
         self.unresponsive = Marker(host, f"{prefix}.unresponsive")
@@ -198,6 +200,18 @@ class NodeState:
         except (OSError, ValueError):
             return 0.0
         return time if 0 < time < float("inf") else 0.0
+
+    def lists_minority(self, peers: int) -> bool:
+        """Return whether the broker's status file lists at most half of its *peers* as running. False if unknown.
+
+        Mnesia brokers update that file while they run. It is only a hint, which costs no CLI call.
+        """
+        try:
+            directory = self.last_database.read().split("\n")[2]
+            running = self._host.files.read(f"{directory}/nodes_running_at_shutdown").count(b"@")
+        except (OSError, IndexError):
+            return False
+        return 0 < 2 * running <= peers
 
     def is_booting(self) -> bool:
         """Return whether a start was attempted and the broker has not served since."""

@@ -37,6 +37,7 @@ class Check:
         joining: Whether the problem is only that it is still copying data from its peers.
         diverged: Whether the problem is that it may have writes which its peers lack.
         cluster, members: The identity and the node names of the cluster in which it serves clients, if it reports one.
+        missing_safeguard: A protection that it should have and lacks, although clients can use it.
     """
 
     running: bool
@@ -48,6 +49,7 @@ class Check:
     diverged: bool = False
     cluster: str = ""
     members: list[str] = field(default_factory=list)
+    missing_safeguard: str = ""
 
 
 @dataclass(frozen=True)
@@ -110,7 +112,8 @@ def _check_instance(agent: Daemon, node: Node) -> Check:
             return Check(False, False, "The service is not running")
         if process.stopped:
             return Check(True, False, f"{process.comm} (pid {process.pid}) is suspended")
-        return Check(True, True, replication=agent.inspect(), peers=_reach_peers(agent, node))
+        usable = Check(True, True, replication=agent.inspect(), peers=_reach_peers(agent, node))
+        return replace(usable, missing_safeguard=agent.missing_safeguard()) if isinstance(agent, Clustered) else usable
     except LoginRefused as error:
         # Clients have their own accounts, so this says nothing about them.
         return Check(True, None, redact(error.detail))

@@ -192,11 +192,19 @@ def build_report(observations: Sequence[Observation], *, complete: bool = True) 
     unavailable = []
     for resource in dict.fromkeys(each.resource for each in view.instances):
         found = _with_divergence(list(_resource_rows(view, resource, by_node, complete)), resource, by_node)
-        rows += found
+        rows += [*found, *_safeguard_rows(resource, observations)]
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in found)
         if not usable and not any(each.agent.startswith("stonith:") for each in _instances(view, resource)):
             unavailable.append(resource)
     return Report(tuple(rows), tuple(unavailable), tuple(each.node for each in observations if each.checks))
+
+
+def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
+    """Yield a warning for each instance that lacks a protection. Its own row stays OK, because clients can use it."""
+    for each in observations:
+        if resource in each.checks and (cause := each.checks[resource].missing_safeguard):
+            advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
+            yield _cluster_row("unprotected", Verdict.WARNING, cause, advice, each.node)
 
 
 def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:

@@ -19,6 +19,9 @@ _UNINFORMATIVE = re.compile(
     r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
     r"|Exception during startup:|errorContext: .*|Mnesia.*core dumped to file.*)"
 )
+# The report of a crashed Erlang server prints its last message and its state before the reason.
+_ERLANG_SERVER = re.compile(r"\*\* (?:Generic server|State machine) .* terminating")
+_ERLANG_REASON = "** Reason for termination"
 # Pacemaker keeps 128 characters of an exit reason. This is oslo.log's heading, and the module of an exception.
 _PYTHON_PREFIX = re.compile(r"^(?:Unhandled error: )?(?:(?:[a-z_]\w*\.)+(?=[A-Z]\w*: ))?")
 # oslo.db logs only a warning while it retries.
@@ -35,6 +38,9 @@ def first_error(lines: list[str]) -> str:
     lines = [_COLOUR.sub("", line).strip() for line in lines]
     for line, following in zip(lines, [*lines[1:], ""]):
         message = _PYTHON_PREFIX.sub("", _message(line))
+        if _ERLANG_SERVER.fullmatch(message):
+            report = " ".join(map(_message, lines[lines.index(line) :]))
+            return report.partition(_ERLANG_REASON)[2].lstrip(" =*")[:200] or message
         if not _UNINFORMATIVE.fullmatch(message):
             return f"{message} {_message(following) or following}".strip() if message.endswith(":") else message
     return next((match[1] for line in lines if (match := _RETRIED_ERROR.search(line))), "")

@@ -46,6 +46,7 @@ class RabbitNode:
         self.host.commands["/bin/sh"] = lambda argv: Result(0, "\n".join(self.env.values()) + "\n", "")
         self.host.commands["mv"] = self.move
         self.host.commands["sync"] = Result(0, "", "")
+        self.host.commands["touch"] = self.touch
         for tool in ("rabbitmqctl", "rabbitmq-queues", "rabbitmq-diagnostics"):
             self.host.commands[f"{TOOLS}/{tool}"] = self.ctl
         self.queues: list[dict[str, object]] = []
@@ -56,6 +57,7 @@ class RabbitNode:
         # The number of queues that are stuck in mirror synchronisation.
         self.stuck = 0
         self.can_unblock = True
+        self.raft_system_down = False
         # The number of wrong entries in names.dets.
         self.stale_log_names = 0
         # Quorum queues that wrongly list this broker as their leader.
@@ -73,6 +75,10 @@ class RabbitNode:
 
     def move(self, argv: Sequence[str]) -> Result:
         self.host.files.rename(*argv[-2:])
+        return Result(0, "", "")
+
+    def touch(self, argv: Sequence[str]) -> Result:
+        self.host.files.put(argv[-1])
         return Result(0, "", "")
 
     def put_database(self, members: str = "rabbit@n1,rabbit@n2,rabbit@n3") -> None:
@@ -146,6 +152,8 @@ class RabbitNode:
 
     def ctl_eval(self, args: list[str], vhost: str) -> Result:
         """Recognise each of the agent's Erlang scripts and simulate its effect."""
+        if "ra_server_sup_sup" in args[0]:
+            return Result(0, f"{self.raft_system_down}\n".lower(), "")
         if "sys:get_state" in args[0]:
             return Result(0, str([row["pid"] for row in self.channels if not row.get("healthy")]), "")
         if "close_connections" in args[0]:

@@ -8,6 +8,7 @@ from quorate.agents.rabbitmq.cluster_status import majority_without, partitioned
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode, started
+from tests.unit.agents.rabbitmq.test_start import MEMBERSHIP_ATTRIBUTE, with_running_peers
 
 BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
 ME, OTHERS = BROKERS[0], BROKERS[1:]
@@ -127,3 +128,54 @@ def test_majority_in_a_cluster_of_five(running: str, partitioned: str, other_sid
 def test_split_cluster_of_two_has_no_majority() -> None:
     status = {"running_nodes": [ME], "disk_nodes": BROKERS[:2], "partitions": {ME: ["rabbit@n2"]}}
     assert majority_without(ME, status, {"running_nodes": ["rabbit@n2"]}) == []
+
+
+def serving_alone(cluster: FakeCluster, members: list[str]) -> RabbitNode:
+    """Return n1, which knows *members* but has no connection to n2 and n3. Those two serve together."""
+    node = with_running_peers(cluster)
+    node.put_database()
+    assert node.act("start") == (SUCCESS, "")
+    node.put_database(",".join(members))
+    node.host.files.put(f"{node.data}/nodes_running_at_shutdown", f"[{ME}].")
+    node.running, node.members = [ME], members
+    node.views = {other: {"running_nodes": OTHERS, "disk_nodes": BROKERS} for other in OTHERS}
+    return node
+
+
+@pytest.mark.parametrize("depth", [0, 10])
+def test_second_cluster_is_stopped_and_keeps_its_data(cluster: FakeCluster, depth: int) -> None:
+    node = serving_alone(cluster, [ME])
+    rc, reason = node.act("monitor", depth=depth, recurring=True)
+    assert (rc, reason.endswith("--rebuild n1")) == (ERR_GENERIC, True)
+    assert node.act("stop") == (SUCCESS, "")
+    del node.host.sockets["127.0.0.1", 5672]
+    # A reset removes the node from its peers' cluster, and the schema can still mention former members.
+    cluster.write("n2", MEMBERSHIP_ATTRIBUTE, "rabbit@n2/n1:1")
+    node.host.files.content[f"{node.data}/schema.DAT"] += b"\x09rabbit@n2"
+    rc, reason = node.act("start")
+    assert (rc, reason.endswith("--rebuild n1"), len(node.host.spawned)) == (ERR_GENERIC, True, 1)
+    assert node.host.files.exists(f"{node.data}/msg_stores/0.rdq")
+
+
+def test_broker_is_not_stopped_if_its_peers_form_no_cluster_either(cluster: FakeCluster) -> None:
+    node = serving_alone(cluster, [ME])
+    node.views = {other: {"running_nodes": [other], "disk_nodes": [other]} for other in OTHERS}
+    assert node.act("monitor") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize(("handling", "expected"), [("pause_minority", ERR_GENERIC), ("autoheal", SUCCESS)])
+def test_member_that_booted_alone_is_stopped(cluster: FakeCluster, handling: str, expected: int) -> None:
+    node = serving_alone(cluster, BROKERS)
+    node.partition_handling = handling
+    rc, reason = node.act("monitor")
+    assert (rc, "--rebuild" in reason) == (expected, False)
+
+
+def test_forced_boot_needs_a_connection_to_the_running_peers(cluster: FakeCluster) -> None:
+    node = with_running_peers(cluster)
+    node.put_database()
+    node.host.files.put(f"{node.data}/force_load")
+    node.views = dict.fromkeys(OTHERS)
+    assert (node.act("start")[0], node.host.spawned) == (ERR_GENERIC, [])
+    node.views = {}
+    assert node.act("start") == (SUCCESS, "")

@@ -115,16 +115,6 @@ def test_damaged_state_files_never_make_a_node_empty(damage: dict[str, bytes | N
     assert node.act("stop") == (SUCCESS, "")
 
 
-def test_database_without_schema_is_kept_when_the_node_rejoins(cluster: FakeCluster) -> None:
-    node = with_running_peers(cluster)
-    node.put_database()
-    node.host.files.remove(f"{DATA}/schema.DAT")
-    assert node.act("start") == (SUCCESS, "")
-    (kept,) = [path for path, content in node.host.files.content.items() if content == b"messages"]
-    assert ".set-aside-" in kept
-    assert node.host.ran_as["mv"] == "rabbitmq"
-
-
 @pytest.mark.parametrize(("members", "expected"), [("rabbit@n1,rabbit@n2", True), ("rabbit@n1", False)])
 def test_manual_removal_survives_a_cluster_restart_but_a_reset_is_no_removal(
     cluster: FakeCluster, members: str, expected: bool
@@ -201,7 +191,7 @@ def test_foreign_database_does_not_boot_beside_running_peers(cluster: FakeCluste
     node.put_database(members)
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert DATA in reason
+    assert reason.endswith("--rebuild n1")
     assert not node.host.spawned
     assert node.host.files.exists(f"{DATA}/msg_stores")
 
@@ -241,3 +231,15 @@ def test_standalone_khepri_broker_is_terminated(cluster: FakeCluster) -> None:
     node.members = node.running = ["rabbit@n1"]
     assert node.act("start")[0] == ERR_GENERIC
     assert [process.gone for process in node.host.processes.values()] == [True]
+
+
+@pytest.mark.parametrize("inject", [True, False])
+def test_inject_code_controls_all_erlang_code(cluster: FakeCluster, inject: bool) -> None:
+    node = started(cluster, inject_code=str(inject))
+    node.queues = [{"name": "q", "type": "quorum", "members": node.members, "online": node.members}]
+    node.host.files.put("/run/quorate/rabbitmq.links-changed", f"{cluster.clock.time() - 1:.0f}")
+    for depth, stuck in ((10, 0), (20, 0), (20, 1)):
+        node.stuck = stuck
+        node.act("monitor", depth=depth, inject_code=str(inject))
+    assert any(b"-eval" in node.host.files.read(f"/proc/{pid}/environ") for pid in node.host.processes) == inject
+    assert bool(node.calls_to("eval")) == bool(node.calls_to("list_channels")) == inject

@@ -648,7 +648,7 @@ def test_no_removal_without_timeout_or_quorum(cluster: FakeCluster) -> None:
     node = waiting_for_n3(cluster, last_write=1000.0)
     publish_states(cluster, n2=timed_out_state(999.0))
     for _ in range(30):
-        node.act("start", timeout=240, absent_node_timeout="0")
+        node.act("start", timeout=240)
         node.act("stop")
     cluster.partition(["n1"], ["n2"], ["n3"])
     for _ in range(30):
@@ -695,16 +695,16 @@ def with_running_peers(cluster: FakeCluster, release: str = "3.10.8") -> RabbitN
     return node
 
 
-@pytest.mark.parametrize(("release", "forgotten"), [("3.10.8", False), ("4.0.5", True)])
-def test_member_with_an_empty_disk_gets_new_replicas(cluster: FakeCluster, release: str, forgotten: bool) -> None:
+@pytest.mark.parametrize("release", ["3.10.8", "4.0.5"])
+def test_member_with_an_empty_disk_gets_new_replicas(cluster: FakeCluster, release: str) -> None:
     """With an empty Raft log, it could vote for a leader that lacks messages."""
     node = with_running_peers(cluster, release)
     node.peer_members = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
     assert node.act("start") == (SUCCESS, "")
     commands = [argv[4] for argv in node.host.ran if argv[4:] and "rabbit" in argv[0]]
     steps = [command for command in commands if command in ("shrink", "forget_cluster_node", "grow")]
-    assert steps == ["shrink", *(["forget_cluster_node"] if forgotten else []), "grow"]
-    assert node.calls_to("forget_cluster_node") == [["rabbit@n1", "--node", "rabbit@n2"]] * forgotten
+    assert steps == ["shrink", "forget_cluster_node", "grow"]
+    assert node.calls_to("forget_cluster_node") == [["rabbit@n1", "--node", "rabbit@n2"]]
     assert not is_removed(node, "n1")
 
 
@@ -745,7 +745,7 @@ def test_member_keeps_its_data_even_if_the_log_suggests_removal(cluster: FakeClu
     node.peer_members = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert reason.startswith("Exited")
+    assert "which disagrees" in reason
     assert not node.calls_to("shrink")
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
 
@@ -869,6 +869,7 @@ def test_retries_after_a_collision_are_staggered() -> None:
 def test_second_mnesia_crash_fails_the_start(cluster: FakeCluster) -> None:
     node = with_running_peers(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "old")
+    node.peer_members = node.members
     started_at: list[object] = []
 
     def on_spawn(process: object) -> None:

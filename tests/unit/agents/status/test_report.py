@@ -140,3 +140,8 @@ def test_error_is_json_if_that_was_requested() -> None:
 def test_restart_loop_shows_the_exit_reason() -> None:
     view = crm_mon(failure="Wrong cookie").replace('"><node name="n3"/>', '" pending="Starting"><node name="n3"/>')
     assert problems(report(view, n3=Check(True, False, "connection refused"))) == [("n3", "Wrong cookie")]
+
+
+def test_missing_safeguard_warns_but_leaves_the_resource_available() -> None:
+    found = report(crm_mon(), **dict.fromkeys(NODES, Check(True, True, missing_safeguard="No guard")))
+    assert (found.summary, found.unavailable) == ("WARNING: n1, n2, n3: No guard", ())

@@ -46,3 +46,9 @@ APACHE = """\
 )
 def test_cause_is_preferred_to_headings_and_consequences(log: str, expected: str) -> None:
     assert first_error(log.splitlines()) == expected
+
+
+def test_crashed_erlang_server_is_quoted_by_its_reason() -> None:
+    report = ["** Generic server writer terminating", "** Last message in was x", "** Reason for termination =="]
+    lines = [f"[error] <0.1.0> {line}" for line in (*report, "** {error,invalid_segment_format}")]
+    assert first_error(lines) == "{error,invalid_segment_format}"

@@ -1,0 +1,145 @@
+"""Only the operator gives up a broker's data. The agent names the command, and moves nothing itself."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, SUCCESS
+from tests.support.fake_host import FakeCluster, FakeProcess
+from tests.support.rabbit_node import RabbitNode, publish_states
+from tests.unit.agents.rabbitmq.test_start import (
+    MEMBERSHIP_ATTRIBUTE,
+    PEERS,
+    is_removed,
+    stopped_node,
+    timed_out_state,
+    with_running_peers,
+)
+
+COMMAND = "quorate-recover rabbitmq --rebuild n1"
+LOG = "/var/log/rabbitmq/rabbit@n1.log"
+CRASH = """\
+[info] <0.1.0> Successfully synced tables from a peer
+[error] <0.305.0>   crasher:
+[error] <0.305.0>     exception exit: {unknown_wal_file_format,<<0,0,0,0>>,0}
+[error] <0.305.0>     initial call: ra_log_wal:init/1
+"""
+
+
+def crashing(outcome: str) -> RabbitNode:
+    """Return the member n1, whose broker logs a crash at every boot. It then exits, hangs or serves."""
+    node = with_running_peers(FakeCluster(PEERS))
+    node.peer_members = node.members
+    node.put_database()
+    files = node.host.files
+
+    def boot(process: FakeProcess) -> None:
+        files.content[LOG] = files.content.get(LOG, b"") + CRASH.encode()
+        if outcome == "exits":
+            node.host.kill(process.pid, 9)
+        elif outcome == "serves":
+            node.come_up(process)
+            node.put_database()
+
+    node.host.on_spawn = boot
+    return node
+
+
+def changed_data(node: RabbitNode) -> bool:
+    moved = any(".set-aside-" in path for path in node.host.files.content)
+    return moved or is_removed(node, "n1") or bool(node.calls_to("shrink") or node.calls_to("forget_cluster_node"))
+
+
+@pytest.mark.parametrize("outcome", ["exits", "hangs"])
+def test_crash_names_its_cause_and_the_command(outcome: str) -> None:
+    node = crashing(outcome)
+    rc, reason = node.act("start")
+    assert (rc, changed_data(node)) == (ERR_GENERIC, False)
+    assert "unknown_wal_file_format" in reason
+    assert reason[:128].endswith(COMMAND)
+
+
+def test_log_text_does_not_affect_a_broker_that_serves() -> None:
+    node = crashing("serves")
+    assert (node.act("start"), changed_data(node), len(node.host.spawned)) == ((SUCCESS, ""), False, 1)
+
+
+def test_broker_that_serves_without_its_quorum_queues_is_stopped() -> None:
+    node = crashing("serves")
+    node.raft_system_down = True
+    rc, reason = node.act("start")
+    assert (rc, reason.endswith(COMMAND), changed_data(node)) == (ERR_GENERIC, True, False)
+
+
+def test_no_member_is_deleted_that_could_not_be_added_again() -> None:
+    node = crashing("serves")
+    assert node.act("start") == (SUCCESS, "")
+    node.raft_system_down = True
+    online = node.members[1:]
+    node.queues = [{"name": "q", "type": "quorum", "members": node.members, "online": online, "leader": online[0]}]
+    rc, reason = node.act("monitor", depth=20)
+    assert (rc, COMMAND in reason, node.calls_to("delete_member")) == (DEGRADED, True, [])
+
+
+@pytest.mark.parametrize(
+    ("suffix", "content"),
+    [("/schema.DAT", "\0" * 148), ("-feature_flags", "\0" * 148), ("/msg_stores/vhosts/A/.config", "%% This file")],
+)
+def test_invalid_file_is_not_booted(suffix: str, content: str) -> None:
+    node = crashing("serves")
+    node.host.files.put(node.data + suffix, content)
+    rc, reason = node.act("start")
+    assert (rc, reason.endswith(COMMAND), changed_data(node), node.host.spawned) == (ERR_GENERIC, True, False, [])
+
+
+def after_first_run(directory: str = "") -> RabbitNode:
+    """Return the stopped member n1, whose database has served."""
+    node = with_running_peers(FakeCluster(PEERS))
+    node.peer_members = node.members
+    node.env["MNESIA_DIR"] = directory
+    node.data = directory or node.data
+    node.put_database()
+    assert node.act("start") == node.act("stop", timeout=120) == (SUCCESS, "")
+    del node.host.sockets["127.0.0.1", 5672]
+    node.put_database()
+    return node
+
+
+@pytest.mark.parametrize(
+    ("row", "joins"),
+    [
+        ({"pid": "<rabbit@n1.1.2.3>", "members": ""}, False),
+        ({"pid": "", "members": ["rabbit@n1"]}, False),
+        ({"pid": "<rabbit@n10.1.2.3>", "members": ""}, True),
+        ({"pid": "<rabbit@n1.1.2.3>", "members": ["rabbit@n1", "rabbit@n2", "rabbit@n3"]}, True),
+    ],
+)
+def test_unmounted_volume_does_not_give_up_its_queues(row: dict[str, object], joins: bool) -> None:
+    node = after_first_run()
+    node.queues = [{"name": "orders", **row}]
+    node.host.files.rename(node.data, "/unmounted")
+    rc, reason = node.act("start")
+    assert (rc == SUCCESS, bool(node.calls_to("forget_cluster_node"))) == (joins, joins)
+    assert joins or (reason.endswith(COMMAND) and not changed_data(node))
+
+
+def test_mistyped_directory_finds_the_last_database() -> None:
+    node = after_first_run("/srv/mq/db")
+    node.env["MNESIA_DIR"] = "/srv/qm/db"
+    rc, reason = node.act("start")
+    assert (rc, "/srv/mq/db" in reason, changed_data(node)) == (ERR_ARGS, True, False)
+
+
+def test_mistyped_name_does_not_boot_the_database() -> None:
+    node = after_first_run("/srv/db")
+    node.env["NODENAME"] = "rabit"
+    assert (node.act("start")[0], changed_data(node), len(node.host.spawned)) == (ERR_ARGS, False, 1)
+
+
+def test_peers_do_not_wait_for_a_node_that_was_rebuilt_during_an_outage() -> None:
+    cluster = FakeCluster(PEERS)
+    node = stopped_node(cluster, "rabbit@n1,rabbit@n2,rabbit@n3")
+    cluster.write("n3", MEMBERSHIP_ATTRIBUTE, "rabbit@n3/n3:1")
+    publish_states(cluster, n2=timed_out_state(1), n3="fresh")
+    assert node.act("start") == (SUCCESS, "")
+    assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
