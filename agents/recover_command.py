@@ -47,6 +47,7 @@ DESCRIPTIONS = {
     Condition.ERASED: "was a member, but its datadir is empty (is the volume mounted?)",
     Condition.USABLE: "waiting to start",
     Condition.STANDALONE: "has databases but no cluster history",
+    Condition.DIVERGED: "diverged: it may have accepted writes that the others lack",
     Condition.UNREADABLE: "has data whose position cannot be read",
 }
 
@@ -88,7 +89,7 @@ class Situation:
 
     def with_data(self) -> list[str]:
         """Return the stopped nodes whose last start attempt found data."""
-        return self._in(Condition.USABLE, Condition.STANDALONE, Condition.UNREADABLE)
+        return self._in(Condition.USABLE, Condition.STANDALONE, Condition.UNREADABLE, Condition.DIVERGED)
 
     def describe(self, node: str) -> str:
         if node in self.running:
@@ -111,7 +112,8 @@ class Situation:
         rows = [("NODE", "POSITION", "STATE")]
         for node in self.peers:
             data = self.data(node)
-            position = f"{data.cluster}:{data.position}".lstrip(":") if node in self._in(Condition.USABLE) else "-"
+            known = node in self._in(Condition.USABLE, Condition.DIVERGED)
+            position = f"{data.cluster}:{data.position}".lstrip(":") if known else "-"
             rows.append((node, position, self.describe(node)))
         node_width, position_width = (max(len(row[column]) for row in rows) for column in (0, 1))
         return "\n".join(f"{node:<{node_width}}  {at:<{position_width}}  {state}" for node, at, state in rows)
@@ -124,6 +126,11 @@ class Situation:
                 f"The nodes have unrelated databases. Choose one, and for each other node {self.rebuild_hint()}"
             )
         sources = [node for node in self.usable if node not in self._survey.diverged] or standalone
+        if not sources and self._in(Condition.DIVERGED):
+            raise Refused(
+                "Every available node has diverged. On the one whose data you keep, delete DATADIR.diverged, and run "
+                "this command again"
+            )
         if not sources:
             raise Refused("No available node has usable data. Bring back the other nodes, or restore a backup")
         source = max(sources, key=lambda node: self.data(node).position)
@@ -273,7 +280,8 @@ def _sources(agent: Clustered, *, without_majority: bool) -> list[str]:
     if not rebuild.is_majority(len(serving), total) and not without_majority:
         raise Refused(
             f"Only {len(serving)} of {total} nodes could supply the data, so this node may have the newest. Start the "
-            "others first. If you are sure that another node has the data to keep, add --without-majority"
+            "others first (see the recovery guide). If you are sure that another node has the data to keep, add "
+            "--without-majority"
         )
     return serving
 

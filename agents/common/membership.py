@@ -7,10 +7,17 @@ from typing import NamedTuple
 
 
 class Membership(NamedTuple):
-    """One serving instance's view: the *cluster*'s identity, or "" if it has none, and its *members*' node names."""
+    """One serving instance's view of its cluster.
+
+    Attributes:
+        cluster: The cluster's identity, or "" if it has none.
+        members: The members' names, including this instance.
+        own: This instance's name among them, if that is not its node name.
+    """
 
     cluster: str
     members: Sequence[str]
+    own: str = ""
 
 
 def separated(views: Mapping[str, Membership]) -> dict[str, list[str]]:
@@ -20,9 +27,12 @@ def separated(views: Mapping[str, Membership]) -> dict[str, list[str]]:
     as separate only if their identities differ, or if neither lists the other.
     """
 
+    def lists(one: str, other: str) -> bool:
+        return (views[other].own or other) in views[one].members
+
     def apart(one: str, other: str) -> bool:
         unrelated = len({views[one].cluster, views[other].cluster} - {""}) > 1
-        return unrelated or (one not in views[other].members and other not in views[one].members)
+        return unrelated or not (lists(one, other) or lists(other, one))
 
     others = {node: sorted(other for other in views if other != node and apart(node, other)) for node in views}
     return {node: names for node, names in others.items() if 2 * len(names) >= len(views)}

@@ -36,6 +36,7 @@ class Condition(StrEnum):
     USABLE = "usable"
     STANDALONE = "standalone"
     UNREADABLE = "unreadable"
+    DIVERGED = "diverged"
 
 
 class DataState(NamedTuple):

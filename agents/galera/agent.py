@@ -7,6 +7,7 @@ from quorate.agents.common.clustered import (
     PEERS,
     TRANSFER_WAIT,
     Clustered,
+    Diverged,
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import (
@@ -20,8 +21,8 @@ from quorate.agents.common.parameters import (
     supervision_parameters,
 )
 from quorate.agents.common.sql_monitor import SqlMonitor
-from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing
-from quorate.agents.galera.state import RUN, GaleraStore, NodeState
+from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
+from quorate.agents.galera.state import NO_UUID, RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
@@ -32,8 +33,11 @@ from quorate.lib.system.process import Process, age
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
+    from quorate.agents.galera.client import Component
     from quorate.agents.galera.datadir import Datadir
+    from quorate.agents.galera.divergence import Guard
     from quorate.agents.galera.start import Start
     from quorate.lib.system.port_block import PortBlock
 
@@ -43,6 +47,8 @@ LOCK_FILES = ("aria_log_control", "ibdata1")
 LOGIN_SHARE = 0.1
 # Seconds to wait until a state transfer is on disk.
 SYNC_TIMEOUT = 5.0
+# Seconds for the SST scripts to exit, and the lines of the error log that may explain a failed transfer.
+HELPER_TIMEOUT, LOG_LINES = 5.0, 500
 
 
 class Galera(Clustered):
@@ -152,6 +158,8 @@ class Galera(Clustered):
     blocks_port_during_start = False
     drain_timeout = 6.0
     _login_deadline: Deadline | None = None
+    # Whether this action has started the server itself, after an election.
+    _launched = False
 
     def store(self) -> GaleraStore:
         return GaleraStore(self.context, self.params, self.node, self.peers)
@@ -163,6 +171,11 @@ class Galera(Clustered):
         from quorate.agents.galera.datadir import Datadir
 
         return Datadir(self.host.files, self.params.text("datadir"), self.params.text("user"))
+
+    def guard(self) -> Guard:
+        from quorate.agents.galera.divergence import Guard
+
+        return Guard(self.context, self.store(), self.datadir())
 
     def validate(self) -> None:
         super().validate()
@@ -231,6 +244,7 @@ class Galera(Clustered):
         return Start(self.context, self.params, self.deadline, self.store(), self.datadir(), self.client(), server=self)
 
     def launch(self) -> None:
+        self._launched = True
         self.start_procedure().run()
 
     def on_running(self) -> None:
@@ -289,6 +303,18 @@ class Galera(Clustered):
     def before_stop(self) -> None:
         self.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
         super().before_stop()
+        if self.datadir().joining and self.pid_record() and not self.main_process():
+            from quorate.agents.galera.transfer import record_failure
+
+            record_failure(self.store(), self.host.files.tail(self.params.text("log"), LOG_LINES))
+
+    def terminate(self, deadline: Deadline | None = None) -> None:
+        from quorate.agents.galera.transfer import end_helpers
+
+        if (main := self.main_process()) and not main.stopped:
+            until = Deadline(self.host.clock, min(HELPER_TIMEOUT, (deadline or self.deadline).remaining() / 3))
+            self.best_effort("ending the SST", lambda: end_helpers(self.host, main, self.service_processes, until))
+        super().terminate(deadline)
 
     def port_block(self) -> PortBlock:
         from quorate.lib.system.port_block import PortBlock
@@ -313,7 +339,11 @@ class Galera(Clustered):
 
         evictor = Evictor(self.context, self.store(), self.datadir(), self.client())
         if event == "post-stop":
+            from quorate.agents.galera.transfer import publish_donor_error
+
             evictor.after_peers_stopped(nodes)
+            path = self.datadir().path
+            self.best_effort("publishing a donor's error", lambda: publish_donor_error(self.host, self.store(), path))
         elif event == "pre-start":
             evictor.before_peer_starts()
         elif event == "post-start":
@@ -344,9 +374,33 @@ class Galera(Clustered):
     def found_stopped(self) -> None:
         self.store().recovery().publish()
 
+    def require_not_diverged(self) -> None:
+        # One stat call: a monitor must stay cheap.
+        if self.host.files.exists(f"{self.params.text('datadir').rstrip('/')}.diverged"):
+            raise self.guard().error(self.datadir().divergence())
+
+    def _require_replicating(self, deadline: Deadline) -> Component:
+        """Like ``require_serving``, but raise Diverged if the server has, or may have, written on its own."""
+        self.require_not_diverged()
+        try:
+            return self.client().require_serving(deadline)
+        except ReplicationOff as error:
+            if self._launched:
+                # The configuration is wrong, and no client has been directed here yet.
+                self.abort_start()
+                raise OcfError(ERR_GENERIC, error.detail) from None
+            if len(self.peers()) > 1 and self.datadir().last_cluster() != NO_UUID:
+                from quorate.agents.galera.divergence import REPLICATION_OFF
+
+                self.guard().record(REPLICATION_OFF)
+            raise
+
+    def _is_minority(self, component: Component) -> bool:
+        return 0 < 2 * component.size <= len(self.peers())
+
     def check_health(self, deadline: Deadline) -> None:
         try:
-            uuid = self.client().require_serving(deadline)
+            component = self._require_replicating(deadline)
         except NotReady as error:
             self.store().mark_connected(NodeState(RUN, error.uuid).encode())
             raise
@@ -356,18 +410,26 @@ class Galera(Clustered):
                 if self._login_deadline.passed():
                     raise OcfError(ERR_ARGS, error.detail) from None
             raise
-        self.store().mark_connected(NodeState(RUN, uuid).encode())
+        if self._is_minority(component):
+            if self._launched:
+                self.store().accept(component.view)
+            else:
+                self.guard().check_minority(component, self.client(), deadline)
+        self.store().mark_connected(NodeState(RUN, component.uuid).encode())
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        """Report only an unresponsive server. The monitor handles one that is joining, non-primary or not ready."""
+        """Report only a server that is unresponsive or has diverged. The monitor handles the other problems."""
         self._healthy = False
         try:
-            self.client().require_serving(deadline)
+            component = self._require_replicating(deadline)
+        except Diverged as error:
+            return error.reason
         except NotServing:
             return ""
         except HealthCheckError as error:
             return "" if self.datadir().joining or self.diagnose(error).rc == DEGRADED else error.detail
-        self._healthy = True
+        # Only the monitor compares a small component with the peers' states.
+        self._healthy = not self._is_minority(component)
         return ""
 
     def deep_check(self) -> None:
@@ -384,6 +446,12 @@ class Galera(Clustered):
             if self.datadir().joining and not isinstance(error, mysql.LoginRefused):
                 raise describe_joiner(self.store()) from None
             raise
+
+    def membership(self) -> Membership | None:
+        from quorate.agents.common.membership import Membership
+
+        uuid, datadir = self.client().require_serving(self.check_deadline()).uuid, self.datadir()
+        return Membership(uuid, datadir.members(), datadir.member())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         if self.context.action == "start":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.agents.common.state import parse_integer
 from quorate.agents.galera.state import NO_UUID
 from quorate.lib.probes.mysql import SqlError
 from quorate.lib.probes.tcp import HealthCheckError
@@ -13,8 +14,10 @@ if TYPE_CHECKING:
 
 STATUS_QUERY = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN"
-    " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid')"
+    " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid',"
+    "'wsrep_cluster_size','wsrep_cluster_conf_id','wsrep_gcomm_uuid')"
 )
+SETTINGS_QUERY = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on','wsrep_provider')"
 # TCP clients without an open transaction that have been idle for a number of milliseconds.
 IDLE_CLIENTS_QUERY = (
     "SELECT id, query_id FROM information_schema.processlist WHERE command = 'Sleep' AND host LIKE '%:%'"
@@ -26,6 +29,7 @@ KILL_IF_IDLE = (
     " AND query_id = {last_query} AND command = 'Sleep' AND time_ms > {idle})"
     " THEN KILL CONNECTION {connection}; END IF; END"
 )
+DISABLED = "Galera is disabled: set wsrep_on=ON and wsrep_provider in the MariaDB configuration"
 UNKNOWN_THREAD = 1094
 # With a suspect timeout of 2 s, this leaves time for one keepalive even if the host stalls for 1.5 s.
 KEEPALIVES_PER_TIMEOUT = 5
@@ -53,6 +57,29 @@ class NotReady(NotServing):
     """The server is in the primary component, but ``wsrep_ready`` is off."""
 
 
+class ReplicationOff(NotServing):
+    """The server accepts writes without replicating them: ``wsrep_on`` is off, or it has no provider."""
+
+
+class Component:
+    """The primary component of a serving node.
+
+    Attributes:
+        uuid: The cluster state UUID.
+        size: The number of members, or 0 if the server does not report it.
+        view: Identifies the current membership as this server process sees it.
+        is_first_view: Whether the membership has not changed since this server was bootstrapped.
+    """
+
+    __slots__ = ("is_first_view", "size", "uuid", "view")
+
+    def __init__(self, status: dict[str, str]) -> None:
+        self.uuid = status.get("wsrep_cluster_state_uuid", NO_UUID)
+        self.size = parse_integer(status.get("wsrep_cluster_size", "")) or 0
+        self.view = f"{status.get('wsrep_gcomm_uuid')}:{status.get('wsrep_cluster_conf_id')}"
+        self.is_first_view = status.get("wsrep_cluster_conf_id") == "1"
+
+
 class GaleraClient:
     """Runs Galera's status queries and commands through *monitor*."""
 
@@ -71,18 +98,31 @@ class GaleraClient:
         """Return the cluster state UUID, whatever the server's state. Raises HealthCheckError."""
         return self.variables(STATUS_QUERY, deadline).get("wsrep_cluster_state_uuid", NO_UUID)
 
-    def require_serving(self, deadline: Deadline) -> str:
-        """Return the cluster state UUID. Raises NotServing, or HealthCheckError if the query fails."""
+    def require_serving(self, deadline: Deadline) -> Component:
+        """Return the server's primary component. Raises NotServing, or HealthCheckError if the query fails."""
         status = self.variables(STATUS_QUERY, deadline)
         uuid = status.get("wsrep_cluster_state_uuid", NO_UUID)
         component = status.get("wsrep_cluster_status", "")
+        # With wsrep_on=OFF, MariaDB hides the provider's variables, but still reports Primary and ready.
+        if "wsrep_local_state_comment" not in status:
+            settings = self.variables(SETTINGS_QUERY, deadline)
+            if settings.get("wsrep_on") == "OFF" or settings.get("wsrep_provider") in ("", "none"):
+                raise ReplicationOff(DISABLED, uuid)
         if component != "Primary":
             error_type = Disconnected if component == "Disconnected" else NotPrimary
             raise error_type(f"Node is outside the primary component ({component or 'wsrep is off'})", uuid)
         if status.get("wsrep_ready") != "ON":
             state = status.get("wsrep_local_state_comment", "unknown")
             raise NotReady(f"Server is not ready for queries (wsrep_ready is OFF, state {state})", uuid)
-        return uuid
+        return Component(status)
+
+    def view_seqno(self, deadline: Deadline) -> int:
+        """Return the seqno of the last change of the membership. Raises HealthCheckError."""
+        rows = self._monitor.query("SELECT view_seqno FROM mysql.wsrep_cluster", deadline)
+        seqno = parse_integer(rows[0][0]) if len(rows) == 1 else None
+        if seqno is None:
+            raise HealthCheckError("mysql.wsrep_cluster does not have the current view")
+        return seqno
 
     def problem(self, deadline: Deadline) -> HealthCheckError | None:
         """Return the error of :meth:`require_serving`, if any."""

@@ -22,6 +22,7 @@ TC_LOG, TC_LOG_MAGIC = "tc.log", b"\xfe\x23\x05\x74"
 SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
 # Galera writes these while it waits for a state transfer, so they show no progress.
 GALERA_FILES = ("galera.cache", "gcache.page.", "gvwstate.dat", "grastate.dat")
+INNODB_FILES = ("ibdata", "ib_logfile", "undo")
 
 
 class Grastate:
@@ -68,7 +69,7 @@ class Datadir:
         self._markers.write("position", f"{uuid} {seqno}\n")
         grastate = self.grastate()
         self._write_grastate(Grastate(uuid, grastate.seqno if grastate and grastate.uuid == uuid else -1, safe=True))
-        self._markers.remove("joining")
+        self._markers.remove("joining", "before-join")
         self.forget_view()
 
     def pending_bootstrap(self) -> tuple[str, int] | None:
@@ -82,6 +83,24 @@ class Datadir:
         grastate = self.grastate()
         if grastate and grastate.safe:
             self._write_grastate(Grastate(grastate.uuid, grastate.seqno))
+
+    def was_alone(self, uuid: str, seqno: int) -> bool:
+        """Return whether a server, last at *uuid*:*seqno*, may have committed as the only member of a component.
+
+        Galera sets ``safe_to_bootstrap`` then. So does :meth:`prepare_bootstrap`, for a server that may never have run.
+        """
+        grastate = self.grastate()
+        return bool(grastate and grastate.safe) and seqno >= 0 and self.pending_bootstrap() != (uuid, seqno)
+
+    def divergence(self) -> str:
+        """Return why the data may have transactions that the peers lack, or ""."""
+        if not self._markers.exists("diverged"):
+            return ""
+        return "".join(filter(str.isprintable, self._markers.read("diverged")))[:80] or "its data has diverged"
+
+    def mark_diverged(self, cause: str) -> None:
+        if not self.divergence():
+            self._markers.write("diverged", f"{cause}\n")
 
     @property
     def initialised(self) -> bool:
@@ -117,7 +136,7 @@ class Datadir:
         """Mark the emptied directory as waiting for an SST. Otherwise it would count as an unmounted volume."""
         self.begin_join(NO_UUID)
         self._write_grastate(Grastate())
-        self._markers.remove("cluster")
+        self._markers.remove("cluster", "diverged")
 
     # --- full disk
 
@@ -161,6 +180,10 @@ class Datadir:
         """Return the member UUIDs of the running server's primary component."""
         return _parse_gvwstate(self._gvwstate())[1]
 
+    def view_was_forced(self) -> bool:
+        """Return whether an operator made the running server's component primary with ``pc.bootstrap``."""
+        return ("bootstrap", "1") in _pairs(self._gvwstate())
+
     def save_view(self) -> None:
         """Copy ``gvwstate.dat``, because a clean shutdown deletes it even on a non-primary node."""
         if text := self._gvwstate():
@@ -188,8 +211,12 @@ class Datadir:
         except OSError:
             return 0.0
 
-    def begin_join(self, uuid: str) -> None:
-        """Prepare the files for joining cluster *uuid*."""
+    def begin_join(self, uuid: str, seqno: int = -1) -> None:
+        """Prepare the files for joining cluster *uuid*. Pass the data's *seqno* to allow :meth:`untouched_position`."""
+        if seqno >= 0:
+            self._markers.write("before-join", f"{uuid} {seqno} {self._digest()}\n")
+        else:
+            self._markers.remove("before-join")
         self.forget_view()
         self.clear_safe_to_bootstrap()
         if self.grastate() is None:
@@ -198,9 +225,37 @@ class Datadir:
         self._markers.write("joining", uuid)
         self._markers.remove("position")
 
+    def untouched_position(self) -> tuple[str, int] | None:
+        """Return the position at which the unfinished join began, if no SST has removed or added a file since.
+
+        Galera erases the position from ``grastate.dat`` when it requests a transfer, even an IST. MariaDB opens its
+        storage engines after that, so a mistake in the configuration makes intact data look like an incomplete SST.
+        """
+        fields = self._markers.read("before-join").split()
+        return parse_position(*fields[:2]) if len(fields) == 3 and fields[2] == self._digest() else None
+
+    def restore_position(self, uuid: str, seqno: int) -> None:
+        """Write the :meth:`untouched_position` to ``grastate.dat`` again, after InnoDB has confirmed it."""
+        self._write_grastate(Grastate(uuid, seqno))
+
+    def _digest(self) -> str:
+        """Return a digest of the names of InnoDB's own files and of the files in the databases."""
+        import hashlib
+
+        names = []
+        for name in sorted(set(self._files.listdir(self.path)) - {"lost+found"}):
+            if name.startswith(INNODB_FILES):
+                names.append(name)
+            else:
+                try:
+                    names += [f"{name}/{each}" for each in sorted(self._files.listdir(f"{self.path}/{name}"))]
+                except OSError:
+                    continue
+        return hashlib.sha256(repr(names).encode("utf-8", "backslashreplace")).hexdigest()
+
     def mark_running(self, uuid: str) -> None:
         """Record that the server is a member of cluster *uuid*."""
-        self._markers.remove("joining", "position", "view")
+        self._markers.remove("before-join", "joining", "position", "view")
         if self.last_cluster() != uuid:
             try:
                 self._markers.write("cluster", uuid)

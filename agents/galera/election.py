@@ -157,6 +157,17 @@ def last_views_complete(peers: tuple[str, ...], present: list[str], states: dict
     return together and 2 * len(present) > len(peers)
 
 
+def rival_claims(peers: tuple[str, ...], states: dict[str, NodeState]) -> tuple[str, ...]:
+    """Return two nodes that each claim to have been in the last primary component without the other, or nothing.
+
+    Among nodes on one timeline, that means a split brain, in which a higher seqno does not include the lower ones.
+    """
+    alone = [name for name in peers if name in states and states[name].condition == SAFE_TO_BOOTSTRAP]
+    crashed = [name for name in peers if name in states and states[name].view and name not in alone]
+    rivals = [*alone, *(crashed[:1] if alone and last_views_complete(peers, crashed, states) else ())]
+    return tuple(rivals[:2]) if len(rivals) > 1 else ()
+
+
 def peers_yet_to_acknowledge(me: str, states: dict[str, NodeState]) -> tuple[str, ...]:
     """Return the peers that still publish a saved view, and so have not acknowledged the bootstrap of *me*."""
     return tuple(name for name, state in states.items() if name != me and state.view)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system import addresses
 
 TYPE_CHECKING = False
@@ -46,6 +46,13 @@ def engine_files(host: Host, options: dict[str, str], datadir: str) -> list[str]
         if host.files.exists(directory) and not f"{directory}/".startswith(f"{datadir}/"):
             paths += [f"{directory}/{name}" for name in host.files.listdir(directory) if name.startswith(prefixes)]
     return paths
+
+
+def require_state_in_datadir(options: dict[str, str], datadir: str) -> None:
+    """Raise OcfError(ERR_GENERIC) if Galera would not find its position in *datadir*, and so would request an SST."""
+    directory = os.path.join(datadir, options.get("wsrep_data_home_dir", ""))
+    if os.path.realpath(directory) != os.path.realpath(datadir):
+        raise OcfError(ERR_GENERIC, f"Remove wsrep_data_home_dir: the agent needs grastate.dat in {datadir}")
 
 
 def client_address(options: dict[str, str]) -> str:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import Joining
-from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotServing
+from quorate.agents.common.clustered import Diverged, Joining
+from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotServing, ReplicationOff
 from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, TRANSFER, UNREACHABLE, WAIT, GaleraStore, NodeState
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
@@ -36,6 +36,7 @@ def follow_transfer(store: GaleraStore, datadir: Datadir, log: Log, idle: float,
     the peers are waiting to elect a bootstrap node.
     """
     if idle > timeout:
+        store.record_failed_transfer("", f"no progress for {idle:.0f} s; check the donor and the SST port")
         return OcfError(ERR_GENERIC, f"State transfer stalled for {idle:.0f} s: check the donor and the SST port")
     try:
         # attrd forgets the state when Pacemaker restarts.
@@ -44,7 +45,14 @@ def follow_transfer(store: GaleraStore, datadir: Datadir, log: Log, idle: float,
             return OcfError(ERR_GENERIC, "State transfer cannot finish: no donor is running")
     except OcfError as error:
         log.warning(f"monitor: {error.reason}")
-    return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)
+    return _describe_transfer(store)
+
+
+def _describe_transfer(store: GaleraStore) -> OcfError:
+    from quorate.agents.galera.transfer import describe_failures
+
+    failures = describe_failures(store)
+    return OcfError(DEGRADED, f"{failures.rstrip('.')}; trying again") if failures else Joining(TRANSFER_IN_PROGRESS)
 
 
 def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir, log: Log, timeout: float) -> OcfError:
@@ -112,6 +120,8 @@ def inspect(client: GaleraClient, deadline: Deadline) -> str:
     """Return the replication state of a usable server. See :meth:`Daemon.inspect` for the errors."""
     try:
         client.require_serving(deadline)
+    except ReplicationOff:
+        raise Diverged(DEGRADED, "Replication is off (wsrep_on), so it may have rows that its peers lack") from None
     except NotServing as error:
         raise OcfError(DEGRADED, error.detail) from None
     client.require_free_connections(deadline)
@@ -128,7 +138,7 @@ def describe_joiner(store: GaleraStore) -> OcfError:
             return OcfError(DEGRADED, "The server cannot join, because no peer is in a primary component")
     except OcfError as error:
         return OcfError(DEGRADED, f"The server is joining, but its peers' states are unknown: {error.reason}")
-    return Joining(TRANSFER_IN_PROGRESS)
+    return _describe_transfer(store)
 
 
 def _degrading_settings(variables: dict[str, str]) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from signal import SIGKILL
 
+from quorate.agents.galera.client import DISABLED
 from quorate.agents.galera.datadir import Datadir, parse_position
 from quorate.agents.galera.state import (
     INCOMPLETE_SST,
@@ -45,7 +46,7 @@ def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Lo
     # Galera removes the UUID from the file during DDL and during an SST.
     intact = grastate is not None and grastate.uuid != NO_UUID
     if grastate and not intact and datadir.joining:
-        return NodeState(WAIT, condition=INCOMPLETE_SST)
+        return _after_failed_join(datadir, wsrep_recover)
     cluster = grastate.uuid if grastate and intact else datadir.last_cluster()
     try:
         if grastate and grastate.seqno >= 0:
@@ -72,6 +73,15 @@ def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Lo
     return NodeState(WAIT, uuid, seqno, NORMAL if intact else INTERRUPTED_DDL, datadir.view())
 
 
+def _after_failed_join(datadir: Datadir, wsrep_recover: Callable[[], Result]) -> NodeState:
+    """Classify a datadir whose server exited after it had requested a state transfer. Raises as ``read_position``."""
+    before = datadir.untouched_position()
+    if before is None or _parse_recovery(wsrep_recover()) != before:
+        return NodeState(WAIT, condition=INCOMPLETE_SST)
+    datadir.restore_position(*before)
+    return NodeState(WAIT, *before)
+
+
 def _without_position(datadir: Datadir, cluster: str) -> NodeState:
     """Classify a datadir in which InnoDB has no position. *cluster* is the UUID in ``grastate.dat``, if any."""
     if not datadir.has_user_data():
@@ -91,9 +101,7 @@ def _parse_recovery(result: Result) -> tuple[str, int]:
             if position := parse_position(uuid, seqno.partition(",")[0]):
                 return position
     if "WSREP: disabled" in result.err:
-        raise OcfError(
-            ERR_GENERIC, "Galera is disabled: set wsrep_on=ON and wsrep_provider in the MariaDB configuration"
-        )
+        raise OcfError(ERR_GENERIC, DISABLED)
     if result.rc in INTERRUPTED_EXIT_CODES:
         raise OcfError(
             ERR_GENERIC,

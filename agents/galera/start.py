@@ -9,8 +9,8 @@ from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.rebuild import advise_rebuild
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.agents.common.timeline import Survey
-from quorate.agents.galera import election, options
-from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
+from quorate.agents.galera import divergence, election, layout, options, transfer
+from quorate.agents.galera.client import DISABLED, Disconnected, GaleraClient, NotPrimary
 from quorate.agents.galera.datadir import Datadir
 from quorate.agents.galera.position import UnreadableData, read_position
 from quorate.agents.galera.state import (
@@ -48,6 +48,8 @@ POLL_INTERVAL = 0.5
 FAST_POLL_INTERVAL, FAST_POLL_PERIOD = 0.2, 10.0
 # Wait for peers that are not being started. The start then fails, so that Pacemaker can start all nodes together.
 PEER_START_TIMEOUT = 15.0
+# Wait for online peers that the bootstrap does not need. One that is being started usually reports within this time.
+LATE_PEER_TIMEOUT = 5.0
 # A joiner with no primary component left to join is stopped after this time, and the election is repeated.
 NO_PRIMARY_TIMEOUT = 20.0
 # Time that an earlier joiner gets to launch its server, and then to finish or to begin a long transfer.
@@ -77,6 +79,7 @@ class Server(Protocol):
     def abort_start(self) -> None: ...
     def log_excerpt(self) -> str: ...
     def logged_error(self) -> str: ...
+    def boot_log(self, lines: int) -> list[str]: ...
 
 
 class Start:
@@ -106,6 +109,7 @@ class Start:
         self._peers = tuple(store.peers())
         self._absent = store.absent()
         self._recovery = store.recovery()
+        self._guard = divergence.Guard(context, store, datadir)
         self._published_as_starting = False
         self._primary_exists = False
         self._last_logged = ""
@@ -210,7 +214,12 @@ class Start:
         same_cluster = own.fresh or all(states[name].uuid == own.uuid for name in leaders)
         # A bootstrap may still be abandoned: until it runs, only a later fork is taken over.
         extends = same_cluster and target[-1:] > self._recovery.timeline()[-1:]
-        if (joining or extends) and target != self._recovery.timeline() and self._recovery.can_follow(target):
+        switches = (joining or extends) and target != self._recovery.timeline() and self._recovery.can_follow(target)
+        # The last member of a component is ahead of all others, so a cluster that runs without it lacks its commits.
+        if (joining or switches) and self._datadir.was_alone(own.uuid, own.seqno):
+            self._store.clear()
+            self._guard.record(divergence.WAS_ALONE)
+        if switches:
             self._datadir.clear_safe_to_bootstrap()
             self._recovery.switch_to(target)
             condition = NORMAL if condition == SAFE_TO_BOOTSTRAP else condition
@@ -241,7 +250,7 @@ class Start:
         # A timeout never creates a new cluster, nor a fork that too few nodes would record.
         if survey.position >= 0 and 2 * len(timed_out) <= len(self._peers):
             lost |= timed_out
-        return election.decide(
+        decision = election.decide(
             self._me,
             self._peers,
             states,
@@ -250,6 +259,17 @@ class Start:
             ineligible=survey.ineligible,
             timeline_is_current=survey.is_current,
         )
+        if decision.action is Step.BOOTSTRAP or decision.unproven:
+            timelines = self._recovery.timelines()
+            current = {name: state for name, state in states.items() if timelines.get(name, ()) == survey.timeline}
+            if rivals := election.rival_claims(self._peers, current):
+                return Decision(Step.REFUSE, f"Split brain: {' and '.join(rivals)} were each primary without the other")
+        # A proof for bootstrapping without a peer is wrong after a split brain, which only that peer's state can show.
+        early = self._deadline.length - self._deadline.remaining() < LATE_PEER_TIMEOUT
+        proven = decision.without if early and not decision.unproven else ()
+        if proven and (late := sorted(self._host.attributes.members().intersection(proven))):
+            return Decision(Step.WAIT, f"{', '.join(late)} may be about to report a position")
+        return decision
 
     # --- bootstrap
 
@@ -270,14 +290,23 @@ class Start:
             self._record_fork(decision, states)
         try:
             self.bootstrap(own)
-        except OcfError:
-            if not self._server_is_alive():
-                self._store.record_failed_start()
-                # The flag would elect this node again. But if a peer is absent, it is now the only proof of our data.
-                if own.condition != SAFE_TO_BOOTSTRAP and not decision.without:
-                    self._datadir.clear_safe_to_bootstrap()
-            raise
+        except OcfError as error:
+            if self._server_is_alive():
+                raise
+            self._store.record_failed_start()
+            # The flag would elect this node again. But if a peer is absent, it is now the only proof of our data.
+            if own.condition != SAFE_TO_BOOTSTRAP and not decision.without:
+                self._datadir.clear_safe_to_bootstrap()
+            raise self._explain_exit(error) from None
         return ""
+
+    def _explain_exit(self, error: OcfError) -> OcfError:
+        """Return the error for a server that has exited: its own words, and the command that rebuilds the node."""
+        if error.reason == DISABLED:
+            return error
+        if failure := transfer.find_failure(self._server.boot_log(LOG_LINES)):
+            return OcfError(ERR_GENERIC, f"SST{f' from {failure[0]}' if failure[0] else ''} failed: {failure[1]}")
+        return advise_rebuild(self._server.logged_error() or error.reason, self._instance, self._me)
 
     def _server_is_alive(self) -> bool:
         record = self._server.pid_record()
@@ -355,6 +384,7 @@ class Start:
 
     def _try_join(self, own: NodeState, cluster: str) -> bool:
         """Like :meth:`join`, but the error of a server that has exited also names the command that rebuilds it."""
+        transfer.require_retry_due(self._store)
         self._require_corrected_options()
         try:
             return self.join(own, cluster)
@@ -364,7 +394,7 @@ class Start:
             if self._datadir.members():
                 # It crashed as a member. A server that found no primary component is not at fault.
                 self._store.record_failed_start()
-            raise advise_rebuild(self._server.logged_error() or error.reason, self._instance, self._me) from None
+            raise self._explain_exit(error) from None
 
     def _require_corrected_options(self) -> None:
         """Raise OcfError if an option that made the server exit is still rejected."""
@@ -376,12 +406,16 @@ class Start:
     def join(self, own: NodeState, cluster: str) -> bool:
         """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
         server, clock = self._server, self._host.clock
+        settings = layout.server_options(self._host, self._params, self._deadline)
+        layout.require_state_in_datadir(settings, self._datadir.path)
         # The data is about to change, so the published position must no longer count in an election.
         self._publish(NodeState(JOIN, own.uuid))
         self._recovery.publish()
-        self._datadir.begin_join(cluster)
         # Without a start position the server requests an SST, as an operator who deletes grastate.dat expects.
         start_position = () if own.condition in (INTERRUPTED_DDL, RECOVERED) else _start_position_option(own)
+        # rsync overwrites files in place, so their names would not show that it has begun.
+        replaces_files = "rsync" not in settings.get("wsrep_sst_method", "rsync")
+        self._datadir.begin_join(cluster, own.seqno if start_position and replaces_files else -1)
         server.spawn(server.server_command(self._cluster_address(), *start_position))
         primary_seen_at = connected_at = in_primary_at = clock.monotonic()
         entered_view_at: float | None = None
@@ -453,6 +487,10 @@ class Start:
         except UnreadableData as error:
             self._recovery.publish(DataState(Condition.UNREADABLE))
             raise advise_rebuild(error.reason, self._instance, self._me) from None
+        if cause := self._datadir.divergence():
+            self._recovery.publish(DataState(Condition.DIVERGED, own.uuid, own.seqno))
+            self._store.clear()
+            raise self._guard.error(cause)
         self._recovery.publish(
             self._recovery.empty_state() if own.empty and own.condition == NORMAL else _data_state(own)
         )

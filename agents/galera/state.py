@@ -12,11 +12,14 @@ The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one val
 
 ``quorate-RESOURCE-crashed`` holds the member UUID of this node's last server that exited without leaving the cluster.
 ``quorate-RESOURCE-evicted`` lists the member UUIDs that this node last removed from its view.
+``quorate-RESOURCE-donor-error`` holds the last line of this node's last backup for an SST, if that failed.
 
 Markers in ``/run/quorate``:
 
 * ``RESOURCE.crashed``: the monotonic time and member UUID of that exit.
 * ``RESOURCE.failed-starts``: how often the server has exited in a bootstrap or as a new member since it last ran.
+* ``RESOURCE.failed-transfers``: how many transfers have failed in a row, and the last one's time, donor and cause.
+* ``RESOURCE.accepted-view``: the view of a bootstrap that was elected, or that is recorded in the timeline.
 * ``RESOURCE.flow-control``: the flow control counters at the last depth-10 monitor.
 
 :class:`DatadirMarkers` lists the persistent markers. See also :mod:`quorate.agents.common.state`.
@@ -47,7 +50,7 @@ if TYPE_CHECKING:
         "standalone",
         "unknown",
     ]
-    Marker = Literal["cluster", "joining", "position", "view"]
+    Marker = Literal["before-join", "cluster", "diverged", "joining", "position", "view"]
 
 NO_UUID = "00000000-0000-0000-0000-000000000000"
 # Seconds allowed for connecting to a peer's group communication port.
@@ -184,6 +187,36 @@ class GaleraStore(DatabaseStore):
 
     def forget_failed_starts(self) -> None:
         self._host.files.remove(self._marker("failed-starts"))
+        self._host.files.remove(self._marker("failed-transfers"))
+
+    def failed_transfers(self) -> tuple[int, float, str, str] | None:
+        """Return how many transfers have failed in a row, the seconds since the last, its donor and its cause."""
+        try:
+            count, time, donor, cause = read_text(self._host.files, self._marker("failed-transfers")).split("\n", 3)
+            return int(count), self._host.clock.monotonic() - float(time), donor, cause
+        except ValueError:
+            return None
+
+    def record_failed_transfer(self, donor: str, cause: str) -> None:
+        count = (self.failed_transfers() or (0,))[0] + 1
+        text = f"{count}\n{self._host.clock.monotonic():.3f}\n{donor}\n{cause}"
+        self._host.files.write(self._marker("failed-transfers"), text.encode())
+
+    def publish_donor_error(self, cause: str) -> None:
+        name = f"{self.attribute}-donor-error"
+        if cause:
+            self._host.attributes.set(name, cause)
+        else:
+            self._host.attributes.clear(name)
+
+    def donor_errors(self) -> dict[str, str]:
+        return self._host.attributes.all(f"{self.attribute}-donor-error")
+
+    def is_accepted(self, view: str) -> bool:
+        return read_text(self._host.files, self._marker("accepted-view")) == view
+
+    def accept(self, view: str) -> None:
+        self._host.files.write(self._marker("accepted-view"), view.encode())
 
     def record_crash(self, member: str) -> None:
         """Record and publish that the server with UUID *member* exited without leaving. May raise OSError."""
@@ -227,6 +260,8 @@ class GaleraStore(DatabaseStore):
 class DatadirMarkers:
     """The markers that survive a reboot. They are beside the datadir, because an SST empties it.
 
+    * ``DATADIR.before-join``: the position at which an unfinished join began, and a digest of the file names then.
+    * ``DATADIR.diverged``: why the data may have transactions that the peers lack. It prevents every start.
     * ``DATADIR.cluster``: the UUID of the cluster in which the server last ran.
     * ``DATADIR.joining``: the UUID of the cluster being joined. While it exists, the data may be an incomplete SST.
     * ``DATADIR.position``: the UUID and seqno of a bootstrap that has not finished.

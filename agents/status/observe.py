@@ -36,7 +36,7 @@ class Check:
         peers: Whether the same port of each other node accepts a connection from here.
         joining: Whether the problem is only that it is still copying data from its peers.
         diverged: Whether the problem is that it may have writes which its peers lack.
-        cluster, members: The identity and the node names of the cluster in which it serves clients, if it reports one.
+        cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
         missing_safeguard: A protection that it should have and lacks, although clients can use it.
     """
 
@@ -49,6 +49,7 @@ class Check:
     diverged: bool = False
     cluster: str = ""
     members: list[str] = field(default_factory=list)
+    member: str = ""
     missing_safeguard: str = ""
 
 
@@ -98,7 +99,7 @@ def check(agent: Daemon, node: Node) -> Check:
         # Without a membership, the instance is only left out of the comparison.
         with suppress(HealthCheckError, OcfError, OSError):
             if view := agent.membership():
-                return replace(result, cluster=view.cluster, members=list(view.members))
+                return replace(result, cluster=view.cluster, members=list(view.members), member=view.own)
     return result
 
 

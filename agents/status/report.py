@@ -210,7 +210,7 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
 def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:
     """Return *rows*, with CRITICAL for each node that has diverged or that serves clients in a second cluster."""
     checks = {name: each.checks[resource] for name, each in observations.items() if resource in each.checks}
-    views = {name: Membership(each.cluster, each.members) for name, each in checks.items() if each.members}
+    views = {name: Membership(each.cluster, each.members, each.member) for name, each in checks.items() if each.members}
     causes = {
         name: f"It does not form one cluster with {', '.join(others)}, and may have writes that they lack"
         for name, others in separated(views).items()

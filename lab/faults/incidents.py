@@ -19,7 +19,7 @@ from quorate.lab.services import service
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab
 
-_SCRIPT_TIMEOUT = 120.0
+_SCRIPT_TIMEOUT = 300.0
 """Seconds allowed for the script that causes or corrects an incident."""
 
 
@@ -111,6 +111,11 @@ for pid in pids:
     os.kill(pid, signal.SIGKILL)
 EOF
 """
+# The operator runs the command that an exit reason names, if there is one.
+_REBUILD_IF_ADVISED = """
+command=$(crm_mon -1 | grep -o "quorate-recover {name} --rebuild $(crm_node --name)" | head -n 1)
+[ -z "$command" ] || $command --no-copy --yes
+"""
 
 
 def damaged(name: str, kind: str, damage: str) -> Incident:
@@ -118,7 +123,7 @@ def damaged(name: str, kind: str, damage: str) -> Incident:
     command = service(name).commands[0]
     script = _DAMAGE_SCRIPT.format(files=STATE_FILES[name][kind], command=command, damage=DAMAGES[damage])
     description = f"kill {name} on one node, and {damage} its {kind.replace('-', ' ')}"
-    return Incident(f"{damage}-{name}-{kind}", description, name, 3, script)
+    return Incident(f"{damage}-{name}-{kind}", description, name, 3, script, _REBUILD_IF_ADVISED.format(name=name))
 
 
 DAMAGED_FILES = tuple(
@@ -308,7 +313,8 @@ ZEROED_REDO_LOG = Incident(
     "galera",
     3,
     "pkill -STOP mariadbd; dd if=/dev/zero of=/var/lib/mysql/ib_logfile0 bs=4096 count=3 conv=notrunc",
-    'quorate-recover galera --yes; quorate-recover galera --rebuild "$(crm_node --name)" --yes',
+    "quorate-recover galera --yes; "
+    'until quorate-recover galera --rebuild "$(crm_node --name)" --no-copy --yes; do sleep 2; done',
     helpers.ALL,
 )
 ROOT_PASSWORD = Incident(

@@ -6,7 +6,7 @@ import re
 
 # The severity markers of MariaDB and MySQL, RabbitMQ, Apache, oslo.log and NDB, with the fields that follow them.
 _ERROR_PREFIX = re.compile(
-    r"\[ERROR\](?: \[MY-\d+\] \[\w+\])?"
+    r"\[ERROR\](?: \[MY-\d+\] \[\w+\])?(?: \S*(?:mariadbd|mysqld):)?"
     r"|\[(?:error|critical)\] <[\d.]+>"
     r"|\[\w*:(?:emerg|alert|crit|error)\] \[pid [^\]]*\]"
     r"|\b(?:CRITICAL|ERROR) [\w.]+ \[[^\]]*\]"

@@ -1,4 +1,4 @@
-"""A node whose state files are damaged rejoins its running peers without a manual step, and with all the data."""
+"""A node whose state files are damaged rejoins with all the data, by itself or by the command that it names."""
 
 from __future__ import annotations
 

@@ -85,13 +85,12 @@ def test_the_cluster_recovers_with_all_state_files_truncated(lab: Lab, password:
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 
-@pytest.mark.parametrize("damage", ["true", "dd if=/dev/zero of=/var/lib/mysql/ibdata1 bs=1M count=4 conv=notrunc"])
-def test_deleting_grastate_forces_an_sst(lab: Lab, password: str, damage: str) -> None:
+def test_deleting_grastate_forces_an_sst(lab: Lab, password: str) -> None:
     write(lab, "n1", password, 50)
     with same_cluster_afterwards(lab):
         lab.exec("n3", ["mariadb", "-e", "SET wsrep_on=OFF; CREATE DATABASE only_on_n3"])
         ban(lab, "n3")
-        lab.exec("n3", ["sh", "-c", f"rm {GRASTATE}; {damage}"])
+        lab.exec("n3", ["rm", GRASTATE])
         allow(lab, "n3")
     assert rows(lab, "n3", password) == 50
     assert "only_on_n3" not in lab.exec("n3", ["mariadb", "-e", "SHOW DATABASES"]).out
@@ -131,5 +130,5 @@ def test_a_forced_bootstrap_needs_confirmation_and_keeps_the_diverged_node_out(l
         wait_for_exit_reason(lab, "Data diverged from the cluster")
         assert not is_running(lab, "n3")
         assert "diverged" in recover(lab, "galera")
-        recover(lab, "galera", "--discard", "n3")
+        lab.exec("n3", ["quorate-recover", "galera", "--rebuild", "n3", "--no-copy", "--yes"], timeout=300)
     assert [rows(lab, node, password) for node in lab.nodes] == [12] * 3

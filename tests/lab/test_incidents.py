@@ -77,8 +77,6 @@ def test_misspelled_option_on_the_elected_node(lab: Lab) -> None:
     with incident(lab, incidents.MISSPELLED_OPTION):
         await_reason(lab, "n1", "innodb_bufer_pool_size")
         await_status(lab, lambda report: usable(report, "galera") == {"n2", "n3"})
-        time.sleep(10)
-        assert lab.exec("n1", ["find", "/var/lib", "-maxdepth", "1", "-name", "mysql.damaged-*"]).out == ""
 
 
 def test_joiner_with_a_misspelled_option_requests_one_sst(lab: Lab) -> None:

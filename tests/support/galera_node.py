@@ -16,6 +16,13 @@ def packet(sequence: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3, "little") + bytes([sequence]) + payload
 
 
+def result_set(rows: list[tuple[str, ...]]) -> bytes:
+    encoded = [b"".join(bytes([len(field)]) + field.encode() for field in row) for row in rows]
+    columns = [b"\x03def" + b"\0" * 20] * len(rows[0])
+    parts = [bytes([len(columns)]), *columns, b"\xfe\0\0\2\0", *encoded, b"\xfe\0\0\2\0"]
+    return b"".join(packet(n + 1, part) for n, part in enumerate(parts))
+
+
 class GaleraNode:
     """A fake host on which MariaDB reports Primary and Synced as soon as it is spawned."""
 
@@ -41,10 +48,7 @@ class GaleraNode:
             "wsrep_ready": ready,
             **more,
         }
-        rows = [b"".join(bytes([len(field)]) + field.encode() for field in row) for row in status.items()]
-        column = b"\x03def" + b"\0" * 20
-        parts = [b"\x02", column, column, b"\xfe\0\0\2\0", *rows, b"\xfe\0\0\2\0"]
-        self._serve(b"".join(packet(n + 1, part) for n, part in enumerate(parts)))
+        self._serve(result_set(list(status.items())))
 
     def reject_queries(self) -> None:
         """Return an SQL error for every later query."""

@@ -34,7 +34,7 @@ APACHE = """\
 @pytest.mark.parametrize(
     ("log", "expected"),
     [
-        (MARIADB, "mariadbd: unknown variable 'bogus=1'"),
+        (MARIADB, "unknown variable 'bogus=1'"),
         (RABBITMQ, "Error parsing configuration: - unknown variable: listener.tcp"),
         (OSLO, "ConfigFileValueError: workers"),
         (UWSGI, "ModuleNotFoundError: No module named 'keystone'"),
