@@ -6,7 +6,7 @@ from signal import SIGKILL
 
 import pytest
 
-from quorate.agents.galera.state import RUN, WAIT, NodeState
+from quorate.agents.galera.state import NO_UUID, RUN, WAIT, NodeState
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeProcess
@@ -201,3 +201,62 @@ def test_retry_is_not_delayed_during_an_election(peers: NodeState, delayed: bool
         node.host.cluster.write(name, "quorate-galera", peers.encode())
     assert [node.act("start")[0] for _ in range(2)] == [ERR_GENERIC] * 2
     assert any(argv[0] == "attrd_updater" for argv in node.host.ran) == delayed
+
+
+@pytest.mark.parametrize("sst_began", [False, True])
+def test_a_join_that_fails_before_an_sst_begins_keeps_the_position(sst_began: bool) -> None:
+    """Galera erases the UUID in grastate.dat when it requests an IST, before MariaDB finds a mistake in its options."""
+    node = joining("Primary")
+    host, start_normally = node.host, node.host.on_spawn
+    host.files.put("/var/lib/mysql/shop/orders.ibd")
+    host.commands["/usr/sbin/mariadbd"] = Result(
+        0, "mariadbd --wsrep_sst_method=mariabackup", f"Recovered position: {U}:12\n"
+    )
+
+    def exit_as_joiner(process: FakeProcess) -> None:
+        host.files.put("/var/lib/mysql/grastate.dat", f"uuid: {NO_UUID}\nseqno: -1\nsafe_to_bootstrap: 0\n")
+        if sst_began:
+            host.files.remove("/var/lib/mysql/shop/orders.ibd")
+        process.end(1)
+
+    host.on_spawn = exit_as_joiner
+    assert node.act("start")[0] == ERR_GENERIC
+    host.on_spawn = start_normally
+    assert node.act("start") == (SUCCESS, "")
+    assert (f"--wsrep-start-position={U}:12" in host.spawned[-1]) != sst_began
+
+
+def test_the_sst_script_is_ended_before_the_joiner() -> None:
+    node = transferring()
+    (server,) = node.host.processes.values()
+    script = node.host.add("bash", session=server.pid)
+    receiver = node.host.add("socat", session=server.pid)
+    script.parent, receiver.parent = server.pid, script.pid
+    shut_down = server.signalled
+    # MariaDB's shutdown waits for the SST.
+    server.signalled = lambda signal: shut_down(signal) if receiver.gone or signal == SIGKILL else None
+    assert node.act("stop") == (SUCCESS, "")
+    assert SIGKILL not in server.signals
+
+
+FAILED_SST = """\
+0 [Note] WSREP: Member 1.0 (n1) requested state transfer from '*any*'. Selected 0.0 (n2)(SYNCED) as donor.
+WSREP_SST: [ERROR] xtrabackup_checkpoints missing, failed mariadb-backup/SST on donor (20261226 19:56:13.204)
+0 [Warning] WSREP: 0.0 (n2): State transfer to 1.0 (n1) failed: Invalid argument
+"""
+
+
+def test_a_failing_sst_is_explained_and_its_retry_delayed() -> None:
+    node, expected = joining("SST", "SST", "Primary"), "SST from n2 failed 2 times: Access denied."
+    node.host.files.put("/proc/uptime", "1000000 0")
+    donor = GaleraNode(node.host.cluster, "n2")
+    donor.host.files.put("/var/lib/mysql/mariabackup.backup.log", "[00] 2026-12-26 19:56:13 Access denied.\n")
+    for _ in range(2):
+        assert node.act("start", timeout=300) == (SUCCESS, "")
+        node.host.files.put("/var/log/mysql/error.log", FAILED_SST)
+        list(node.host.processes.values())[-1].end(1)
+        node.act("stop")
+        donor.act("notify", CRM_meta_notify_type="post", CRM_meta_notify_operation="stop")
+    assert node.act("start") == (ERR_GENERIC, expected)
+    node.host.clock.sleep(61)
+    assert node.act("start") == (SUCCESS, "")

@@ -1,0 +1,121 @@
+"""Setting a node's data aside, on the real file system, and what keeps a server away from it meanwhile."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.agents import recover_command
+from quorate.agents.common import rebuild
+from quorate.agents.common.membership import Membership, separated
+from quorate.agents.galera.agent import Galera
+from quorate.lib.ocf.params import Params
+from quorate.lib.rc import ERR_GENERIC, SUCCESS, OcfError
+from quorate.lib.system.host import RealHost, Result
+from tests.support.calling import context
+from tests.support.galera_node import PEERS
+from tests.support.galera_world import Server, World
+
+
+@pytest.fixture
+def replica(tmp_path: Path) -> rebuild.Replica:
+    (tmp_path / "data/shop").mkdir(parents=True)
+    (tmp_path / "data/shop/orders").write_text("rows")
+    (tmp_path / "data/-log").write_text("redo")
+    return rebuild.Replica(getpass.getuser(), [str(each) for each in tmp_path.glob("data/*")], str(tmp_path / "data"))
+
+
+@pytest.fixture(params=["beside it", "on another file system"])
+def directory(request: pytest.FixtureRequest) -> Iterator[str]:
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other:
+        yield "" if request.param == "beside it" else other
+
+
+def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, directory: str) -> None:
+    target = rebuild.destination(RealHost(), replica, directory)
+    rebuild.set_aside(RealHost(), replica, target, 30)
+    assert os.listdir(replica.prefix) == []
+    assert [Path(target, name).read_text() for name in ("shop/orders", "-log")] == ["rows", "redo"]
+    assert rebuild.destination(RealHost(), replica, directory) != target
+
+
+def test_a_failed_copy_removes_nothing(replica: rebuild.Replica) -> None:
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other, pytest.raises(OcfError, match="cp failed"):
+        rebuild.set_aside(RealHost(), replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30)
+    assert Path(replica.prefix, "shop/orders").read_text() == "rows"
+
+
+def test_the_lock_excludes_a_second_holder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rebuild, "RUN_DIR", str(tmp_path))
+    with rebuild.data_lock(RealHost(), "db", 0, ""), pytest.raises(OcfError, match="busy"):
+        rebuild.data_lock(RealHost(), "db", 0, "busy").__enter__()
+    with rebuild.data_lock(RealHost(), "db", 0, ""):
+        pass
+
+
+@pytest.fixture
+def stopped() -> Server:
+    """n3, which is stopped while the other two are running."""
+    world = World()
+    world.clock.together([lambda each=each: each.act("start") for each in world.servers.values()])
+    world.servers["n3"].act("stop")
+    return world.servers["n3"]
+
+
+def run_rebuild(server: Server, *options: str) -> None:
+    agent = Galera(context(server.host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
+    argv = ["galera", "--rebuild", server.name, "--yes", *options]
+    server.world.clock.together(
+        [
+            lambda: recover_command.rebuild_node(agent, recover_command.argument_parser().parse_args(argv)),
+            lambda: server.act("start"),
+        ]
+    )
+
+
+def test_without_room_or_a_majority_nothing_changes(stopped: Server) -> None:
+    before = dict(stopped.host.files.content)
+    agent = Galera(context(stopped.host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
+    options = recover_command.argument_parser().parse_args(["galera", "--rebuild", "n3", "--yes"])
+    stopped.host.files.free_bytes = rebuild.RESERVE
+    with pytest.raises(recover_command.Refused, match="--no-copy"):
+        recover_command.rebuild_node(agent, options)
+    stopped.world.servers["n2"].act("stop")
+    with pytest.raises(recover_command.Refused, match="--without-majority"):
+        recover_command.rebuild_node(agent, options)
+    assert stopped.host.files.content == before
+
+
+def test_an_interrupted_rebuild_blocks_starts_until_it_is_repeated(stopped: Server) -> None:
+    move, stopped.host.commands["mv"] = stopped.host.commands["mv"], Result(1, "", "Input/output error")
+    with pytest.raises(OcfError, match="Input/output error"):
+        run_rebuild(stopped)
+    rc, reason = stopped.act("start")
+    assert (rc, reason.endswith("--rebuild n3"), stopped.process) == (ERR_GENERIC, True, None)
+    stopped.host.commands["mv"] = move
+    run_rebuild(stopped)
+    assert stopped.act("monitor") == (SUCCESS, "")
+
+
+ALL = Membership("", ["a", "b", "c"])
+
+
+@pytest.mark.parametrize(
+    ("views", "expected"),
+    [
+        ({"a": ALL, "b": Membership("", ["a", "b"]), "c": ALL}, []),
+        ({"a": Membership("", ["a"]), "b": Membership("", ["b", "c"]), "c": Membership("", ["b", "c"])}, ["a"]),
+        ({"a": Membership("", ["a"]), "b": Membership("", ["b"])}, ["a", "b"]),
+        ({"a": ALL._replace(cluster="x"), "b": ALL._replace(cluster="y"), "c": ALL._replace(cluster="y")}, ["a"]),
+        ({"a": Membership("", ["1", "2"], "1"), "b": Membership("", ["1", "2"], "2")}, []),
+        ({"a": Membership("", ["a"])}, []),
+    ],
+    ids=["a view that changed meanwhile", "minority", "tie", "other identity", "member ids", "alone"],
+)
+def test_only_the_smaller_side_of_a_split_is_named(views: dict[str, Membership], expected: list[str]) -> None:
+    assert sorted(separated(views)) == expected
