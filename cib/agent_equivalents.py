@@ -20,9 +20,17 @@ _UNITS = {
     **dict.fromkeys(("mariadb", "mysql", "mysqld"), "galera"),
     **dict.fromkeys(("apache2", "httpd"), _APACHE),
     "rabbitmq-server": "rabbitmq",
-    **{each.default_unit: each.name for each in registry.SERVICE_AGENTS if issubclass(each, OsloService)},
+    **{
+        name: each.name
+        for each in registry.SERVICE_AGENTS
+        if issubclass(each, OsloService)
+        for name in (each.name, each.default_unit)
+    },
+    "neutron-server": "neutron-api",
 }
 """Services by unit name, without the prefix ``openstack-`` of RPM distributions."""
+_OPENSTACK_AGENTS = {"cinder-schedule": "cinder-scheduler", "nova-novnc": "nova-novncproxy"}
+"""The ``ocf:openstack`` agents that are not named like their program and unit."""
 _APACHE_HINTS = {
     "dashboard": ("horizon", "dashboard"),
     "keystone": ("keystone", ":5000"),
@@ -43,6 +51,7 @@ class Translation:
         hosts: The host name or address that the service uses for each node, if the resource lists them.
         assumed: The CIB does not show that the resource runs this service.
         notes: What the operator must check.
+        obstacle: Why the new agent would not run the same server, or empty.
     """
 
     service: str
@@ -51,6 +60,7 @@ class Translation:
     hosts: dict[str, str] = field(default_factory=dict)
     assumed: bool = False
     notes: list[str] = field(default_factory=list)
+    obstacle: str = ""
 
     def carry(self, *same: str, **renamed: str) -> None:
         """Keep the parameters *same*, and those in *renamed* under their new names."""
@@ -71,6 +81,8 @@ def translate(resource: Primitive) -> Translation | None:
         service, steps = resource.type, _quorate
     elif resource.standard in ("systemd", "service"):
         service, steps = _UNITS.get(_unit_name(resource).removeprefix("openstack-"), ""), _unit
+    elif (resource.standard, resource.provider) == ("ocf", "openstack"):
+        service, steps = _UNITS.get(_OPENSTACK_AGENTS.get(resource.type, resource.type), ""), _openstack
     elif resource.agent == "ocf:heartbeat:anything":
         command = " ".join(value(resource.parameters, name) or "" for name in ("binfile", "cmdline_options"))
         match = _API_COMMAND.match(command)
@@ -87,7 +99,7 @@ def translate(resource: Primitive) -> Translation | None:
     steps(result, resource)
     if resource.provider != QUORATE_PROVIDER:
         defaults = {each.name: each.default for each in registry.load(result.service).parameters}
-        result.parameters = {name: value for name, value in result.parameters.items() if value != defaults[name]}
+        result.parameters = {name: value for name, value in result.parameters.items() if value != defaults.get(name)}
     return result
 
 
@@ -105,8 +117,8 @@ def _unit(result: Translation, resource: Primitive) -> None:
     result.parameters["unit"] = f"{name}.service"
     if name == "httpd":
         result.parameters |= {"binary": "/usr/sbin/httpd", _apache_config(result): "/etc/httpd/conf/httpd.conf"}
-    elif name == "openstack-nova-api":
-        result.parameters["binary"] = "/usr/bin/nova-api"
+    elif name in ("openstack-nova-api", "openstack-cinder-api", "openstack-heat-api", "neutron-server"):
+        result.parameters["binary"] = f"/usr/bin/{name.removeprefix('openstack-')}"
     elif result.service == "rabbitmq":
         _rabbitmq(result, resource)
     elif result.service == "galera":
@@ -119,6 +131,8 @@ def _galera(result: Translation, _: Primitive) -> None:
     result.drop("client_binary", "group", "enable_creation", "check_passwd_use_empty")
     if given.get("config") in _MYSQL_CONFIGS:
         result.drop("config")
+    elif config := given.get("config"):
+        result.obstacle = f"the agent would not read {config}, which can define the storage; use the default file"
     if given.get("binary", "").endswith("safe"):
         result.drop("binary")
     result.carry("binary")
@@ -170,14 +184,23 @@ def _apache(result: Translation, _: Primitive) -> None:
         result.parameters["unit"] = "apache2.service"
 
 
-def _openstack(result: Translation, _: Primitive) -> None:
+def _openstack(result: Translation, resource: Primitive) -> None:
     """See https://opendev.org/openstack/openstack-resource-agents, whose agents run each service's own binary."""
-    given = result.remaining
-    result.carry("config", "user")
+    given, declared = result.remaining, {each.name for each in registry.load(result.service).parameters}
+    result.carry("config", "user", console_port="port")
+    if "options" in declared:
+        result.carry(additional_parameters="options")
     if result.service == "keystone":
         result.notes.append("keystone-all is not supported; move Keystone to uWSGI or Apache before you switch")
+    elif result.service.startswith("ceilometer") and "binary" not in given:
+        result.notes.append("binary is left at its default, because current releases have no program of the old name")
     else:
-        result.parameters["binary"] = posixpath.join("/usr/bin", given.pop("binary", result.service))
+        program = _OPENSTACK_AGENTS.get(resource.type, resource.type)
+        result.parameters["binary"] = posixpath.join("/usr/bin", given.pop("binary", program))
+    if resource.type == "neutron-server":
+        result.parameters["unit"] = "neutron-server.service"
+        result.notes.append("plugin_config is not passed on; link that file into the directory neutron.conf.d")
+    result.drop("plugin_config", "amqp_server_port", "database_server_port", "zeromq", "multibackend")
     result.drop("pid", "url", "client_binary", "keystone_get_token_url", *(name for name in given if name[:3] == "os_"))
 
 
@@ -200,6 +223,4 @@ _OCF_AGENTS: dict[str, tuple[str, Callable[[Translation, Primitive], None]]] = {
     "ocf:heartbeat:galera": ("galera", _galera),
     "ocf:heartbeat:rabbitmq-cluster": ("rabbitmq", _rabbitmq),
     "ocf:heartbeat:apache": (_APACHE, _apache),
-    "ocf:openstack:keystone": ("keystone", _openstack),
-    "ocf:openstack:nova-api": ("nova-api", _openstack),
 }

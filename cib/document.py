@@ -18,6 +18,7 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.schemas import matching_schema
 from quorate.cib.source_line import set_source_line
 from quorate.cib.topology.build import build
+from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.yaml_source import read_text
 from quorate.lib.errors import Problem, Unavailable
@@ -32,15 +33,20 @@ class Document:
     """A parsed CIB and its origin.
 
     *root* is the ``<cib>`` element; copy it before changing it. *name* identifies the source in messages (a file name,
-    or ``live``). *form* is ``xml`` or ``crm``. *lines* maps ids to source line numbers, where known. *implied*
-    is :attr:`.Topology.implied` if the CIB was generated from a topology.
+    or ``live``). *form* is ``xml`` or ``crm``. *lines* maps ids to source line numbers, where known. *topology*
+    is set if the CIB was generated from one.
     """
 
     name: str
     root: etree._Element
     form: str
     lines: Mapping[str, int] = field(default_factory=dict)
-    implied: frozenset[str] = frozenset()
+    topology: Topology | None = None
+
+    @property
+    def implied(self) -> frozenset[str]:
+        """The :attr:`.Topology.implied` settings. A CIB states everything."""
+        return self.topology.implied if self.topology else frozenset()
 
     def line(self, element: etree._Element) -> int | None:
         """Return the source line of *element* or of its nearest ancestor that has one, or None."""
@@ -93,7 +99,7 @@ def document_of_text(text: str, name: str) -> Document:
         # Drop the line numbers: they refer to the generated XML, not to the user's file.
         for element in generated.root.iter():
             set_source_line(element, 0)
-        return Document(name, generated.root, "xml", {}, topology.implied)
+        return Document(name, generated.root, "xml", {}, topology)
     return parse_document(text, name)
 
 

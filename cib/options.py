@@ -144,6 +144,7 @@ RESOURCE_META: Mapping[str, Kind] = {
     "resource-stickiness": SCORE,
     "target-role": one_of("Started", "Stopped", "Promoted", "Unpromoted"),
 }
+DEVICE_META: Mapping[str, Kind] = {**RESOURCE_META, "provides": one_of("unfencing")}
 
 # What a topology may set on the clone of an entry of "services".
 CLONE_META: Mapping[str, Kind] = {

@@ -27,9 +27,9 @@ def as_text(document: Document, findings: Iterable[Finding]) -> list[str]:
 
 def as_grouped_text(document: Document, findings: Iterable[Finding]) -> list[str]:
     """Like :func:`as_text`, but indent further findings of a rule below its first, and list at most _GROUP_SIZE."""
-    groups: dict[str, list[Finding]] = {}
+    groups: dict[tuple[str, Severity], list[Finding]] = {}
     for finding in findings:
-        groups.setdefault(finding.rule.id, []).append(finding)
+        groups.setdefault((finding.rule.id, finding.rule.severity), []).append(finding)
     lines = []
     for group in groups.values():
         lines += as_text(document, group[:1])

@@ -16,7 +16,7 @@ from quorate.cib.query.cluster import CibView
 
 
 class Severity(Enum):
-    """An error breaks the cluster or its availability, a warning is a likely problem, and a note is advisory."""
+    """An error breaks the cluster or its availability, a warning is wrong for nearly everyone, a note is advice."""
 
     ERROR = "error"
     WARNING = "warning"
@@ -43,11 +43,15 @@ class Context:
 
 @dataclass(frozen=True)
 class Violation:
-    """An element that violates a rule. *message* has no final full stop, because the fix text is appended."""
+    """An element that violates a rule. *message* has no final full stop, because the fix text is appended.
+
+    An *advisory* violation is only a note, because that variant is deliberate in many clusters.
+    """
 
     element: etree._Element
     message: str
     repairs: tuple[Repair, ...] = ()
+    advisory: bool = False
 
 
 Check = Callable[[Context], Iterator[Violation]]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lxml import etree
 
@@ -48,19 +48,25 @@ def select_rules(
     ]
 
 
-def lint(document: Document, rules: Iterable[Rule] = RULES, agents: Catalogue | None = None) -> list[Finding]:
-    """Return the findings sorted by line, with secrets redacted. By default, *agents* covers only ``ocf:quorate``."""
+def lint(
+    document: Document,
+    rules: Iterable[Rule] = RULES,
+    agents: Catalogue | None = None,
+    minimum: Severity = Severity.NOTE,
+) -> list[Finding]:
+    """Return the findings of at least *minimum* severity, sorted by line and with secrets redacted.
+
+    By default, *agents* covers only ``ocf:quorate``.
+    """
     context = Context(read_cib(document.root), agents or BuiltinCatalogue())
     redactor = Redactor([document.root])
     findings = []
     for rule in rules:
         for violation in rule.check(context):
-            identifier, line = _nearest_id(violation.element), document.line(violation.element)
-            findings.append(
-                Finding(
-                    rule, redactor.redact(violation.message), violation.element, identifier, line, violation.repairs
-                )
-            )
+            applied, element = replace(rule, severity=Severity.NOTE) if violation.advisory else rule, violation.element
+            if applied.severity.rank >= minimum.rank:
+                message, line = redactor.redact(violation.message), document.line(element)
+                findings.append(Finding(applied, message, element, _nearest_id(element), line, violation.repairs))
     return sorted(findings, key=lambda finding: finding.line or 0)
 
 

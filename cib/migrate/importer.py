@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from functools import cached_property
 from typing import Any
 
 import yaml
@@ -19,9 +19,11 @@ from quorate.cib.plan.update_resources import CLONE_STRUCTURE
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.fencing import Device
 from quorate.cib.query.nvpairs import Pairs, value
-from quorate.cib.query.placement import preferences
+from quorate.cib.query.placement import all_colocations, is_paired, permitted_nodes, start_orders
 from quorate.cib.query.resources import Primitive
-from quorate.cib.query.values import INFINITY, boolean
+from quorate.cib.query.values import INFINITY, number
+from quorate.cib.scheduler.result import Simulation
+from quorate.cib.scheduler.runner import cold_start
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
@@ -33,6 +35,7 @@ _OPERATOR_STATE = ("target-role", "is-managed", "maintenance", "maintenance-mode
 """Temporary settings. In a topology, every load would restore them."""
 _RETRY_LIMITS = ("migration-threshold", "failure-timeout", "start-failure-is-fatal")
 """Settings that were chosen for the old agents, and would override what the clustered agents need."""
+_STORAGE_AGENTS = re.compile(r"Filesystem|LVM.*|drbd.*|iscsi|Raid1|mdraid|rbd|ZFS|crypt|.*\.mount")
 
 
 @dataclass(frozen=True)
@@ -56,7 +59,8 @@ def import_cib(root: etree._Element, addresses: Mapping[str, str], resolve: Call
         resolve: Returns the IP address of a host name, or an empty string.
 
     Raises:
-        Problem: The CIB has no nodes, or *addresses* has an unknown node or an invalid address.
+        Problem: The CIB has no nodes, or *addresses* has an unknown node or an invalid address. Also the errors of
+            :func:`~quorate.cib.scheduler.runner.simulate`, which shows where services with dependencies run.
     """
     cib = read_cib(root)
     if not cib.members:
@@ -155,19 +159,19 @@ class _Importer:
     def _service(self, resource: Primitive, result: Translation) -> str:
         """Add the service for *resource*, or return why that is not possible."""
         clone = self.cib.clone_of(resource.id)
-        if clone and (clone.kind == "bundle" or clone.unique):
-            return "bundles and globally unique clones are not supported"
-        if resource.element.xpath("instance_attributes/rule | ../instance_attributes/nvpair"):
-            return "its parameters depend on rules or on its parent"
-        if result.service == "galera" and result.assumed and not clone:
-            return "it runs on one node, so it is not a Galera cluster"
-        nodes = self._nodes_of(resource, result)
-        if not nodes:
-            return "it may not run on any cluster node"
+        nodes = permitted_nodes(self.cib, resource.id)
+        if result.hosts and {*result.hosts, *nodes} <= self.nodes.keys():
+            # The old agent fails on a node that is not in its list of members.
+            nodes = [name for name in nodes if name in result.hosts]
+        limit = number(value(clone.meta, "clone-max")) if clone else 1
+        instances = len(nodes[:limit])
+        if reason := next(self._obstacles(resource, result, nodes, instances), ""):
+            return reason
         service: dict[str, Any] = {} if resource.id == result.service else {"id": resource.id}
-        own_clone = None if resource.group else clone
-        if own_clone and own_clone.id != f"{resource.id}-clone":
-            service["clone_id"] = own_clone.id
+        if clone and clone.id != f"{resource.id}-clone":
+            service["clone_id"] = clone.id
+        if limit is not None or "clone-max" in dict(registry.load(result.service).meta):
+            service["meta"] = {"clone-max": str(instances)}
         if reason := self._set(self.topology["services"], result.service, service):
             return reason
         if len(nodes) < len(self.nodes):
@@ -175,23 +179,68 @@ class _Importer:
             for name in nodes:
                 self.nodes[name].setdefault("roles", []).append(result.service)
         self.hosts = result.hosts | self.hosts
-        self._service_settings(service, resource, result, own_clone.own_meta if own_clone else {})
-        if not own_clone:
-            result.notes.append(f"must be the only member of the clone {resource.id}-clone before you switch")
+        self._service_settings(service, resource, result, clone.own_meta if clone else {})
+        if not clone:
+            result.notes.append(f"must be in the clone {resource.id}-clone, with clone-max=1, before you switch")
         if result.assumed:
             result.notes.append(f"{resource.agent} is assumed to run {result.service}; if not, delete that service")
         result.notes += (f"parameter {name} has no equivalent" for name in result.remaining)
         self.notes += (f"{resource.id}: {note}" for note in result.notes)
         return ""
 
+    def _obstacles(self, resource: Primitive, result: Translation, nodes: list[str], instances: int) -> Iterator[str]:
+        """Yield why the service would not have the same *nodes*, number of *instances* and storage as *resource*."""
+        cib, clone = self.cib, self.cib.clone_of(resource.id)
+        if result.obstacle:
+            yield result.obstacle
+        if clone and (clone.kind == "bundle" or clone.unique):
+            yield "bundles and globally unique clones are not supported"
+        if resource.element.xpath("instance_attributes/rule | ../instance_attributes/nvpair"):
+            yield "its parameters depend on rules or on its parent"
+        if resource.group:
+            yield f"it is a member of the group {resource.group}; give it a clone of its own, and import again"
+        if remote := [name for name in nodes if name not in self.nodes]:
+            yield f"it may run on the remote node {remote[0]}, and only cluster nodes are imported"
+        if not instances:
+            yield "its permanent location constraints and clone-max allow no instance on a cluster node"
+        names = cib.constraint_names(resource.id)
+        orders = [each for each in start_orders(cib) if each.then in names and each.score]
+        colocations = [each for each in all_colocations(cib) if each.dependent in names and each.score >= INFINITY]
+        for other in (part for each in colocations for part in cib.primitives_of(each.primary)):
+            if _STORAGE_AGENTS.fullmatch(other.type) and (not cib.clone_of(other.id) or cib.is_promotable(other.id)):
+                yield f"its storage {other.id} moves between nodes"
+        if resource.has_data:
+            yield from self._member_obstacles(resource, result, nodes, instances)
+        # Our clones are interleaved, so an instance starts only beside an instance of each clone that it waits for.
+        for order in orders if not (clone and clone.interleave) else ():
+            parts = cib.primitive_ids(order.first) if is_paired(cib, order) else ()
+            if any(set(nodes) - set(self._cold_start.where(part)) for part in parts):
+                yield f"as an interleaved clone it would run only beside {order.first}; make {order.id} optional"
+
+    def _member_obstacles(
+        self, resource: Primitive, result: Translation, nodes: list[str], instances: int
+    ) -> Iterator[str]:
+        """A database or broker gets a member with its own data on each of *nodes*, so it must have one there now."""
+        clone, listed = self.cib.clone_of(resource.id), ", ".join(nodes)
+        if clone is None:
+            yield "it is not cloned, so it is a single server and not a cluster"
+        elif (active := min(instances, clone.promoted_max if clone.promotable else instances)) < len(nodes):
+            yield f"it runs {active} server(s), but would have a member on each of {listed}"
+        known = result.hosts.keys() & self.cib.node_names
+        if result.hosts and (len(result.hosts) != len(nodes) or not known <= set(nodes)):
+            yield f"its members are {', '.join(result.hosts)}, but it runs on {listed}"
+        if missing := [name for name in nodes if name not in self._cold_start.where(resource.id)]:
+            yield f"it would have a member on {missing[0]}, where it does not start in a simulated cold start"
+
+    @cached_property
+    def _cold_start(self) -> Simulation:
+        return cold_start(self.cib.root)
+
     def _service_settings(
         self, service: dict[str, Any], resource: Primitive, result: Translation, clone: Pairs
     ) -> None:
         declared = dict(registry.load(result.service).meta)
-        replaced = {*CLONE_STRUCTURE, *declared} - {"clone-max"}
-        if "clone-max" in declared and self.cib.clone_of(resource.id) and "clone-max" not in clone:
-            # The agent would reduce an active/active service to one instance.
-            service["meta"] = {"clone-max": str(len(self._nodes_of(resource, result)))}
+        replaced = {*CLONE_STRUCTURE, *declared}
         for key, label, values in (
             ("parameters", "parameter", result.parameters),
             ("meta", "meta attribute", _settings({**clone, **resource.own_meta}, *replaced)),
@@ -203,23 +252,6 @@ class _Importer:
             longest = max((each.timeout for each in resource.operations if each.name in old_actions), default=0) // 1000
             if longest > registry.load(result.service).action_timeout(action, 0):
                 self._set(service, "operations", {**service.get("operations", {}), action: {"timeout": f"{longest}s"}})
-
-    def _nodes_of(self, resource: Primitive, result: Translation) -> list[str]:
-        """Return the nodes that the resource lists, or else those that its permanent constraints allow."""
-        if result.hosts and result.hosts.keys() <= self.cib.node_names:
-            return [name for name in self.nodes if name in result.hosts]
-        now = datetime.now().astimezone()
-        scores = {
-            name: [each for each in preferences(self.cib, resource.id, name, now) if not each.id.startswith("cli-")]
-            for name in self.nodes
-        }
-        exclusive = [name for name in scores if any(each.discovery == "exclusive" for each in scores[name])]
-        symmetric = boolean(value(self.cib.properties, "symmetric-cluster")) is not False
-        return [
-            name
-            for name in exclusive or scores
-            if (symmetric or scores[name]) and all(each.score > -INFINITY for each in scores[name])
-        ]
 
     def _fencing(self) -> set[str]:
         """Import all fencing devices or none, so that a load cannot change which nodes they fence. Return their ids."""

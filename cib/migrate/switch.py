@@ -10,13 +10,14 @@ Invariant: maintenance mode ends only if the scheduler, given the real probe res
 from __future__ import annotations
 
 import copy
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 
 from lxml import etree
 
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical.normalize import configuration
+from quorate.cib.check import check_change
 from quorate.cib.migrate.target import Switch, find_switches, switched
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import SettleTimeout, wait_until_settled
@@ -45,11 +46,18 @@ _CHECKS = 3
 
 
 def migrate(
-    cluster: Cluster, source: etree._Element, timeout: SettleTimeout, report: Callable[[str], None], *, dry_run: bool
+    cluster: Cluster,
+    source: etree._Element,
+    timeout: SettleTimeout,
+    report: Callable[[str], None],
+    *,
+    dry_run: bool,
+    allowed: Collection[str] = (),
 ) -> None:
     """Switch the resources of *cluster* to the agents that they have in the CIB *source*, after saving a backup.
 
     A cluster that was in maintenance mode stays in it. *timeout* applies to each step. *report* gets progress lines.
+    *allowed* is passed to :func:`~quorate.cib.check.check_change`.
 
     Raises:
         Problem: The resources cannot be switched, or the cluster is not healthy. Nothing was changed.
@@ -62,7 +70,8 @@ def migrate(
     if not switches:
         report("nothing to switch: no resource has the same id and another agent")
         return
-    switched(before.root, wanted, switches)  # refuses bad constraints before anything is changed
+    for warning in check_change(before.root, switched(before.root, wanted, switches), allowed):
+        report(f"warning: {warning}")
     migration = _Migration(cluster, switches, timeout, _running_instances(before, switches))
     for each in switches:
         report(f"{each.resource}: {each.old} → {each.new}")

@@ -37,7 +37,8 @@ def only_stale_operations_pending(cib: str, now: str) -> bool:
         expected = (*key.split(":"), "0", "0", "0")[2]
         operation.attrib.update({"rc-code": expected, "op-status": "0", "transition-magic": f"0:{expected};{key}"})
         operation.set("call-id", _last_failure(operation).get("call-id", "-1"))
-    return not simulate(root, now=now).steps
+    run = simulate(root, now=now)
+    return not (run.steps or run.stalls)
 
 
 def _is_stale(operation: etree._Element, now: float) -> bool:

@@ -25,7 +25,7 @@ from quorate.cib.plan.risk import Risk, risks
 from quorate.cib.secret import Redactor
 from quorate.lib.errors import Problem
 
-FORMAT = 1
+FORMAT = 2
 """The version of the plan file format."""
 
 
@@ -129,7 +129,7 @@ def _decode_plan(data: Mapping[str, Any]) -> Plan:
             fenced=tuple(predicted["fenced"]),
             recurring_changes=tuple(predicted["recurring_changes"]),
             assumed_promotions=tuple(predicted["assumed_promotions"]),
-            scheduler_errors=predicted["scheduler_errors"],
+            stalls=tuple(predicted["stalls"]),
         ),
         risks=tuple(Risk(**each) for each in data["risks"]),
     )

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from lxml import etree
 
 from quorate.cib.plan.history_workarounds import clear_stale_history
+from quorate.cib.plan.merge import digest
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
 from quorate.cib.scheduler.result import PlannedAction, Simulation, Step
@@ -68,7 +69,7 @@ class Prediction:
         recurring_changes: Recurring operations that are scheduled or cancelled for otherwise unaffected resources,
             such as ``vip: schedule monitor every 10s on n1``.
         assumed_promotions: Resources whose roles are uncertain, because their agents set promotion scores after start.
-        scheduler_errors: The scheduler's error output for the new configuration.
+        stalls: The actions that Pacemaker plans with the new configuration but can never begin, each with the reason.
     """
 
     effects: tuple[Effect, ...]
@@ -77,7 +78,7 @@ class Prediction:
     fenced: tuple[str, ...] = ()
     recurring_changes: tuple[str, ...] = ()
     assumed_promotions: tuple[str, ...] = ()
-    scheduler_errors: str = ""
+    stalls: tuple[str, ...] = ()
 
     @property
     def caused(self) -> tuple[Effect, ...]:
@@ -99,7 +100,7 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
     initial = read_state(current, when)
     unscored = {(each.resource, each.node) for each in initial.active} - _with_promotion_score(current)
     runs = _settle(new, unscored, when)
-    baseline = _settle(current, unscored, when)
+    baseline = runs if digest(new) == digest(current) else _settle(current, unscored, when)
     # crm_simulate repeats the actions whose effect it does not model. Only a loop that the change adds is an error.
     if _remaining_steps(runs[-1]) - _remaining_steps(baseline[-1]):
         raise Failed(
@@ -110,7 +111,9 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
         _effect(action, number, _key(action) in pending)
         for number, run in enumerate(runs, start=1)
         for action in run.actions
+        # Every transition repeats the actions that are still blocked.
         if action.kind not in _NO_OP_ACTIONS
+        and not (action.blocked and number > 1 and action in runs[number - 2].actions)
     )
     before, after = active_instances(initial), active_instances(runs[-1])
     affected = {effect.resource for effect in effects}
@@ -121,7 +124,7 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
         fenced=tuple(sorted({node for run in runs for node in run.fenced})),
         recurring_changes=_recurring_changes(runs, affected),
         assumed_promotions=_assumed_promotions(current, before, after),
-        scheduler_errors="\n".join(dict.fromkeys(run.errors for run in runs if run.errors)),
+        stalls=tuple(map(str, runs[-1].stalls)),
     )
 
 
@@ -158,8 +161,9 @@ def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> 
 
 
 def _remaining_steps(run: Simulation) -> set[Step]:
-    # A simulated node never leaves, so its shutdown is requested in every transition.
-    return {step for step in run.steps if step.task != "do_shutdown"}
+    # A simulated node never leaves, so its shutdown is requested in every transition. A stalled one also repeats
+    # its pseudo-actions.
+    return {step for step in run.steps if step.task != "do_shutdown" and not (run.stalls and step.kind == "pseudo")}
 
 
 def _with_promotion_score(cib: etree._Element) -> set[tuple[str, str]]:

@@ -8,22 +8,7 @@ from dataclasses import dataclass
 from quorate.cib.canonical.normalize import CanonicalConfig, Key
 from quorate.cib.plan.diff import REMOVED, Change
 from quorate.cib.plan.predict import Effect, Prediction
-
-STATEFUL_AGENTS = (
-    "galera",
-    "mariadb",
-    "mysql",
-    "pgsql",
-    "pgsqlms",
-    "rabbitmq",
-    "redis",
-    "mongodb",
-    "drbd",
-    "ndb",
-    "etcd",
-    "ceph",
-)
-"""Substrings that identify the agents of services with persistent data."""
+from quorate.cib.query.resources import STATEFUL_AGENTS
 
 _DISRUPTIVE_ACTIONS = ("stop", "restart", "recover", "move", "demote")
 

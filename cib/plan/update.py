@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
@@ -12,10 +13,14 @@ from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical import text
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
+from quorate.cib.lint.graph import reachable
 from quorate.cib.plan.merge import newer_schema, set_node_id
 from quorate.cib.plan.nvsets import Editor, put
 from quorate.cib.plan.update_resources import update_resources
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.constraints import Edge
 from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, Resolver
+from quorate.cib.query.placement import resource_edges
 from quorate.cib.query.values import boolean
 from quorate.lib.errors import Problem
 
@@ -30,6 +35,7 @@ _FATAL_START = "start-failure-is-fatal"
 _RETRYING_AGENTS = ("galera", "ndb-data", "rabbitmq")
 """The agents that fail a start on purpose, to let Pacemaker start a peer."""
 _RECOVERY_DEFAULTS = ("failure-timeout", "migration-threshold")
+_INVERSE = {"start": "stop", "stop": "start", "promote": "demote", "demote": "promote"}
 _LEVEL_KEY = ("target", "target-pattern", "target-attribute", "target-value", "index")
 
 
@@ -47,8 +53,9 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
     Args:
         current: The cluster's CIB. Objects and settings that *new* does not mention are kept.
         new: A complete CIB, usually generated from a topology.
-        implied: The properties and resource defaults in *new* that are only Quorate's defaults. They never replace a
-            value, and are not added to a cluster that has resources, whose behaviour they would change.
+        implied: What in *new* is only Quorate's default. Such a property or resource default never replaces a value,
+            and is not added to a cluster that has resources, whose behaviour it would change. Such an order
+            constraint is omitted if it would close a cycle.
 
     Raises:
         Problem: *new* cannot be merged, for example because one of its ids belongs to another kind of object.
@@ -58,10 +65,10 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
     target, source = configuration(result), configuration(new)
     in_use = bool(target.xpath("resources//primitive[not(@class='stonith')] | resources/bundle"))
     update_resources(_section(target, "resources"), source)
-    _update_constraints(target, source)
     for name in ("tags", "alerts", "acls"):
         for element in source.iterfind(f"{name}/*"):
             put(_section(target, name), element)
+    warnings = list(_update_constraints(result, new, implied))
     editor = Editor(target)
     _update_levels(editor, target, source)
     for name, tag in OPTION_SETS.items():
@@ -72,7 +79,7 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
                 _section(target, name), section, tag, skip | {*PACEMAKER_MANAGED_PROPERTIES} - {"cluster-name"}
             )
     _give_services_recovery_defaults(editor, target, source)
-    warnings = list(_update_nodes(editor, target, source))
+    warnings += _update_nodes(editor, target, source)
     if _FATAL_START in implied:
         warnings += _allow_start_retries(editor, target, source)
     for name in ("rsc_defaults", "op_defaults"):
@@ -102,17 +109,47 @@ def _update_nodes(editor: Editor, target: etree._Element, source: etree._Element
             yield f"the cluster has no node {name}; add it to corosync.conf, start it, and load the topology again"
 
 
-def _update_constraints(target: etree._Element, source: etree._Element) -> None:
-    """Add or replace constraints by id, unless the cluster has the same constraint, possibly under another id."""
-    old, new = Resolver(target), Resolver(source)
-    existing = {each.get("id"): text.constraint(each, old.follow) for each in target.iterfind("constraints/*")}
+def _update_constraints(result: etree._Element, new: etree._Element, implied: Collection[str]) -> Iterator[str]:
+    """Add or replace constraints by id, unless the cluster has the same one. Yield a warning for each omitted order."""
+    target, source = configuration(result), configuration(new)
+    ours, theirs = Resolver(source), Resolver(target)
+    existing = {each.get("id"): text.constraint(each, theirs.follow) for each in target.iterfind("constraints/*")}
     stated = {each.get("id"): each for each in source.iterfind("constraints/*")}
     others = {meaning for identifier, meaning in existing.items() if identifier not in stated}
+    defaults = {}
     for identifier, constraint in stated.items():
-        if text.constraint(constraint, new.follow) not in (
-            {existing[identifier]} if identifier in existing else others
-        ):
+        if text.constraint(constraint, ours.follow) in ({existing[identifier]} if identifier in existing else others):
+            continue
+        if constraint.tag == "rsc_order" and identifier in implied:
+            defaults[identifier] = constraint
+        else:
             put(_section(target, "constraints"), constraint)
+    if not defaults:
+        return
+    cib = read_cib(result)
+    later: dict[tuple[str, str], set[tuple[str, str]]] = defaultdict(set)
+    for name in cib.top_level:
+        later[name, "start"].add((name, "promote"))
+        later[name, "demote"].add((name, "stop"))
+    for first, then in (pair for edge in resource_edges(cib, cib.orders) for pair in _ordered_actions(cib, edge)):
+        later[first].add(then)
+    for edge in (each for each in read_cib(new).orders if each.id in defaults):
+        pairs = list(_ordered_actions(cib, edge))
+        if any(first in reachable(later, then) for first, then in pairs):
+            yield f"the default order {edge.id} is omitted: the cluster orders {edge.then} before {edge.first}"
+            continue
+        put(_section(target, "constraints"), defaults[edge.id])
+        for first, then in pairs:
+            later[first].add(then)
+
+
+def _ordered_actions(cib: CibView, order: Edge) -> Iterator[tuple[tuple[str, str], tuple[str, str]]]:
+    """Yield the (top-level resource, action) that comes first and the one that waits, and the inverse if it applies."""
+    first, then = cib.top_level_id(order.first), cib.top_level_id(order.then)
+    if first != then:
+        yield (first, order.first_detail), (then, order.then_detail)
+        if boolean(order.element.get("symmetrical")) is not False:
+            yield (then, _INVERSE.get(order.then_detail, "")), (first, _INVERSE.get(order.first_detail, ""))
 
 
 def _update_levels(editor: Editor, target: etree._Element, source: etree._Element) -> None:

@@ -8,9 +8,8 @@ from dataclasses import dataclass
 
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
-from quorate.cib.query.constraints import Location
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.placement import locations_of
+from quorate.cib.query.placement import locations_of, rule_attributes
 from quorate.cib.query.resources import PROMOTED_ROLES, TopLevelResource, base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE, recorded_resources
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
@@ -61,16 +60,6 @@ def _require_no_pending_demotion(first: Simulation) -> None:
                 f"cannot be checked: the scheduler is about to demote {step.resource} on {step.node}, so the result of "
                 "a fault depends on timing. Query the CIB again afterwards, or remove its status section"
             )
-
-
-def rule_attributes(cib: CibView, location: Location) -> set[str]:
-    """Return the names of the node attributes that the rules of *location* read."""
-    return {
-        name
-        for rule in map(cib.resolver.follow, location.rules)
-        for element in rule.iter("rule", "expression")
-        if (name := element.get("attribute") or element.get("score-attribute"))
-    }
 
 
 def unmodelled_attributes(cib: CibView) -> set[str]:

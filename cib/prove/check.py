@@ -10,7 +10,7 @@ from quorate.cib.prove.baseline import unmodelled_attributes
 from quorate.cib.prove.dependencies import Dependencies, members
 from quorate.cib.prove.disruption import Disruptions
 from quorate.cib.prove.instances import configured_id, healthy
-from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, RECOVERY, UNDISTURBED, UNIQUE, Invariants
+from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, PROGRESS, RECOVERY, UNDISTURBED, UNIQUE, Invariants
 from quorate.cib.prove.ordering import premature_starts
 from quorate.cib.prove.simulator import NOW, Phase
 from quorate.cib.query.cluster import CibView, read_cib
@@ -18,6 +18,7 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of, preferences
 from quorate.cib.query.resources import PROMOTED_ROLES, base_id
 from quorate.cib.query.values import INFINITY, boolean
+from quorate.cib.quorum import without_spare_member
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import parse
 
@@ -55,6 +56,8 @@ class InvariantChecker:
         self._baseline = healthy(baseline)
         self._baseline_cib = read_cib(parse(baseline.after), NOW)
         self._dependencies = Dependencies(cib)
+        self._stalls = baseline.stalls
+        self._fragile = {each.top_level_id: message for each, message in without_spare_member(cib)}
         self._promoted = {item.owner for item in self._baseline if item.role in PROMOTED_ROLES}
         running = {configured_id(cib, item.resource) for item in self._baseline}
         self._members = {name: running.intersection(members(cib, name)) for name in cib.top_level}
@@ -79,6 +82,9 @@ class InvariantChecker:
 
     def check_baseline(self) -> Iterator[Violation]:
         """Yield the violations that exist without any fault."""
+        for name, stall in {self._cib.top_level_id(each.resource): each for each in reversed(self._stalls)}.items():
+            if self._invariants.progress:
+                yield Violation(PROGRESS, name, stall.node, str(stall), -1)
         for name, active in self.counts.items():
             minimum = self._minimum(name)
             explicit = name in self._invariants.services or self._invariants.active > 1
@@ -94,6 +100,9 @@ class InvariantChecker:
                 found += self._check_active(index, phase, phases[:index])
                 found += self._check_ordered(index, phase)
                 found += self._check_undisturbed(index, phase)
+            if index == 0 and len(phase.lost) == 1 and not phase.partition:
+                found += self._check_majority(phase)
+            found += self._check_progress(index, phase)
             if phase.healing:
                 found += self._check_recovery(index, phase)
             found += self._check_fencing(index, phase, phases)
@@ -122,6 +131,26 @@ class InvariantChecker:
                 not earlier or phase.healing or self._spare_nodes(name, (*earlier, phase)) >= minimum
             ):
                 yield Violation(ACTIVE, name, "", f"{name} has {remaining} active; {minimum} required", index)
+
+    def _check_majority(self, phase: Phase) -> Iterator[Violation]:
+        """The loss of one node must leave a majority, both of the cluster's votes and of each service's members."""
+        remaining = self.count_all(healthy(phase.final))
+        # With a watchdog, a node without quorum resets itself.
+        resets = self._cib.watchdog and self._cib.no_quorum_policy != "ignore"
+        for name, count in self.counts.items():
+            if not 0 < self._minimum(name) <= count:
+                continue
+            if not phase.quorate and (resets or remaining[name] < self._minimum(name)):
+                yield Violation(ACTIVE, name, "", f"{name} is down, because the remaining node has no quorum", 0)
+            elif name in self._fragile and any(item.owner == name and phase.affects(item) for item in self._baseline):
+                yield Violation(ACTIVE, name, "", self._fragile[name], 0)
+
+    def _check_progress(self, index: int, phase: Phase) -> Iterator[Violation]:
+        known = {(stall.task, stall.resource) for stall in self._stalls}
+        for stall in phase.final.stalls:
+            if (stall.task, stall.resource) not in known:
+                message = str(stall) if phase.quorate else f"without quorum, {stall}"
+                yield Violation(PROGRESS, stall.resource or stall.node, stall.node, message, index)
 
     def _spare_nodes(self, service: str, phases: tuple[Phase, ...]) -> int:
         """Count the online nodes that may run *service*, and on which nothing that it requires has failed."""
@@ -152,7 +181,7 @@ class InvariantChecker:
             yield Violation(ORDERED, resource, node, message, index)
 
     def _check_fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[Violation]:
-        expected = phase.lost
+        expected = phase.lost | phase.evicted
         if phase.partition:
             # In a network partition, inquorate nodes may be fenced by the other side or by themselves.
             expected = frozenset().union(

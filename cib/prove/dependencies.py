@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import combinations, product
 
-from quorate.cib.prove.baseline import rule_attributes
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.constraints import direct_edges, kind_of
-from quorate.cib.query.placement import locations_of
+from quorate.cib.query.placement import locations_of, rule_attributes
 from quorate.cib.query.values import INFINITY
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
 

@@ -8,7 +8,7 @@ import random
 import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from lxml import etree
@@ -34,6 +34,7 @@ from quorate.cib.prove.proof import (
 from quorate.cib.prove.simulator import NOW, FaultSimulator, Phase, Scheduler, State
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.quorum import lacks_third_vote
 from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
 from quorate.cib.secret import Redactor
@@ -112,6 +113,8 @@ class _Prover:
         for service in invariants.services:
             if service not in self._cib.top_level and service not in self._cib.by_id:
                 raise Problem(f"{name}: invariants: the CIB has no resource {service!r}")
+        if invariants.even_split is None and lacks_third_vote(self._cib):
+            invariants = replace(invariants, even_split="stop")
         self._invariants = invariants
         self._options = options
         self._name = name
@@ -312,9 +315,9 @@ class _Prover:
         if nodes % 2 == 0:
             keeps_quorum = self._invariants.half_keeps_quorum(nodes)
             assumptions.append(
-                "in an even split, one half keeps quorum (even_split: one)"
+                "in an even split, one half keeps quorum (--even-split one)"
                 if keeps_quorum
-                else "in an even split, neither half has quorum (even_split: stop)"
+                else "in an even split, neither half has quorum (--even-split stop)"
             )
         return tuple(assumptions)
 
@@ -328,4 +331,6 @@ def _placement(active: Iterable[ActiveInstance]) -> Placement:
 
 
 def _actions(phase: Phase) -> tuple[PlannedAction, ...]:
-    return tuple(action for transition in phase.transitions for action in transition.actions)
+    actions = [action for transition in phase.transitions for action in transition.actions]
+    # Every transition repeats the actions that are still blocked.
+    return tuple(each for number, each in enumerate(actions) if not (each.blocked and each in actions[:number]))

@@ -8,7 +8,7 @@ from dataclasses import replace
 from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, NodeLoss, Split
 from quorate.cib.prove.check import Violation, fencing_problem
 from quorate.cib.prove.dependencies import members
-from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, RECOVERY, UNDISTURBED, UNIQUE, Invariants
+from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, PROGRESS, RECOVERY, UNDISTURBED, UNIQUE, Invariants
 from quorate.cib.prove.links import describe_locations, links, shortest_path
 from quorate.cib.prove.ordering import promoted_colocations
 from quorate.cib.prove.proof import Counterexample
@@ -29,6 +29,7 @@ class Explainer:
 
     def __init__(self, cib: CibView, invariants: Invariants, start: State, timeout: float) -> None:
         self._cib = cib
+        self._invariants = invariants
         self._start = start
         self._timeout = timeout
         self._simulator = FaultSimulator(cib, invariants, Scheduler(timeout=timeout))
@@ -52,7 +53,14 @@ class Explainer:
         if violation.invariant == ORDERED:
             yield from self._ordering_causes(violation)
             return
+        if violation.invariant == PROGRESS:
+            return  # The message names the constraints.
         owner = self.owner(violation.subject)
+        lost_one = isinstance(case.events[0], NodeLoss) and len(self._cib.members) == 2
+        if violation.invariant == ACTIVE and lost_one and not self._invariants.half_keeps_quorum(2):
+            yield "one of two votes is no majority, and two_node needs devices with which the nodes fence each other"
+            yield "a quorum device is not visible in the CIB; if the cluster has one, pass --even-split one"
+            return
         if violation.invariant == UNIQUE:
             if problem := fencing_problem(self._cib):
                 yield f"{problem}, so a lost node is assumed to be down without confirmation"
@@ -80,9 +88,6 @@ class Explainer:
                 primitive = self._cib.by_id.get(base_id(event.instance))
                 if primitive is None:
                     continue
-                for operation in primitive.operations:
-                    if operation.on_fail == "fence":
-                        yield f"operation {operation.id} has on-fail=fence: its failure gets the node fenced"
                 if not any(operation.on_fail for operation in primitive.operations):
                     yield "a failed stop leads to fencing unless on-fail overrides it"
 
@@ -137,7 +142,7 @@ class Explainer:
         return self._cib.top_level_id(name)
 
     def _scores(self, violation: Violation, case: Case) -> Iterator[str]:
-        if violation.invariant in (FENCING, ORDERED):
+        if violation.invariant in (FENCING, ORDERED, PROGRESS):
             return
         state = self._start
         phases: list[Phase] = []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from quorate.cib.topology import model
+from quorate.cib.topology.model import Topology
 
 ACTIVE = "active"
 UNDISTURBED = "undisturbed"
@@ -13,15 +13,17 @@ FENCING = "fencing"
 UNIQUE = "unique"
 RECOVERY = "recovery"
 ORDERED = "ordered"
-NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY, ORDERED)
+PROGRESS = "progress"
+NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY, ORDERED, PROGRESS)
 
 DESCRIPTIONS: Mapping[str, str] = {
     ACTIVE: "at least k instances of each service stay active",
     UNDISTURBED: "no healthy instance is restarted, stopped or moved, except for a dependency or intended failback",
-    FENCING: "every lost node is fenced, and no other node is",
+    FENCING: "every lost node is fenced, and no other node is, unless on-fail=fence asks for it",
     UNIQUE: "no resource has more active or promoted instances than allowed",
     RECOVERY: "all instances return after the fault is healed",
     ORDERED: "a resource that must run with a promoted instance starts after the promotion",
+    PROGRESS: "every action that the scheduler plans can begin",
 }
 
 
@@ -33,7 +35,8 @@ class Invariants:
         active: The default minimum number of active instances per service.
         services: Overrides of *active*, by the id of a service or of one of its primitives.
         even_split: ``stop`` if half of the nodes has no quorum; ``one`` if either half may keep it (Corosync's two_node
-            or auto_tie_breaker, or a quorum device). None means ``one`` for two nodes, otherwise ``stop``.
+            or auto_tie_breaker, or a quorum device). None means ``one`` for two nodes, otherwise ``stop``. A proof
+            replaces None by ``stop`` if the CIB :func:`~quorate.cib.quorum.lacks_third_vote`.
     """
 
     active: int = 1
@@ -43,6 +46,7 @@ class Invariants:
     unique: bool = True
     recovery: bool = True
     ordered: bool = True
+    progress: bool = True
     even_split: str | None = None
 
     def min_active(self, service: str, resources: tuple[str, ...] = ()) -> int:
@@ -59,8 +63,9 @@ class Invariants:
         return nodes == 2 if self.even_split is None else self.even_split == "one"
 
 
-def from_topology(declared: model.Invariants) -> Invariants:
-    """Convert the ``invariants`` section of a topology."""
+def from_topology(topology: Topology) -> Invariants:
+    """Return the ``invariants`` of *topology*, with the quorum that its rendered corosync.conf provides."""
+    declared = topology.invariants
     return Invariants(
         active=declared.default,
         services=dict(declared.active),
@@ -69,5 +74,6 @@ def from_topology(declared: model.Invariants) -> Invariants:
         unique=declared.unique,
         recovery=declared.recovery,
         ordered=declared.ordered,
-        even_split="one" if declared.even_split else None,
+        progress=declared.progress,
+        even_split="one" if topology.two_node else "stop",
     )

@@ -14,6 +14,7 @@ from quorate.cib.prove.cases import ERROR, Event, FailedStart, Failure, NodeLoss
 from quorate.cib.prove.instances import with_remote_nodes
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
+from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import (
@@ -59,6 +60,7 @@ class Phase:
         quorate: The partition has quorum after the event.
         healing: This is the final phase, in which all faults are healed.
         partition: The nodes on this side of a network partition; empty for other events.
+        evicted: The node that the failed operation's ``on-fail`` has had fenced or put in standby.
         may_retry_forever: The start keeps failing on the same node, so the cluster is not required to settle.
     """
 
@@ -70,6 +72,7 @@ class Phase:
     quorate: bool = True
     healing: bool = False
     partition: frozenset[str] = frozenset()
+    evicted: frozenset[str] = frozenset()
     may_retry_forever: bool = False
 
     @property
@@ -91,7 +94,7 @@ class Phase:
         """Return whether the event itself hit *item*, an instance of the state before it."""
         if (item.instance, item.node) in self.failed:
             return True
-        return not self.lost.isdisjoint((item.node, self.before.host(item.node)))
+        return not (self.lost | self.evicted).isdisjoint((item.node, self.before.host(item.node)))
 
 
 @dataclass(frozen=True)
@@ -223,12 +226,22 @@ class FaultSimulator:
             transitions,
             failed=failed,
             quorate=state.last.quorum,
+            evicted=frozenset({event.node} if self._evicts(event) else ()),
             may_retry_forever=any(
                 item.failed and (item.instance, item.node) in failed for item in transitions[-1].active
             ),
         )
         # A node that was fenced because of the failure rejoins when the faults are healed.
         return (phase,), State(phase.final, phase.final.after, state.lost | phase.fenced, state.failed | failed)
+
+    def _evicts(self, event: Failure | FailedStart) -> bool:
+        """Return whether the operator has asked for the node to be fenced or put in standby after *event*."""
+        operations = self._cib.by_id[base_id(event.instance)].operations
+        policies = [each.on_fail for each in operations if each.recurring and each.interval == event.interval]
+        if isinstance(event, FailedStart):
+            starts = [each.on_fail for each in operations if each.name == "start"]
+            policies += starts or [value(self._cib.op_defaults, "on-fail") or ""]
+        return "fence" in policies or "standby" in policies
 
     def _fail_to_start(self, state: State, event: Failure | FailedStart) -> tuple[Simulation, ...]:
         """Fail the start until migration-threshold is reached, raising the fail count to skip intermediate retries."""

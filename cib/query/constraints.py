@@ -120,6 +120,11 @@ def kind_of(order: etree._Element) -> str:
     return "Optional" if score(order.get("score")) == 0 else "Mandatory"
 
 
+def needs_any_instance(order: etree._Element) -> bool:
+    """Return whether an order has ``require-all=false``, so that one instance or set member on any node meets it."""
+    return any(boolean(each.get("require-all")) is False for each in (order, *order.iterfind("resource_set")))
+
+
 def referenced_resources(constraint: etree._Element) -> Iterator[tuple[str, etree._Element]]:
     """Yield (resource id, referring element) for each resource that *constraint* names."""
     for name in ("rsc", "with-rsc", "first", "then"):

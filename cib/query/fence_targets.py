@@ -34,15 +34,24 @@ def shared_targets(devices: Iterable[DeviceSettings]) -> Iterator[tuple[str, str
                     )
 
 
+def bmc_address(agent: str, parameters: Mapping[str, str]) -> str:
+    """Return the address of the BMC in a device's *parameters*, or an empty string for another kind of *agent*."""
+    # Without an address parameter, these agents take the plug as the address.
+    found = (parameters[name] for name in ("ip", "ipaddr", "plug", "port") if parameters.get(name))
+    return next(found, "") if _BMC_AGENT.fullmatch(agent) else ""
+
+
 def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator[tuple[Hashable, str]]:
     """Yield an identity and a description for each thing that the device switches off for one node."""
     plug = parameters.get("plug") or parameters.get("port") or mapped
     if _BMC_AGENT.fullmatch(agent):
-        # Without an address parameter, these agents take the plug as the address.
-        if address := parameters.get("ip") or parameters.get("ipaddr") or plug:
+        if address := bmc_address(agent, parameters) or plug:
             port = parameters.get("ipport")
             selectors = tuple(parameters[name] for name in _BMC_SELECTORS if name in parameters)
-            yield (_canonical(address), None if port in _DEFAULT_PORTS else port, selectors), f"BMC address {address}"
+            yield (
+                (canonical_host(address), None if port in _DEFAULT_PORTS else port, selectors),
+                f"BMC address {address}",
+            )
     elif plug and agent.startswith("fence_"):
         switch = frozenset(
             (name, value)
@@ -53,7 +62,8 @@ def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator
             yield (agent, switch, each), f"plug {each}"
 
 
-def _canonical(address: str) -> str:
+def canonical_host(address: str) -> str:
+    """Return one spelling for all those of an IP address or host name."""
     try:
         return str(ipaddress.ip_address(address.strip("[] ")))
     except ValueError:

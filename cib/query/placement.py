@@ -5,11 +5,20 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import pairwise, product
 
 from quorate.cib.query.cluster import CibView
-from quorate.cib.query.constraints import Edge, Location, direct_edges, kind_of, referenced_resources
+from quorate.cib.query.constraints import (
+    CLI_PREFIXES,
+    Edge,
+    Location,
+    direct_edges,
+    kind_of,
+    needs_any_instance,
+    referenced_resources,
+)
+from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.query.rules import has_date_expression, rule_applies
 from quorate.cib.query.values import INFINITY, as_score, boolean
@@ -54,8 +63,14 @@ def preferences(
 
     With *promoted*, yield the scores for its promotion instead of those for running there.
     """
-    attributes = _rule_attributes(cib, node)
-    for location in locations_of(cib, resource):
+    return _scores(cib, locations_of(cib, resource), node, now, promoted=promoted)
+
+
+def _scores(
+    cib: CibView, locations: Iterable[Location], node: str, now: datetime, *, promoted: bool
+) -> Iterator[Preference]:
+    attributes = _testable_attributes(cib, node)
+    for location in locations:
         if (location.node or "").lower() == node.lower() and (location.role in PROMOTED_ROLES) == promoted:
             yield Preference(location.id, location.score or 0, location.discovery)
         for rule in map(cib.resolver.follow, location.rules):
@@ -65,9 +80,44 @@ def preferences(
                 yield Preference(location.id, score, location.discovery, rule.get("id", ""))
 
 
+def permitted_nodes(cib: CibView, resource: str) -> list[str]:
+    """Return the cluster, remote and guest nodes on which the permanent location constraints let *resource* run.
+
+    Moves, bans, and rules that read the date or a transient attribute neither exclude a node nor enable one.
+    """
+    permanent = {"#uname", "#id", "#kind", *(name for node in cib.nodes for name in node.attributes)}
+    locations = list(locations_of(cib, resource))
+    lasting = [
+        location
+        for location in locations
+        if not location.id.startswith(CLI_PREFIXES)
+        and not any(has_date_expression(cib.resolver.follow(rule)) for rule in location.rules)
+        and rule_attributes(cib, location) <= permanent
+    ]
+    exclusive = any(location.discovery == "exclusive" for location in locations)
+    symmetric = boolean(value(cib.properties, "symmetric-cluster")) is not False
+
+    def permits(node: str) -> bool:
+        found = list(_scores(cib, lasting, node, datetime.now(UTC), promoted=False))
+        enabled = any(each.discovery == "exclusive" for each in found) if exclusive else symmetric or bool(found)
+        return enabled and all(each.score > -INFINITY for each in found) and sum(each.score for each in found) >= 0
+
+    return list(filter(permits, cib.hosts))
+
+
+def rule_attributes(cib: CibView, location: Location) -> set[str]:
+    """Return the names of the node attributes that the rules of *location* read."""
+    return {
+        name
+        for rule in map(cib.resolver.follow, location.rules)
+        for element in rule.iter("rule", "expression")
+        if (name := element.get("attribute") or element.get("score-attribute"))
+    }
+
+
 def inactive_date_rules(cib: CibView, resource: str, now: datetime) -> Iterator[tuple[str, str]]:
     """Yield (constraint id, rule id) for each date-based location rule of *resource* that matches no node *now*."""
-    nodes = [_rule_attributes(cib, node.name) for node in cib.nodes]
+    nodes = [_testable_attributes(cib, node.name) for node in cib.nodes]
     for location in locations_of(cib, resource):
         for rule in map(cib.resolver.follow, location.rules):
             if has_date_expression(rule) and not any(rule_applies(rule, attributes, now) for attributes in nodes):
@@ -108,6 +158,12 @@ def start_orders(cib: CibView) -> Iterator[Edge]:
             yield Edge(edge.then, edge.first, edge.element, 0, inverse[edge.then_detail], inverse[edge.first_detail])
 
 
+def is_paired(cib: CibView, order: Edge) -> bool:
+    """Return whether *order* makes an interleaved clone wait for the instance on its own node, not for any or all."""
+    any_node = needs_any_instance(order.element) or cib.meta(order.first, "clone-min")
+    return cib.clone_of(order.first) is not None and not any_node
+
+
 def required_tickets(cib: CibView, resource: str, *, promoted: bool = False) -> Iterator[tuple[str, str]]:
     """Yield (constraint id, ticket) for each ticket that *resource* needs in order to run, or to be *promoted*."""
     names = cib.constraint_names(resource)
@@ -119,14 +175,14 @@ def required_tickets(cib: CibView, resource: str, *, promoted: bool = False) -> 
                 yield constraint.get("id", ""), constraint.get("ticket", "")
 
 
-def _rule_attributes(cib: CibView, node: str) -> dict[str, str]:
+def _testable_attributes(cib: CibView, node: str) -> dict[str, str]:
     """Return the attributes of *node* that a rule can test, including the built-in ones."""
-    entry = cib.node_by_name.get(node)
+    entry, guest = cib.node_by_name.get(node), node in cib.remotes and cib.remotes[node].id != node
     return {
         **{name: pair.value for name, pair in cib.node_attributes(node).items()},
         "#uname": node,
         "#id": entry.id if entry else node,
-        "#kind": "cluster" if node in cib.members else "remote",
+        "#kind": "cluster" if node in cib.members else "container" if guest else "remote",
     }
 
 

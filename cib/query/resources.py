@@ -19,6 +19,9 @@ CONTAINERS = ("group", "clone", "master", "bundle")
 PROMOTED_ROLES = ("Promoted", "Master")
 UNPROMOTED_ROLES = ("Unpromoted", "Slave")
 
+STATEFUL_AGENTS = ("galera", "mariadb", "mysql", "pgsql", "rabbitmq", "redis", "mongodb", "drbd", "ndb", "etcd", "ceph")
+"""Substrings that identify the agents of services with persistent data."""
+
 _INSTANCE_NUMBER = re.compile(r":\d+$")
 
 
@@ -146,6 +149,11 @@ class Primitive:
     def is_fence_device(self) -> bool:
         """Whether it is a fencing device."""
         return self.standard == "stonith"
+
+    @property
+    def has_data(self) -> bool:
+        """Whether it is one of the :data:`STATEFUL_AGENTS`."""
+        return any(name in self.type.lower() for name in STATEFUL_AGENTS)
 
     @property
     def top_level_id(self) -> str:

@@ -72,6 +72,24 @@ class Step:
 
 
 @dataclass(frozen=True)
+class Stall:
+    """A planned action that never begins, because of *reason*, which names the order *constraints* involved.
+
+    *task* is a noun such as ``stop`` or ``probe``. *resource* is the primitive's id, or empty for a node action.
+    """
+
+    task: str
+    resource: str
+    node: str
+    reason: str
+    constraints: tuple[str, ...]
+
+    def __str__(self) -> str:
+        subject = f"{self.resource} on {self.node}" if self.resource else self.node
+        return f"the {self.task} of {subject} is blocked: {self.reason}"
+
+
+@dataclass(frozen=True)
 class ActiveInstance:
     """A resource instance that Pacemaker considers active on a node. A multiply active one appears once per node.
 
@@ -129,7 +147,7 @@ class Simulation:
         active: The instances after the transition, or before it if it was only planned. The same applies to *nodes*.
         fenced: The nodes that the transition reboots or powers off.
         after: The resulting CIB as XML, usable as input for the next run.
-        errors: Error output of crm_simulate, normally empty.
+        stalls: The actions that were left over when nothing more could run; see :mod:`.stalls`.
         graph: The transition graph as XML; see :mod:`.graph`.
         aborted: Only the first part of the graph was executed; see :mod:`.abort`.
     """
@@ -142,7 +160,7 @@ class Simulation:
     nodes: tuple[NodeState, ...]
     quorum: bool
     after: str = field(repr=False)
-    errors: str = ""
+    stalls: tuple[Stall, ...] = ()
     graph: str = field(default="", repr=False, compare=False)
     aborted: bool = False
 
@@ -184,7 +202,7 @@ class Simulation:
         return tuple(sorted({active.node for active in self.active if active.resource == resource}))
 
 
-def parse_simulation(output: str, after: str, stderr: str = "") -> Simulation:
+def parse_simulation(output: str, after: str) -> Simulation:
     """Parse crm_simulate's *output*, given the CIB that it saved (*after*). Raises Failed if it is malformed."""
     try:
         root = parse_xml(output)
@@ -193,13 +211,12 @@ def parse_simulation(output: str, after: str, stderr: str = "") -> Simulation:
     revised = root.find("revised_cluster_status")
     state = revised if revised is not None else root.find("cluster_status")
     if state is None:
-        raise Failed(f"crm_simulate printed no cluster status: {' '.join(stderr.split()) or 'no reason given'}")
+        raise Failed("crm_simulate printed no cluster status")
     actions = tuple(_planned(root))
     steps = tuple(_steps(root))
     fenced = {step.node for step in steps if step.kind == "fence" and step.task in _POWER_OFF_ACTIONS}
     if revised is None:
         fenced = {action.node for action in actions if action.kind == "fence"}
-    messages = [stderr.strip(), *((error.text or "").strip() for error in root.iterfind("status/errors/error"))]
     return Simulation(
         actions=actions,
         steps=steps,
@@ -209,7 +226,6 @@ def parse_simulation(output: str, after: str, stderr: str = "") -> Simulation:
         nodes=tuple(_nodes(state)),
         quorum=_has_quorum(after),
         after=after,
-        errors="\n".join(message for message in messages if message),
     )
 
 

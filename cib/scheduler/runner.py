@@ -18,11 +18,13 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.constraints import CLI_PREFIXES
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.abort import skipped_actions, undo
 from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
-from quorate.cib.scheduler.result import Simulation, parse_simulation
+from quorate.cib.scheduler.result import PlannedAction, Simulation, parse_simulation
+from quorate.cib.scheduler.stalls import find_stalls
 from quorate.cib.scheduler.synthetic_status import (
     FEATURE_SET,
     add_failure_digests,
@@ -33,6 +35,7 @@ from quorate.cib.scheduler.synthetic_status import (
     make_start_failures_fatal,
     prune_history,
     record_unfencing,
+    remove_element,
     set_running_status,
 )
 from quorate.cib.schemas import schema_error
@@ -59,6 +62,7 @@ _LEGACY_MEMBERSHIP = {"in_ccm": "true", "crmd": "online"}
 _NODE_OPTIONS = {"--node-up": "online", "--node-down": "offline", "--node-fail": "failing"}
 _FAILURE = "--op-inject"
 _GRAPH_FILE = "graph.xml"
+_OPERATOR_STATE = ("target-role", "is-managed", "maintenance", "maintenance-mode", "stop-all-resources", "standby")
 
 
 class SimulationTimeout(Failed):
@@ -129,7 +133,6 @@ def simulate(
     scores: bool = False,
     run: bool = True,
     abort: bool = False,
-    partial: bool = False,
     timeout: float = TIMEOUT,
     now: str = DEFAULT_TIME,
 ) -> Simulation:
@@ -138,9 +141,8 @@ def simulate(
     Args:
         scores: Also collect allocation and promotion scores.
         run: Execute the transition instead of only planning it. Every action succeeds, except those named by
-            :func:`op_will_fail`.
+            :func:`op_will_fail` and those that are returned as ``stalls``.
         abort: End the transition when a promotion score changes, as the controller does.
-        partial: If some actions of the transition can never run, return the result of the others instead of failing.
         now: The time (ISO 8601) used for rules and failure expiry.
 
     Raises:
@@ -154,8 +156,7 @@ def simulate(
     events = tuple(injections)
     _check_nodes(cib, events)
     text = _downgrade(cib if isinstance(cib, str) else etree.tostring(cib, encoding="unicode"))
-    tool = _CrmSimulate(program, now, timeout, partial)
-    errors: list[str] = []
+    tool = _CrmSimulate(program, now, timeout)
     # Failures are injected in a separate run, so that their history entries can be completed before scheduling.
     separate = {_FAILURE}
     if any(injection.option == "--node-up" for injection in events) and _has_remote_nodes(text):
@@ -163,8 +164,7 @@ def simulate(
         # It ignores --quorum unless another event is injected in the same run.
         separate |= {"--node-up", "--quorum"}
     if early := [injection for injection in events if injection.option in separate]:
-        output, saved = tool.run(text, early, "--save-input")
-        errors.append(parse_simulation(output.out, saved, output.err).errors)
+        _, saved = tool.run(text, early, "--save-input")
         root = parse(saved)
         drop_guest_connections(root)
         add_failure_digests(root)
@@ -172,8 +172,10 @@ def simulate(
     others = [injection for injection in events if injection.option not in separate]
     flags = ["--simulate" if run else "--run", f"--save-graph={_GRAPH_FILE}", *(["--show-scores"] if scores else [])]
     output, after = tool.run(text, others, "--save-output", *flags)
-    result = replace(parse_simulation(output.out, after, output.err), graph=output.graph)
-    errors.append(result.errors)
+    result = replace(parse_simulation(output.out, after), graph=output.graph)
+    if output.incomplete:
+        result = replace(result, stalls=find_stalls(read_cib(parse(text)), output.graph))
+        result = replace(result, actions=tuple(_mark_stalled(each, result) for each in result.actions))
     if abort and (skipped := skipped_actions(read_cib(before := parse(text)), result)):
         failed = {(item.resource, "start", item.node) for item in result.active if item.failed}
         failed &= {(step.resource, step.task, step.node) for step in result.steps}
@@ -182,10 +184,16 @@ def simulate(
             result = undo(result, before, skipped)
         elif failed <= skipped:
             # The transition ends before it reaches the start that would fail.
-            return simulate(text, succeeding, scores=scores, abort=True, partial=partial, timeout=timeout, now=now)
-    if run:
-        result = _correct_status(tool, result)
-    return replace(result, errors="\n".join(filter(None, errors)))
+            return simulate(text, succeeding, scores=scores, abort=True, timeout=timeout, now=now)
+    return _correct_status(tool, result) if run else result
+
+
+def _mark_stalled(action: PlannedAction, run: Simulation) -> PlannedAction:
+    """Mark *action* as blocked if no part of it has run. The scheduler's own summary lists it as runnable."""
+    place = action.resource, action.node
+    stall = next((each for each in run.stalls if (each.resource, each.node) == place), None)
+    begun = any((step.resource, step.node) == place and step.task not in ("monitor", "notify") for step in run.steps)
+    return action if stall is None or begun else replace(action, blocked=True, reason=stall.reason)
 
 
 def _has_remote_nodes(cib: str) -> bool:
@@ -226,8 +234,8 @@ def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
 @dataclass(frozen=True)
 class _Output:
     out: str
-    err: str
     graph: str
+    incomplete: bool
 
 
 @dataclass(frozen=True)
@@ -235,7 +243,6 @@ class _CrmSimulate:
     program: str
     now: str
     timeout: float
-    partial: bool
 
     def run(self, cib: str, events: Iterable[Injection], save: str, *flags: str) -> tuple[_Output, str]:
         """Run crm_simulate. Return its output and the CIB written by the option *save*."""
@@ -265,12 +272,13 @@ class _CrmSimulate:
                 )
             except subprocess.TimeoutExpired:
                 raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
-            if done.returncode != 0 and not (self.partial and "<revised_cluster_status" in done.stdout):
-                raise Failed(f"crm_simulate failed: {_schema_message(cib) or _failure_message(done, directory)}")
+            # crm_simulate also fails if it could run only a part of the transition, but then prints the result.
+            if done.returncode != 0 and "<revised_cluster_status" not in done.stdout:
+                raise Failed(_schema_message(cib) or f"crm_simulate failed: {_failure_message(done, directory)}")
             saved = after.read_text(encoding="utf-8") if after.exists() else cib
             graph_file = Path(directory, _GRAPH_FILE)
             graph = graph_file.read_text(encoding="utf-8") if graph_file.exists() else ""
-            return _Output(done.stdout, _clean_stderr(done.stderr, directory), graph), saved
+            return _Output(done.stdout, graph, incomplete=done.returncode != 0), saved
 
 
 def settle(
@@ -282,20 +290,19 @@ def settle(
     timeout: float = TIMEOUT,
     limit: int = MAX_TRANSITIONS,
     abort: bool = False,
-    partial: bool = False,
 ) -> tuple[Simulation, ...]:
     """Simulate transitions until the cluster settles, and return them in order.
 
     *injections* apply to the first transition, *persistent* ones to all. Between transitions, :mod:`.agent_attributes`
     stands in for the agents. The simulation ends after *limit* transitions; check ``settled`` on the last one.
-    Transitions that end early because of *abort* (see :func:`simulate`) have a separate limit. *partial* is passed on.
+    Transitions that end early because of *abort* (see :func:`simulate`) have a separate limit.
     """
     always = tuple(persistent)
     events = (*injections, *always)
     done: list[Simulation] = []
     aborts = 0
     while len(done) - aborts < limit and aborts < _MAX_ABORTS:
-        last = simulate(cib, events, scores=scores, abort=abort, partial=partial, timeout=timeout)
+        last = simulate(cib, events, scores=scores, abort=abort, timeout=timeout)
         root = parse(last.after)
         if changed := set_promotion_scores(root, last) | set_agent_attributes(root, last):
             last = replace(last, after=etree.tostring(root, encoding="unicode"))
@@ -306,13 +313,30 @@ def settle(
     return tuple(done)
 
 
-def steady_state(
-    cib: str | etree._Element, *, scores: bool = False, partial: bool = False, timeout: float = TIMEOUT
-) -> Simulation:
+def steady_state(cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT) -> Simulation:
     """Return the state in which *cib* settles with every node online. Its status section is ignored."""
     root = parse(cib) if isinstance(cib, str) else copy.deepcopy(cib)
     set_running_status(root)
-    return settle(root, scores=scores, partial=partial, timeout=timeout)[-1]
+    return settle(root, scores=scores, timeout=timeout)[-1]
+
+
+def cold_start(cib: etree._Element) -> Simulation:
+    """Like :func:`steady_state`, but as if nothing were stopped, banned or in maintenance, and all tickets granted.
+
+    Those temporary settings would hide what the configuration prevents. So would a missing fencing device.
+    """
+    root = copy.deepcopy(cib)
+    for element in root.xpath("configuration//nvpair | configuration/constraints/rsc_location"):
+        if element.get("name") in _OPERATOR_STATE or element.get("id", "").startswith(CLI_PREFIXES):
+            remove_element(element)
+    if not read_cib(root).has_fencing_method:
+        for pair in root.xpath("configuration/crm_config//nvpair[@name='stonith-enabled' or @name='fencing-enabled']"):
+            remove_element(pair)
+        for section in root.iterfind("configuration/crm_config"):
+            options = etree.SubElement(section, "cluster_property_set", id="quorate-cold-start")
+            etree.SubElement(options, "nvpair", id="quorate-cold-start-fencing", name="stonith-enabled", value="false")
+    set_running_status(root)
+    return settle(root, map(ticket_grant, sorted(set(root.xpath("configuration/constraints/*/@ticket")))))[-1]
 
 
 def parse(cib: str) -> etree._Element:
@@ -378,7 +402,9 @@ def _schema_message(cib: str) -> str:
     if error is None:
         return ""
     element, message = error
-    return f"{element.get('id', element.tag)!s} does not conform to the CIB schema: {message}"
+    return (
+        f"Pacemaker rejects the CIB: {element.get('id', element.tag)!s} does not conform to the CIB schema: {message}"
+    )
 
 
 def _failure_message(done: subprocess.CompletedProcess[str], directory: str) -> str:

@@ -128,7 +128,7 @@ def _read_devices(
     preset = template if isinstance(template, Template) else Template("")
     agent = fence_agent(items["agent"]) if "agent" in items else preset.agent
     given = _read_parameters(items.get("parameters"))
-    meta = options.read_options(items.get("meta"), options.RESOURCE_META)
+    meta = options.read_options(items.get("meta"), options.DEVICE_META)
     operations = _read_operations(items.get("operations"))
     hosts = _read_hosts(items["hosts"], node_order) if "hosts" in items else {}
     generated_parameter = preset.bmc_parameter or ("pcmk_host_map" if preset.uses_host_map else "")

@@ -12,12 +12,14 @@ from collections.abc import Iterator
 
 from quorate.agents.registry import BY_NAME
 from quorate.cib import options
+from quorate.cib.agent_metadata import query_metadata
 from quorate.cib.generate.model import Operation, Pairs, Primitive
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import SENTINEL, Frontend, Node, Placement, Resource
 from quorate.cib.topology.names import plain_value, valid_id
+from quorate.cib.topology.nodes import attribute_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
-from quorate.cib.topology.resources import read_primitive
+from quorate.cib.topology.resources import ADDRESS_AGENT, check_parameter_names, read_primitive, with_address_defaults
 from quorate.cib.yaml_source import Entry, suggest
 
 HAPROXY = "haproxy"
@@ -25,6 +27,7 @@ _AGENT = "systemd:haproxy"
 _HOME_NODE_SCORE = "200"
 """Location score of a round-robin address for its own node. It exceeds the default stickiness, to allow failback."""
 
+_ADDRESS_KEYS = {"ip": "address", "cidr_netmask": "prefix", "nic": "interface"}
 _ADDRESS_OPERATIONS = (
     Operation("monitor", "10s", "20s"),
     Operation("start", "0s", "20s"),
@@ -70,7 +73,7 @@ def _check_keys(entry: Entry, kind: str, *, proxied: bool) -> None:
     if kind != "local" and "addresses" not in entry.items:
         raise entry.place.problem("the key 'addresses' is missing")
     for key, item in entry.items.items():
-        if kind == "local" and key in ("addresses", "prefix", "interface", "certificate"):
+        if kind == "local" and key in ("addresses", "prefix", "interface", "parameters", "certificate"):
             raise item.place.problem("requires the kind virtual-ip or round-robin")
         if (key, kind) == ("dns", "virtual-ip"):
             raise item.place.problem("requires the kind round-robin or local; a virtual IP needs only a static record")
@@ -121,7 +124,7 @@ def _address_resources(
             standard="ocf",
             provider="heartbeat",
             type="IPaddr2",
-            parameters=tuple(sorted(parameters.items())),
+            parameters=with_address_defaults(ADDRESS_AGENT, tuple(parameters.items())),
             operations=_ADDRESS_OPERATIONS,
         )
         preferred = Placement(placement.on, home)
@@ -143,7 +146,7 @@ def _numbered(given: dict[str, Entry]) -> Iterator[tuple[str, str, Entry]]:
 
 
 def _address_parameters(entry: Entry, defaults: dict[str, Entry]) -> dict[str, str]:
-    """Return IPaddr2's parameters for ``ADDRESS[/PREFIX]`` or ``{address, prefix, interface}``."""
+    """Return IPaddr2's parameters for ``ADDRESS[/PREFIX]`` or ``{address, prefix, interface, parameters}``."""
     own = keys.ADDRESS.read(entry) if entry.kind == "map" else {"address": entry}
     items = defaults | own
     text = own["address"].scalar("an IP address")
@@ -162,13 +165,25 @@ def _address_parameters(entry: Entry, defaults: dict[str, Entry]) -> dict[str, s
         if prefix > address.max_prefixlen:
             raise items["prefix"].place.problem(f"/{prefix} is too long for {address.ip} (line {entry.place.line})")
         parameters["cidr_netmask"] = str(prefix)
+    if parameters.get("cidr_netmask") == "0":
+        raise own["address"].place.problem(f"a prefix length of 0 would put every address on the link of {address.ip}")
     if address.version == 4 and int(parameters.get("cidr_netmask", 32)) < 31:
         network = ipaddress.ip_interface(f"{address.ip}/{parameters['cidr_netmask']}").network
         if address.ip in (network.network_address, network.broadcast_address):
             raise own["address"].place.problem(f"{address.ip} is the network or broadcast address of {network}")
     if "interface" in items:
         parameters["nic"] = plain_value(items["interface"])
-    return parameters
+    return parameters | _further_parameters(defaults) | _further_parameters(own)
+
+
+def _further_parameters(items: dict[str, Entry]) -> dict[str, str]:
+    if "parameters" not in items:
+        return {}
+    for name, item in items["parameters"].mapping().items():
+        if name in _ADDRESS_KEYS:
+            raise item.place.problem(f"is set automatically; use the key {_ADDRESS_KEYS[name]!r} instead")
+    check_parameter_names(ADDRESS_AGENT, items["parameters"], query_metadata(ADDRESS_AGENT))
+    return dict(attribute_pairs(items["parameters"]))
 
 
 def _read_proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Primitive | None:

@@ -84,7 +84,7 @@ DEVICE = Record(
                 "fencing device operation",
             )
         ),
-        "meta": Key(RESOURCE_META),
+        "meta": Key(_options_record(options.DEVICE_META, "meta attribute")),
     }
 )
 LEVEL = Record(
@@ -152,6 +152,7 @@ ADDRESS = Record(
         "address": Key(TEXT, "IP address, optionally followed by /PREFIX.", required=True),
         "prefix": Key(_COUNT, "Network prefix length."),
         "interface": Key(TEXT, "The network interface."),
+        "parameters": Key(Table(VALUE), "Further parameters of ocf:heartbeat:IPaddr2."),
     }
 )
 PORTS = Record(
@@ -192,6 +193,7 @@ FRONTEND = Record(
         ),
         "prefix": Key(_COUNT, "Default network prefix length."),
         "interface": Key(TEXT, "Default network interface."),
+        "parameters": Key(Table(VALUE), "Further parameters of ocf:heartbeat:IPaddr2, for all addresses."),
         "ports": Key(PORTS, "The ports that HAProxy listens on, by service."),
         "names": Key(_NAMES, "DNS names that clients use, for Horizon's ALLOWED_HOSTS."),
         "dns": Key(DNS, "Round-robin DNS names that lead to the nodes where a service is usable."),
@@ -267,7 +269,7 @@ INVARIANTS = Record(
         "unique": Key(_FLAG, "A single-instance resource is never active on two nodes."),
         "recovery": Key(_FLAG, "All instances run again after the fault ends."),
         "ordered": Key(_FLAG, "A resource that runs with a promoted instance starts after the promotion."),
-        "even_split": Key(_FLAG, "Also require `active` after a partition into equal halves. Default: false."),
+        "progress": Key(_FLAG, "Every action that the scheduler plans can begin."),
     }
 )
 

@@ -8,8 +8,11 @@ from dataclasses import dataclass, field, replace
 from quorate.agents.compute.setting import HostSetting
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel import Sentinel
+from quorate.cib.duration import milliseconds
 from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
+from quorate.cib.quorum import two_node
 from quorate.cib.topology.extra import Fragment
+from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
 from quorate.cib.topology.order import nearest_predecessors
 from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
@@ -230,7 +233,7 @@ class Invariants:
     unique: bool = True
     recovery: bool = True
     ordered: bool = True
-    even_split: bool = False
+    progress: bool = True
 
 
 @dataclass(frozen=True)
@@ -263,7 +266,7 @@ class Topology:
 
     *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's depend on
     whether the sentinel is included. *defaults* holds the rule-based sets, each with its CIB section.
-    *implied* names the generated properties and resource defaults that the file does not state.
+    *implied* names the generated properties, resource defaults and order constraints that the file does not state.
     """
 
     name: str
@@ -293,6 +296,13 @@ class Topology:
     def has_sentinel(self) -> bool:
         """Whether the sentinel is one of the services. Recurring monitors are then only a fallback."""
         return any(service.name == SENTINEL for service in self.services)
+
+    @property
+    def two_node(self) -> bool:
+        """Whether Corosync is configured so that either of two nodes keeps quorum alone."""
+        watchdog = bool(milliseconds(dict(self.options).get(WATCHDOG_TIMEOUT)))
+        devices = ((each.agent, each.nodes) for each in self.fencing)
+        return two_node([node.name for node in self.nodes], devices, watchdog=watchdog)
 
     def only(self, names: Iterable[str]) -> Topology:
         """Return a copy that contains only the services in *names*.

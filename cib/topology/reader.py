@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from quorate.cib import options, secret, yaml_source
 from quorate.cib.generate.model import Pairs
+from quorate.cib.quorum import VOTING_SERVICES, no_majority_message
 from quorate.cib.topology import keys, overlay
+from quorate.cib.topology.addresses import check_addresses
 from quorate.cib.topology.alerts import read_alerts, read_tags
 from quorate.cib.topology.compute import read_compute
 from quorate.cib.topology.config import read_config
@@ -100,9 +102,14 @@ def _read_root(root: Entry) -> Topology:
         compute=compute,
         tls=tls,
         fencing_enabled=fencing.enabled,
-        implied=_implied_settings(cluster),
-        warnings=(*_warnings(items, members, fencing, cluster.get("options")), *resource_warnings),
+        implied=_implied_settings(cluster) | _default_orders(items, services, resources),
+        warnings=(
+            *_warnings(items, members, fencing, cluster.get("options")),
+            *_majority_warnings(items["services"], nodes, services),
+            *resource_warnings,
+        ),
     )
+    check_addresses(topology, items)
     check_unique_ids(topology, root.place.file)
     return topology
 
@@ -140,6 +147,28 @@ def _implied_settings(cluster: dict[str, Entry]) -> frozenset[str]:
     stated = {name for key in ("options", "resource-defaults") if key in cluster for name in cluster[key].mapping()}
     unnamed = () if "name" in cluster else ("cluster-name",)
     return frozenset({*options.CLUSTER_DEFAULTS, *options.RESOURCE_DEFAULTS, *unnamed} - stated)
+
+
+def _default_orders(
+    items: dict[str, Entry], services: tuple[Service, ...], resources: tuple[Resource, ...]
+) -> set[str]:
+    """Return the ids that order constraints get if no ``after`` key asks for them, with any selection of services."""
+    unordered = [each for each in services if "after" not in items["services"].items[each.name].items]
+    ids = {f"{first.id}-then-{then.id}" for first in services for then in unordered}
+    stated = items["resources"].items if "resources" in items else {}
+    for each in resources:
+        if each.name not in stated:
+            ids.update(f"{name}-then-{each.name}" for name in (*dict(each.after), *each.waits_for))
+            ids.update(f"{each.name}-then-{name}" for name in each.before)
+    return ids
+
+
+def _majority_warnings(entry: Entry, nodes: Nodes, services: tuple[Service, ...]) -> Iterator[str]:
+    for service in services:
+        members = len(allowed_nodes(service.placement, nodes))
+        # A cluster of fewer than three nodes has its own warning.
+        if service.name in VOTING_SERVICES and members < 3 <= len(nodes):
+            yield f"{entry.items[service.name].place}: {no_majority_message(service.name, members)}; use three nodes"
 
 
 def _invariants(

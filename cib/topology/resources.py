@@ -16,6 +16,8 @@ from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.services import read_ordering
 from quorate.cib.yaml_source import Entry, suggest
 
+ADDRESS_AGENT = "ocf:heartbeat:IPaddr2"
+
 _AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb):([A-Za-z0-9_.@\\-]+)")
 _OPERATION = re.compile(r"(monitor)(?:-[A-Za-z0-9_]+)?|[a-z][a-z_-]*")
 _DEFAULT_MONITOR_INTERVAL = "10s"
@@ -120,21 +122,38 @@ def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: l
         standard=match[1] or match[4],
         provider=match[2] or "",
         type=match[3] or match[5],
-        parameters=_read_parameters(text, items, entry, metadata),
+        parameters=with_address_defaults(text, _read_parameters(text, items, entry, metadata)),
         meta=options.read_options(items.get("meta"), options.RESOURCE_META),
         operations=_read_operations(items["agent"], items.get("operations"), metadata, warnings),
         utilization=utilization_pairs(items.get("utilization")),
     )
 
 
+def with_address_defaults(agent: str, parameters: Pairs) -> Pairs:
+    """Return the sorted *parameters*, with ``preferred_lft=0`` for a floating IPv6 address unless they say otherwise.
+
+    Linux would make the newest address the source of the node's own connections, which break when it moves. A
+    deprecated address is avoided (RFC 6724, rule 3). See https://bugs.launchpad.net/bugs/1686357.
+    """
+    given = dict(parameters)
+    if agent == ADDRESS_AGENT and ":" in given.get("ip", "") and "lvs_ipv6_addrlabel" not in given:
+        given.setdefault("preferred_lft", "0")
+    return tuple(sorted(given.items()))
+
+
+def check_parameter_names(agent: str, entry: Entry, metadata: Metadata | None) -> None:
+    """Raise Problem if the mapping *entry* has a parameter that the *metadata* of *agent*, if known, lacks."""
+    for key, item in entry.mapping().items():
+        if metadata is not None and key not in metadata.parameters:
+            raise item.place.problem(f"{agent} has no parameter {key!r}{suggest(key, sorted(metadata.parameters))}")
+
+
 def _read_parameters(agent: str, items: dict[str, Entry], entry: Entry, metadata: Metadata | None) -> Pairs:
     pairs = attribute_pairs(items.get("parameters"))
     if metadata is None:
         return pairs
-    for key, _ in pairs:
-        if key not in metadata.parameters:
-            place = items["parameters"].items[key].place
-            raise place.problem(f"{agent} has no parameter {key!r}{suggest(key, sorted(metadata.parameters))}")
+    if pairs:
+        check_parameter_names(agent, items["parameters"], metadata)
     for key, parameter in sorted(metadata.parameters.items()):
         if parameter.required and parameter.default is None and key not in dict(pairs):
             raise items.get("parameters", entry).place.problem(f"the required parameter {key!r} of {agent} is missing")

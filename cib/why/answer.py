@@ -12,7 +12,7 @@ from quorate.cib.scheduler.result import Simulation
 from quorate.cib.secret import Redactor
 from quorate.cib.why import changes
 from quorate.cib.why.cause import Cause, Dependency, flatten
-from quorate.cib.why.causes import cluster
+from quorate.cib.why.causes import cluster, relations
 from quorate.cib.why.causes.placement import placement_causes, relocation_changes
 from quorate.cib.why.propose import Goal, Proposal, proposals
 from quorate.cib.why.situation import (
@@ -106,7 +106,8 @@ def _answer(situation: Situation, resource: Resource, node: str, question: str, 
     else:
         causes = trace(situation, Dependency(resource.id, node, promoted=question == NOT_PROMOTED))
         pending_start = tuple(cluster.planned(situation, resource, node))
-        causes = (*pending_start, *causes)
+        if pending_start:
+            causes = (*pending_start, *relations.pending_orders(situation, resource), *causes)
         goal = _started_on(resource, node, promoted=question == NOT_PROMOTED)
         found = ()
         if propose and not pending_start:
@@ -120,7 +121,7 @@ def _answer(situation: Situation, resource: Resource, node: str, question: str, 
         node,
         question,
         _describe_placement(situation, resource, node, question),
-        causes,
+        (*causes, *cluster.stalled(situation, resource, node)),
         situation.scores(resource.id),
         found,
     )
@@ -178,7 +179,7 @@ def _describe_placement(situation: Situation, resource: Resource, node: str, que
     active = [each for each in active if each.node in reachable]
     instances = [f"{each.node} ({each.role}{', failed' if each.failed else ''})" for each in active]
     note = " (simulated steady state: the CIB has no status section)" if situation.synthetic else ""
-    if situation.stalled:
+    if situation.planned.stalls:
         note = f"; Pacemaker cannot complete the pending transition{note}"
     if lost:
         note = f"; its state on {lost} is unknown{note}"

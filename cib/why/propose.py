@@ -102,7 +102,9 @@ def _simulate_changes(situation: Situation, changes: Sequence[Change], goal: Goa
 
 
 def _is_harmful(before: Simulation, after: Simulation, changes: Sequence[Change]) -> bool:
-    """Return whether *changes* fence another node, lose an instance, or force a change of the promoted instances."""
+    """Return whether *changes* stall the cluster, fence another node, lose an instance, or force a promotion."""
+    if after.stalls and not before.stalls:
+        return True
     instances = available_instances(before), available_instances(after)
     old, new = (Counter(each.resource for each in state if not each.orphaned) for state in instances)
     was_promoted, is_promoted = (

@@ -17,13 +17,13 @@ from quorate.cib.query.placement import Colocation, Preference, all_colocations,
 from quorate.cib.query.resources import PROMOTED_ROLES, UNPROMOTED_ROLES, Primitive, base_id
 from quorate.cib.query.rules import parse_time
 from quorate.cib.query.status import recorded_resources
-from quorate.cib.query.values import INFINITY
+from quorate.cib.query.values import INFINITY, as_score, format_score
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.result import ActiveInstance, NodeState, Simulation
-from quorate.cib.scheduler.runner import DEFAULT_TIME, SimulationTimeout, simulate, steady_state
+from quorate.cib.scheduler.runner import DEFAULT_TIME, simulate, steady_state
 from quorate.cib.why.bundles import on_hosts
 from quorate.cib.yaml_source import suggest
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Problem
 
 
 @dataclass(frozen=True)
@@ -32,10 +32,9 @@ class Situation:
 
     Attributes:
         current: The state in the CIB, with scores and the pending transition.
-        planned: The state after that transition.
+        planned: The state after that transition, or after the part of it that can run.
         timestamp: The time for rules and failure expiry, as passed to crm_simulate. *time* is its parsed form.
         synthetic: The CIB had no status section, so its steady state was simulated.
-        stalled: The pending transition cannot be completed, so *planned* includes only the actions that can run.
     """
 
     cib: CibView
@@ -44,7 +43,6 @@ class Situation:
     timestamp: str
     time: datetime
     synthetic: bool
-    stalled: bool
 
     def node(self, name: str) -> NodeState | None:
         """Return the current state of a node, or None if it is unknown."""
@@ -89,6 +87,17 @@ class Situation:
                     if each.resource in parts and (roles is None or each.role in roles)
                 }
             )
+        )
+
+    def stickiness(self, id: str) -> tuple[int, str]:
+        """Return the total stickiness of *id* and the other members of its group, and a description with its source."""
+        members = self.cib.primitive_ids(self.cib.top_level_id(id))
+        pairs = [pair for name in members if (pair := self.cib.meta(name, "resource-stickiness"))]
+        total = min(INFINITY, sum(as_score(pair.value) for pair in pairs))
+        summed = f", summed over {len(members)} group members" if len(members) > 1 else ""
+        return (
+            total,
+            f"stickiness {format_score(total)} ({', '.join(dict.fromkeys(pair.id for pair in pairs))}{summed})",
         )
 
     def guests_on(self, host: str) -> list[str]:
@@ -142,22 +151,13 @@ def read_situation(document: Document, at: str | None = None) -> Situation:
     if at is not None and parse_time(at) is None:
         raise Problem(f"{at!r} is not a valid time; use ISO 8601, such as 2024-01-02T12:00:00Z")
     when = at or (DEFAULT_TIME if synthetic else _last_change_time(root))
-    try:
-        if synthetic:
-            root = parse_xml(steady_state(root).after)
-        current = simulate(root, scores=True, run=False, now=when)
-        planned, stalled = simulate(root, now=when) if current.actions else current, False
-    except SimulationTimeout:
-        raise
-    except Failed:
-        # With an ordering cycle or a blocked clone, only part of a transition may run. An invalid CIB fails again here.
-        if synthetic:
-            root = parse_xml(steady_state(root, partial=True).after)
-        current = simulate(root, scores=True, run=False, now=when)
-        planned, stalled = simulate(root, partial=True, now=when), True
+    if synthetic:
+        root = parse_xml(steady_state(root).after)
+    current = simulate(root, scores=True, run=False, now=when)
+    planned = simulate(root, now=when) if current.actions else current
     time = parse_time(when) or datetime.now(UTC)
     cib = read_cib(root, time)
-    return Situation(cib, on_hosts(cib, current), on_hosts(cib, planned), when, time, synthetic, stalled)
+    return Situation(cib, on_hosts(cib, current), on_hosts(cib, planned), when, time, synthetic)
 
 
 def _last_change_time(root: etree._Element) -> str:

@@ -6,6 +6,7 @@ Each command imports what it needs, because lxml and the agents take longer to l
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 import click
@@ -19,7 +20,13 @@ if TYPE_CHECKING:
 
 FORMATS = ("xml", "crm", "pcs")
 SCOPES = ("resources", "constraints")
-
+ALLOW = click.option(
+    "--allow",
+    "allowed",
+    metavar="RULE",
+    multiple=True,
+    help="Accept a new error of this lint rule, or with 'cold-start' a resource that cannot start. Can be repeated.",
+)
 
 COMMANDS = {
     "lint": "cib.lint:lint_command",
@@ -72,6 +79,7 @@ def init_command() -> None:
 @click.option(
     "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
 )
+@ALLOW
 def generate_command(
     topology: str,
     output: str | None,
@@ -80,11 +88,13 @@ def generate_command(
     scope: str | None,
     services: str | None,
     overlays: tuple[str, ...],
+    allowed: tuple[str, ...],
 ) -> None:
     """Generate a CIB from the file TOPOLOGY. The output is deterministic.
 
     With --against, the output changes only what the topology states, and is valid until the cluster's configuration
     changes. Without it, the output is a complete configuration: do not load that into a cluster that is in use.
+    A result with a new lint error, or in which a resource cannot start, is refused.
 
     \b
     Examples:
@@ -93,8 +103,9 @@ def generate_command(
       quorate cib generate topology.yaml --format pcs -o cib.sh && sh cib.sh
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
+    from quorate.cib.check import check_change
     from quorate.cib.files import refuse_overwriting, write_atomically
-    from quorate.cib.query.fence_targets import shared_targets
+    from quorate.cib.generate.xml import configuration, new_cib
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
@@ -104,11 +115,15 @@ def generate_command(
     if scope is not None and output_format not in (None, "xml"):
         raise click.UsageError("--scope requires --format xml")
     parsed = read_topology(topology, overlays)
-    devices = ((each.name, each.agent, dict(each.parameters), each.nodes) for each in parsed.fencing)
-    _warn((*parsed.warnings, *(message for _, message in shared_targets(devices))))
+    _warn(parsed.warnings)
     if services is not None:
         parsed = parsed.only(name.strip() for name in services.split(","))
-    text = _render(build(parsed), output_format, scope) if against is None else _render_update(parsed, against)
+    if against is None:
+        model = build(parsed)
+        text = _render(model, output_format, scope)
+        _warn(check_change(None, new_cib(configuration(model)), allowed))
+    else:
+        text = _render_update(parsed, against, allowed)
     if output is None or output == "-":
         click.echo(text, nl=False)
     else:
@@ -116,7 +131,8 @@ def generate_command(
         write_atomically(output, text, private=against is not None)
 
 
-def _render_update(topology: Topology, against: str) -> str:
+def _render_update(topology: Topology, against: str, allowed: tuple[str, ...]) -> str:
+    from quorate.cib.check import check_change
     from quorate.cib.document import load_document
     from quorate.cib.generate.xml import configuration, new_cib
     from quorate.cib.plan.crmsh_update import render_update
@@ -127,6 +143,7 @@ def _render_update(topology: Topology, against: str) -> str:
     updated = update(current, new_cib(configuration(build(topology))), topology.implied)
     text = render_update(current, updated.cib)
     _warn(updated.warnings)
+    _warn(check_change(current, updated.cib, allowed))
     return text
 
 
@@ -222,7 +239,7 @@ def _check_fence_parameters(xml: str, name: str) -> tuple[list[str], tuple[str, 
     return [each.message for each in lint(document, RULES, agents)], tuple(skipped_checks(document, RULES, agents))
 
 
-def _warn(warnings: tuple[str, ...]) -> None:
+def _warn(warnings: Iterable[str]) -> None:
     for warning in warnings:
         click.echo(f"warning: {warning}", err=True)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue, InstalledCatalogue
+from quorate.cib.check import check_change
 from quorate.cib.document import LIVE, Document, document_of_text, is_topology, read_source, source_name
 from quorate.cib.files import write_atomically
 from quorate.cib.input_formats import is_compressed, read_bytes
@@ -13,6 +14,7 @@ from quorate.cib.lint.autofix import apply_repairs
 from quorate.cib.lint.rule import Rule, Severity
 from quorate.cib.lint.rules import RULES
 from quorate.cib.lint.run import lint, select_rules, skipped_checks
+from quorate.cli.cib.generate import ALLOW
 from quorate.lib.errors import Problem
 
 _SEVERITIES = [severity.value for severity in Severity]
@@ -45,6 +47,7 @@ _SEVERITIES = [severity.value for severity in Severity]
 @click.option("--group/--no-group", default=True, help="Group repeated findings of a rule in text output (default).")
 @click.option("--fix", is_flag=True, help="Apply safe fixes, in place unless -o is given.")
 @click.option("-o", "--output", metavar="FILE", help="With --fix, write the result to FILE ('-' for standard output).")
+@ALLOW
 @click.option("--rules", "list_rules", is_flag=True, help="List all rules and exit.")
 @click.pass_context
 def lint_command(
@@ -58,6 +61,7 @@ def lint_command(
     group: bool,
     fix: bool,
     output: str | None,
+    allowed: tuple[str, ...],
     list_rules: bool,
 ) -> None:
     """Check CIB XML, crmsh text, a topology or the running cluster (live) for known misconfigurations.
@@ -87,10 +91,10 @@ def lint_command(
     rules = select_rules(_split_ids(only), _split_ids(ignore), Severity(severity))
     catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
     if fix:
-        document = _fix(source, output, rules, catalogue)
+        document = _fix(source, output, rules, catalogue, allowed)
     else:
         document = document_of_text(read_source(source), source_name(source))
-    findings = lint(document, rules, catalogue)
+    findings = lint(document, rules, catalogue, Severity(severity))
     for message in skipped_checks(document, rules, catalogue) if agents else ():
         click.echo(f"{document.name}: {message}", err=True)
     as_text = report.as_grouped_text if group else report.as_text
@@ -108,7 +112,9 @@ def lint_command(
     context.exit(1 if any(finding.rule.severity is not Severity.NOTE for finding in findings) else 0)
 
 
-def _fix(source: str, output: str | None, rules: list[Rule], catalogue: Catalogue) -> Document:
+def _fix(
+    source: str, output: str | None, rules: list[Rule], catalogue: Catalogue, allowed: tuple[str, ...]
+) -> Document:
     """Repair *source*, write the result to *output* or in place, and return the repaired document."""
     if output is None and (source in (LIVE, "-") or is_compressed(read_bytes(source))):
         raise Problem(f"{source_name(source)}: cannot be fixed in place; specify an output file with -o")
@@ -118,12 +124,15 @@ def _fix(source: str, output: str | None, rules: list[Rule], catalogue: Catalogu
         raise Problem(f"{source}: --fix supports only CIB XML and crmsh text; edit the topology manually")
     fixed_text, repaired = apply_repairs(document, text, lint(document, rules, catalogue))
     target = output or source
+    fixed = document_of_text(fixed_text, target)
+    for warning in check_change(document.root, fixed.root, allowed, catalogue):
+        click.echo(f"warning: {warning}", err=True)
     if target == "-":
         click.echo(fixed_text, nl=False)
     elif repaired or output is not None:
         write_atomically(target, fixed_text)
     click.echo(f"findings fixed: {len(repaired)}", err=True)
-    return document_of_text(fixed_text, target)
+    return fixed
 
 
 def _split_ids(text: str | None) -> list[str]:

@@ -12,6 +12,7 @@ from quorate.cib.files import write_atomically
 from quorate.cib.migrate.importer import UNKNOWN_ADDRESS, import_cib
 from quorate.cib.migrate.switch import migrate
 from quorate.cib.plan.apply import SettleTimeout
+from quorate.cli.cib.generate import ALLOW
 from quorate.cli.cib.plan import LAB, TIMEOUT, open_cluster
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.addresses import lookup
@@ -32,6 +33,7 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...]) 
 
     Galera, RabbitMQ, Apache and OpenStack resources become services with the same ids. The list goes to standard
     error, and into the topology as comments. Secrets are left out. The cluster is not modified.
+    A resource is imported only if it would keep its nodes, its number of instances and its storage.
 
     \b
     Examples:
@@ -69,9 +71,10 @@ def _resolve(host: str) -> str:
 @click.command("migrate")
 @click.argument("source", metavar="TOPOLOGY|CIB")
 @click.option("--dry-run", is_flag=True, help="Only check the cluster and list the resources that would be switched.")
+@ALLOW
 @TIMEOUT
 @LAB
-def migrate_command(source: str, dry_run: bool, timeout: float, lab: str | None) -> None:
+def migrate_command(source: str, dry_run: bool, allowed: tuple[str, ...], timeout: float, lab: str | None) -> None:
     """Switch running resources to or from the ocf:quorate agents, without restarting them.
 
     Each resource that has another agent in the given file gets its definition from there. The cluster is in maintenance
@@ -86,4 +89,5 @@ def migrate_command(source: str, dry_run: bool, timeout: float, lab: str | None)
     Exit codes: 0 success; 1 failed; 2 invalid input, or the cluster is not healthy; 3 tool or cluster unavailable;
     5 the old agents were restored.
     """
-    migrate(open_cluster(lab), document_of(source).root, SettleTimeout(timeout), click.echo, dry_run=dry_run)
+    cluster, wanted = open_cluster(lab), document_of(source).root
+    migrate(cluster, wanted, SettleTimeout(timeout), click.echo, dry_run=dry_run, allowed=allowed)

@@ -8,16 +8,19 @@ import sys
 import click
 
 from quorate.cib.canonical.normalize import normalize
+from quorate.cib.check import check_change
 from quorate.cib.document import LIVE, Document, document_of, parse_document
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.cluster import Cluster, LocalCluster, query
 from quorate.cib.plan.diff import REMOVED, Change, annotate_leftovers, differences
+from quorate.cib.plan.merge import merge_configuration
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.push import LOAD_METHODS
 from quorate.cib.plan.reloading import Reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
 from quorate.cib.yaml_source import read_text
+from quorate.cli.cib.generate import ALLOW
 from quorate.cli.cib.plan_text import change_lines, plan_lines
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.cluster.plan_adapter import LabCluster
@@ -102,13 +105,17 @@ def drift_command(topology: str, current: str, lab: str | None, as_json: bool) -
 @click.option(
     "--prune", is_flag=True, help="Also remove every resource, constraint and setting that NEW does not have."
 )
+@ALLOW
 @LAB
 @JSON
-def plan_command(new: str, against: str, file: str | None, prune: bool, lab: str | None, as_json: bool) -> None:
+def plan_command(
+    new: str, against: str, file: str | None, prune: bool, allowed: tuple[str, ...], lab: str | None, as_json: bool
+) -> None:
     """Show what loading NEW (a topology or CIB) would change, and which actions Pacemaker would take.
 
     Runs Pacemaker's scheduler on a copy of the current cluster state. The cluster is not modified.
-    Without --prune, the plan changes only what NEW states.
+    Without --prune, the plan changes only what NEW states. A change that introduces a lint error, or after which a
+    resource cannot start, is refused.
 
     \b
     Examples:
@@ -117,7 +124,8 @@ def plan_command(new: str, against: str, file: str | None, prune: bool, lab: str
       quorate cib plan new.xml --against saved.xml --json
 
     \b
-    Exit codes: 0 success; 1 configuration rejected by the scheduler; 2 invalid input; 3 tool or cluster unavailable.
+    Exit codes: 0 success; 1 configuration rejected by the scheduler; 2 invalid input or refused;
+    3 tool or cluster unavailable.
     """
     reloadable: Reloadable = builtin_reloadable_parameters
     if against == LIVE:
@@ -130,8 +138,9 @@ def plan_command(new: str, against: str, file: str | None, prune: bool, lab: str
         current = _document(against, lab)
     stated = _document(new, lab)
     updated = Update(stated.root, ()) if prune else update(current.root, stated.root, stated.implied)
+    checked = check_change(current.root, merge_configuration(current.root, updated.cib), allowed)
     plan = make_plan(current.root, updated.cib, reloadable)
-    for warning in updated.warnings:
+    for warning in (*updated.warnings, *checked):
         click.echo(f"warning: {warning}", err=True)
     if file is not None:
         save(plan, file)

@@ -49,9 +49,9 @@ def plan_lines(plan: Plan) -> Iterator[str]:
     if prediction.assumed_promotions:
         names = ", ".join(prediction.assumed_promotions)
         yield f"  The predicted roles of {names} are uncertain: agents set their promotion scores after starting."
-    if prediction.scheduler_errors:
-        yield _heading("Scheduler errors:")
-        yield from (f"  {line}" for line in prediction.scheduler_errors.splitlines())
+    if prediction.stalls:
+        yield _heading("The cluster is stalled, because Pacemaker cannot complete its transition:")
+        yield from (f"  {line}" for line in prediction.stalls)
     if plan.risks:
         yield _heading("Risks:")
         yield from (click.style(f"  ! {risk.message}", fg="red", bold=True) for risk in plan.risks)

@@ -11,15 +11,13 @@ from rich.markup import escape
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
-from quorate.cib.document import LIVE, Document, document_of
+from quorate.cib.document import document_of
 from quorate.cib.files import refuse_overwriting, write_atomically
 from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
 from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
-from quorate.cib.topology.reader import read_topology
-from quorate.cib.yaml_source import read_text
 from quorate.lib.errors import Inconclusive, Problem
 
 _STYLE = {VALID: "green", INVALID: "bold red", NO_QUORUM: "yellow", UNKNOWN: "dim"}
@@ -41,7 +39,8 @@ _MAX_ACTIONS_SHOWN = 12
 @click.option(
     "--even-split",
     type=click.Choice(["stop", "one"]),
-    help="In an even split, both halves lose quorum (stop) or one keeps it.  [default: one for 2 nodes, else stop]",
+    help="In an even split, both halves lose quorum (stop) or one keeps it, as with a quorum device.  "
+    "[default: one for 2 nodes that can fence each other, else stop]",
 )
 @click.option(
     "--depth", type=click.IntRange(1, 2), default=2, show_default=True, help="Maximum number of nodes lost at once."
@@ -99,7 +98,8 @@ def prove_command(
     """
     refuse_overwriting(html, file)
     document = document_of(file)
-    invariants = _apply_overrides(_declared_invariants(file, document), active, services, without, even_split)
+    declared = from_topology(document.topology) if document.topology else Invariants()
+    invariants = _apply_overrides(declared, active, services, without, even_split)
     options = Options(depth, samples, seed, jobs or 0, limit, time_limit, only=only, symmetry=not no_symmetry)
     with Progress(
         TextColumn("{task.description}"),
@@ -125,13 +125,6 @@ def prove_command(
     else:
         _print(proof, quiet)
     return _EXIT_CODES[proof.verdict]
-
-
-def _declared_invariants(file: str, document: Document) -> Invariants:
-    """Return the invariants of a topology file, or the defaults for a CIB or for stdin, which cannot be reread."""
-    if file in ("-", LIVE) or document.form != "xml" or read_text(file).lstrip("\ufeff \t\r\n").startswith("<"):
-        return Invariants()
-    return from_topology(read_topology(file).invariants)
 
 
 def _apply_overrides(

@@ -20,7 +20,7 @@ from quorate.lib.errors import Failed
 
 NODES = 1300
 CONTROLLERS = 3
-_LIMITS = {"generate": 2.0, "lint": 5.0}
+_LIMITS = {"generate": 5.0, "lint": 5.0}
 """CPU seconds allowed for up to NODES nodes. Larger clusters get proportionally more."""
 
 

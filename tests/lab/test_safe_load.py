@@ -25,7 +25,7 @@ nodes:
   - {name: n2, address: 192.0.2.2, roles: [controller]}
   - {name: n3, address: 192.0.2.3, roles: [controller], utilization: {cpu: 4}}
 fencing:
-  - {name: power, agent: fence_test, parameters: {ip: 192.0.2.9}, meta: {target-role: Stopped}}
+  - {name: power, agent: fence_test, parameters: {ip: 192.0.2.9}, meta: {is-managed: false}}
 levels:
   - {nodes: [n1], devices: [[power]]}
 services:

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from lxml import etree
-
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.lint.repair import SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
-from quorate.cib.query.constraints import JUNCTION, kind_of
+from quorate.cib.query.constraints import JUNCTION, kind_of, needs_any_instance
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of
 from quorate.cib.query.resources import Container, container_option
@@ -44,7 +42,7 @@ def clone_order_without_interleave(context: Context) -> Iterator[Violation]:
         # Only a mandatory, symmetrical order restarts the dependent clone.
         if edge.score == 0 or kind_of(edge.element) != "Mandatory":
             continue
-        if boolean(edge.element.get("symmetrical")) is False or _has_require_all_false(edge.element):
+        if boolean(edge.element.get("symmetrical")) is False or needs_any_instance(edge.element):
             continue
         dependent = cib.clone_of(edge.then)
         primaries = (cib.clone_of(name) for name in junction_sources.get(edge.first, (edge.first,)))
@@ -70,10 +68,6 @@ def _may_run_anywhere(context: Context, clone: Container) -> bool:
         return False
     names = {clone.id, *clone.members}
     return not any(location.pattern is not None or names.intersection(location.resources) for location in cib.locations)
-
-
-def _has_require_all_false(order: etree._Element) -> bool:
-    return any(boolean(each.get("require-all")) is False for each in order.iterfind("resource_set"))
 
 
 @rule(
@@ -208,7 +202,7 @@ def clone_min_over_max(context: Context) -> Iterator[Violation]:
 
 @rule(
     "clone-stickiness-zero",
-    WARNING,
+    NOTE,
     "a clone has resource-stickiness=0",
     why="Instances can move needlessly when a node rejoins. The default stickiness for clones is 1.",
     fix="remove resource-stickiness from the clone",

@@ -2,43 +2,109 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from datetime import UTC, datetime
 
 from quorate.cib.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.values import boolean, number, score
+from quorate.cib.query.placement import permitted_nodes, preferences
+from quorate.cib.query.values import INFINITY, boolean, number, score
+from quorate.cib.quorum import lacks_third_vote, without_spare_member
 
 
 @rule(
     "quorum-ignored",
     ERROR,
     "loss of quorum is ignored",
-    why="Both sides of a network partition keep running resources. At best, a fencing race prevents split brain.",
-    fix="set no-quorum-policy=stop (or freeze for cluster file systems); for two nodes use corosync's two_node",
+    why="Both sides of a network partition keep running resources. At best, a fencing race prevents split brain. For "
+    "two nodes that can fence each other this is a note, because it resembles Corosync's two_node.",
+    fix="set no-quorum-policy=stop (or freeze for cluster file systems)",
 )
 def quorum_ignored(context: Context) -> Iterator[Violation]:
-    pair = context.cib.properties.get("no-quorum-policy")
+    cib = context.cib
+    pair = cib.properties.get("no-quorum-policy")
     # A single node cannot be partitioned.
-    if pair is not None and pair.value.lower() == "ignore" and len(context.cib.members) != 1:
-        yield Violation(pair.element, "no-quorum-policy=ignore: a partition without quorum keeps running resources")
+    if pair is not None and pair.value.lower() == "ignore" and len(cib.members) != 1:
+        race = len(cib.members) == 2 and cib.fencing_enabled and cib.has_fencing_method and not lacks_third_vote(cib)
+        text = "no-quorum-policy=ignore: a partition without quorum keeps running resources"
+        yield Violation(pair.element, text, advisory=race)
+
+
+@rule(
+    "quorum-needs-third-vote",
+    WARNING,
+    "two nodes cannot keep quorum without each other",
+    why="Corosync's two_node needs devices with which each node can fence the other, and does not work with diskless "
+    "SBD. Without it, the loss of either node stops the cluster. Ignore this rule if a quorum device gives the third "
+    "vote, which the CIB does not show.",
+    fix="add a third node, or fence both nodes with a power device or a shared SBD disk, and not by watchdog alone",
+)
+def quorum_needs_third_vote(context: Context) -> Iterator[Violation]:
+    if lacks_third_vote(context.cib):
+        cause = "diskless SBD" if context.cib.watchdog else "no power fencing for one of them"
+        yield Violation(
+            context.cib.nodes[0].element, f"two nodes with {cause} need a third vote to survive a node loss"
+        )
 
 
 @rule(
     "quorum-even-nodes",
     NOTE,
     "the cluster has an even number of nodes",
-    why="After an even split, neither partition has quorum and both stop their resources. A two-node cluster needs "
-    "corosync's two_node, plus wait_for_all so that a booting node does not fence its peer.",
-    fix="add a quorum device (corosync-qdevice) or a node; for two nodes set two_node and wait_for_all in "
-    "corosync.conf",
+    why="After an even split, neither partition has quorum and both stop their resources. Two nodes depend on "
+    "Corosync's two_node, which `quorate config render` sets, and on a fencing race. Ignore this rule if the cluster "
+    "has a quorum device, which the CIB does not show.",
+    fix="use an odd number of nodes",
 )
 def quorum_even_nodes(context: Context) -> Iterator[Violation]:
     cib = context.cib
-    if len(cib.members) % 2 == 0 and cib.members:
+    if len(cib.members) % 2 == 0 and cib.members and not lacks_third_vote(cib):
         section = cib.nodes[0].element.getparent()
         if section is not None:
             yield Violation(section, f"{len(cib.members)} nodes have no majority when they split evenly")
+
+
+@rule(
+    "quorum-service-members",
+    WARNING,
+    "a database or broker cannot lose a member",
+    why="Galera and RabbitMQ need a majority of their own members, whatever Corosync's quorum is. With two, the "
+    "survivor of a crash or partition stops serving.",
+    fix="run it on at least three nodes",
+)
+def quorum_service_members(context: Context) -> Iterator[Violation]:
+    for resource, message in without_spare_member(context.cib):
+        yield Violation(resource.element, message)
+
+
+@rule(
+    "data-service-on-remote-node",
+    WARNING,
+    "nothing keeps a database or broker off the remote nodes",
+    why="Remote nodes can run any resource unless a constraint excludes them. A hypervisor has neither the service "
+    "nor its data.",
+    fix="restrict it with a location constraint; in a topology, list the remote nodes under 'remotes'",
+)
+def data_service_on_remote_node(context: Context) -> Iterator[Violation]:
+    cib, now = context.cib, datetime.now(UTC)
+    for resource in (each for each in cib.services if each.has_data and cib.remotes and each.id not in cib.remotes):
+        names = cib.constraint_names(resource.id)
+        if any(edge.score >= INFINITY and edge.first in names for edge in cib.colocations):
+            continue  # The other resource decides where it runs.
+        members = cib.primitive_ids(resource.top_level_id)
+        permitted = set.intersection(*(set(permitted_nodes(cib, name)) for name in members))
+        listed = re.split(r"[^\w.-]+", " ".join(pair.value for pair in resource.parameters.values()))
+        # A constraint or a parameter that selects a remote node shows that it is meant to run the service.
+        unintended = [
+            name
+            for name in cib.remotes
+            if name in permitted and name not in listed and not any(preferences(cib, resource.id, name, now))
+        ]
+        if unintended and permitted.intersection(cib.members):
+            more = f" and {len(unintended) - 1} more" if len(unintended) > 1 else ""
+            yield Violation(resource.element, f"{resource.id} can run on the remote node {unintended[0]}{more}")
 
 
 @rule(
@@ -234,7 +300,7 @@ def stickiness_zero(context: Context) -> Iterator[Violation]:
 
 @rule(
     "utilization-without-placement",
-    WARNING,
+    NOTE,
     "utilization is configured but ignored",
     why="With placement-strategy=default, Pacemaker ignores utilization attributes and can overload nodes.",
     fix="set placement-strategy=balanced (or minimal, or utilization)",
@@ -380,7 +446,10 @@ def migration_threshold_one(context: Context) -> Iterator[Violation]:
 
 RULES = (
     quorum_ignored,
+    quorum_needs_third_vote,
     quorum_even_nodes,
+    quorum_service_members,
+    data_service_on_remote_node,
     maintenance_mode_left,
     stop_all_left,
     node_standby_left,

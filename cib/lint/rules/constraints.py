@@ -165,7 +165,7 @@ def location_zero(context: Context) -> Iterator[Violation]:
 
 @rule(
     "location-beats-stickiness",
-    WARNING,
+    NOTE,
     "a location preference exceeds the stickiness",
     why="The resource fails back as soon as the preferred node rejoins. This causes a second outage, and more if the "
     "node is unstable.",
@@ -193,7 +193,7 @@ def location_beats_stickiness(context: Context) -> Iterator[Violation]:
 
 @rule(
     "location-tie-without-stickiness",
-    WARNING,
+    NOTE,
     "a resource without stickiness prefers several nodes equally",
     why="Any cluster change can move the resource between those nodes.",
     fix="set resource-stickiness, or use different scores",

@@ -213,7 +213,7 @@ def fencing_on_its_victim(context: Context) -> Iterator[Violation]:
 
 @rule(
     "fencing-device-unmonitored",
-    WARNING,
+    NOTE,
     "a fencing device has no monitor",
     why="An unreachable device or a changed password goes unnoticed until fencing is needed.",
     fix="add a monitor: op monitor interval=60s timeout=60s",
@@ -226,7 +226,7 @@ def fencing_device_unmonitored(context: Context) -> Iterator[Violation]:
 
 @rule(
     "fencing-device-cloned",
-    WARNING,
+    NOTE,
     "a fencing device is cloned",
     why="Any node can use a device regardless of where it runs. Cloning only multiplies the monitors, and many devices "
     "allow only one session at a time.",
@@ -267,7 +267,7 @@ def fencing_agent_for_tests(context: Context) -> Iterator[Violation]:
 
 @rule(
     "fencing-race",
-    WARNING,
+    NOTE,
     "a two-node cluster is exposed to a fencing race",
     why="After a network partition, the nodes can fence each other simultaneously, leaving both down.",
     fix="set priority-fencing-delay, or pcmk_delay_base or pcmk_delay_max on one of the devices",
@@ -327,7 +327,8 @@ def fencing_not_required(context: Context) -> Iterator[Violation]:
         pair = primitive.meta.get("requires")
         cloned = any(cib.container_by_id[name].kind != "group" for name in primitive.containers)
         if pair is not None and pair.value.lower() in ("nothing", "quorum") and not cloned:
-            yield Violation(pair.element, f"{primitive.id} has requires={pair.value}")
+            connection = primitive.agent == "ocf:pacemaker:remote"
+            yield Violation(pair.element, f"{primitive.id} has requires={pair.value}", advisory=connection)
 
 
 @rule(
@@ -380,6 +381,24 @@ def fencing_host_map_bad(context: Context) -> Iterator[Violation]:
                 break
 
 
+@rule(
+    "fencing-without-unfencing",
+    ERROR,
+    "a storage fencing device does not provide unfencing",
+    why="fence_scsi and fence_mpath fence a node by removing its reservation key. The key is registered only by "
+    "unfencing, so without it a node is not protected, or cannot write after it has been fenced.",
+    fix="set the meta attribute provides=unfencing on the device",
+)
+def fencing_without_unfencing(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    # Pacemaker enables unfencing if it finds either setting anywhere.
+    if not cib.configuration.xpath(".//nvpair[@name='provides' or @name='requires'][@value='unfencing']"):
+        for device in cib.devices:
+            if device.primitive.type in ("fence_scsi", "fence_mpath"):
+                text = f"{device.id} uses {device.primitive.type} without provides=unfencing"
+                yield Violation(device.primitive.element, text)
+
+
 def _sole_target(device: Device) -> str | None:
     return next(iter(device.hosts)) if device.hosts is not None and len(device.hosts) == 1 else None
 
@@ -412,4 +431,5 @@ RULES = (
     fencing_on_fail_without,
     fencing_action_parameter,
     fencing_host_map_bad,
+    fencing_without_unfencing,
 )

@@ -5,6 +5,9 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterator
 
+from lxml import etree
+
+from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.duration import canonical, milliseconds
 from quorate.cib.lint.repair import SetAttribute
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
@@ -49,7 +52,8 @@ def role_of(operation: Operation) -> str:
 def monitor_missing(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.services:
         if not primitive.monitored and primitive.type not in ADDRESS_AGENTS and primitive.type != "remote":
-            yield Violation(primitive.element, f"{primitive.id} has no recurring monitor")
+            disabled = any(not each.enabled for each in primitive.operations_named("monitor"))
+            yield Violation(primitive.element, f"{primitive.id} has no recurring monitor", advisory=disabled)
 
 
 @rule(
@@ -132,7 +136,7 @@ def monitor_off(context: Context) -> Iterator[Violation]:
             continue
         for operation in primitive.operations_named("monitor"):
             if not operation.enabled:
-                yield Violation(operation.element, f"{primitive.id}: the monitor is disabled")
+                yield Violation(operation.element, f"{primitive.id}: the monitor is disabled", advisory=True)
             elif operation.interval == 0:
                 yield Violation(
                     operation.element, f"{primitive.id}: the monitor has no interval, so it is never repeated"
@@ -188,7 +192,8 @@ def monitor_lost_behind_others(context: Context) -> Iterator[Violation]:
     "timeout-below-advice",
     WARNING,
     "a timeout is shorter than the agent advises",
-    why="The action can time out although it would have succeeded. A stop timeout causes the node to be fenced.",
+    why="The action can time out although it would have succeeded. A stop timeout causes the node to be fenced. "
+    "This is a note except for databases, brokers and ocf:quorate agents: other advice is often generous.",
     fix="set at least the timeout advised in the agent's metadata",
 )
 def timeout_below_advice(context: Context) -> Iterator[Violation]:
@@ -201,19 +206,18 @@ def timeout_below_advice(context: Context) -> Iterator[Violation]:
             seen.add(operation.name)
             advised = metadata.advised_timeout(operation.name, operation.role)
             if advised is not None and operation.enabled and 0 < operation.timeout < advised:
-                yield Violation(
-                    operation.element, _timeout_message(primitive, operation.name, operation.timeout, advised)
-                )
+                yield _short_timeout(operation.element, primitive, operation.name, operation.timeout, advised)
         default = milliseconds(value(context.cib.op_defaults, "timeout")) or DEFAULT_TIMEOUT
         promotable = any(context.cib.container_by_id[name].promotable for name in primitive.containers)
         for name in ("start", "stop", *(("promote", "demote") if promotable else ())):
             advised = metadata.advised_timeout(name)
             if name not in seen and advised is not None and default < advised:
-                yield Violation(primitive.element, _timeout_message(primitive, f"default {name}", default, advised))
+                yield _short_timeout(primitive.element, primitive, f"default {name}", default, advised)
 
 
-def _timeout_message(primitive: Primitive, action: str, timeout: int, advised: int) -> str:
-    return f"{primitive.id}: {action} timeout is {canonical(timeout)}, {primitive.agent} advises {canonical(advised)}"
+def _short_timeout(element: etree._Element, primitive: Primitive, action: str, timeout: int, advised: int) -> Violation:
+    text = f"{primitive.id}: {action} timeout is {canonical(timeout)}, {primitive.agent} advises {canonical(advised)}"
+    return Violation(element, text, advisory=not primitive.has_data and primitive.provider != QUORATE_PROVIDER)
 
 
 @rule(
@@ -252,7 +256,8 @@ def on_fail_stop_ignored(context: Context) -> Iterator[Violation]:
     "on-fail-ignored",
     WARNING,
     "operation failures are ignored",
-    why="The failure is recorded, but the resource is treated as running and is not recovered.",
+    why="The failure is recorded, but the resource is treated as running and is not recovered. For a monitor, "
+    "this is a note.",
     fix="remove on-fail=ignore, and use external monitoring for checks that should only alert",
 )
 def on_fail_ignored(context: Context) -> Iterator[Violation]:
@@ -261,7 +266,8 @@ def on_fail_ignored(context: Context) -> Iterator[Violation]:
         exempt = ("start", "stop") if primitive.agent == "ocf:quorate:dns-alias" else ("stop",)
         for operation in primitive.operations:
             if operation.on_fail == "ignore" and operation.name not in exempt and operation.enabled:
-                yield Violation(operation.element, f"{primitive.id}: {operation.name} has on-fail=ignore")
+                text = f"{primitive.id}: {operation.name} has on-fail=ignore"
+                yield Violation(operation.element, text, advisory=operation.recurring)
 
 
 @rule(
@@ -351,7 +357,7 @@ def operation_start_delay(context: Context) -> Iterator[Violation]:
 
 @rule(
     "failure-timeout-missing",
-    WARNING,
+    NOTE,
     "migration-threshold is set without failure-timeout",
     why="Fail counts never expire. Even rare failures eventually ban the resource from one node after another, until a "
     "manual cleanup.",
@@ -375,7 +381,8 @@ def failure_timeout_missing(context: Context) -> Iterator[Violation]:
     WARNING,
     "failure-timeout does not exceed the monitor interval",
     why="Each failure expires before the next is detected, so migration-threshold is never reached and the resource "
-    "keeps failing on the same node. Diagnostic monitors (OCF_CHECK_LEVEL 20 or higher) are exempt from this rule.",
+    "keeps failing on the same node. Diagnostic monitors (OCF_CHECK_LEVEL 20 or higher) are exempt from this rule. "
+    "It is a note except for ocf:quorate agents.",
     fix="set failure-timeout to several times the longest monitor interval",
 )
 def failure_timeout_short(context: Context) -> Iterator[Violation]:
@@ -392,7 +399,7 @@ def failure_timeout_short(context: Context) -> Iterator[Violation]:
         if timeout <= max(intervals) and pair.element not in reported:
             reported.add(pair.element)
             text = f"failure-timeout={pair.value} does not exceed the monitor interval {canonical(max(intervals))}"
-            yield Violation(pair.element, f"{primitive.id}: {text}")
+            yield Violation(pair.element, f"{primitive.id}: {text}", advisory=primitive.provider != QUORATE_PROVIDER)
 
 
 @rule(
@@ -400,7 +407,8 @@ def failure_timeout_short(context: Context) -> Iterator[Violation]:
     WARNING,
     "failure-timeout can expire during a start",
     why="Pacemaker applies failure-timeout to a pending start as well, and then ignores it. While the start is still "
-    "running, the resource is shown in the state that older operations left it in.",
+    "running, the resource is shown in the state that older operations left it in. This is a note except for "
+    "ocf:quorate agents.",
     fix="set failure-timeout to at least the start timeout",
 )
 def failure_timeout_in_start(context: Context) -> Iterator[Violation]:
@@ -411,7 +419,7 @@ def failure_timeout_in_start(context: Context) -> Iterator[Violation]:
         longest = max((each.timeout for each in primitive.operations_named("start")), default=default)
         if pair and timeout and timeout < longest:
             text = f"failure-timeout={pair.value} is shorter than the start timeout {canonical(longest)}"
-            yield Violation(pair.element, f"{primitive.id}: {text}")
+            yield Violation(pair.element, f"{primitive.id}: {text}", advisory=primitive.provider != QUORATE_PROVIDER)
 
 
 @rule(
@@ -429,7 +437,7 @@ def operation_record_pending(context: Context) -> Iterator[Violation]:
 
 @rule(
     "operation-role-without-promotable",
-    WARNING,
+    NOTE,
     "a non-promotable resource has a monitor for the Promoted role",
     why="No instance is ever promoted, so the monitor never runs.",
     fix="make the clone promotable, or remove the role",

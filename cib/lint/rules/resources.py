@@ -142,7 +142,7 @@ def agent_not_installed(context: Context) -> Iterator[Violation]:
 
 @rule(
     "agent-deprecated",
-    WARNING,
+    NOTE,
     "an agent is deprecated",
     why="The agent is no longer maintained and is missing from newer releases.",
     fix="migrate to the replacement",
@@ -240,7 +240,7 @@ def parameter_deprecated(context: Context) -> Iterator[Violation]:
 
 @rule(
     "parameter-not-unique",
-    WARNING,
+    NOTE,
     "two resources share the value of a unique parameter",
     why="They manage the same object, such as a PID file or device, and can stop each other.",
     fix="use a different value for each resource",

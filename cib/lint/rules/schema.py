@@ -64,7 +64,7 @@ def schema_none(context: Context) -> Iterator[Violation]:
 
 @rule(
     "schema-old",
-    WARNING,
+    NOTE,
     "the schema is older than 2.0",
     why="Pacemaker must transform the CIB on every read, newer features are unavailable, and newer releases drop the "
     "transformation.",
@@ -118,7 +118,7 @@ def role_old_name(context: Context) -> Iterator[Violation]:
 
 @rule(
     "master-element",
-    WARNING,
+    NOTE,
     "the legacy master element is used",
     why="The master element (ms in crmsh) is deprecated since Pacemaker 2.0 and removed in schema 4.0.",
     fix="use a clone with the meta attribute promotable=true",

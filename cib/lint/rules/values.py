@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import difflib
 import re
 from collections.abc import Iterator, Mapping
 
 from quorate.cib import options
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
+from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.schema import OLD_PROPERTIES
 from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
-from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, Pair
+from quorate.cib.query.nvpairs import Pair
 from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
 from quorate.cib.query.values import boolean, score
 from quorate.cib.yaml_source import suggest
@@ -75,9 +76,10 @@ def _is_valid(kind: Kind, text: str) -> bool:
 @rule(
     "property-unknown",
     WARNING,
-    "a cluster property is unknown",
-    why="Pacemaker silently ignores it. If the name is misspelled, the intended property keeps its default.",
-    fix="correct the name, or remove the property",
+    "a cluster property is misspelled",
+    why="Pacemaker silently ignores it, so the intended property keeps its default. Names that resemble no property "
+    "are accepted, because agents keep their own state there.",
+    fix="correct the name",
 )
 def property_unknown(context: Context) -> Iterator[Violation]:
     for name, pair in _properties(context):
@@ -85,7 +87,7 @@ def property_unknown(context: Context) -> Iterator[Violation]:
             if not accepts_new_names(context.cib.properties):
                 text = f"{name} requires Pacemaker 3.0.2, and this cluster reads only {RENAMED_PROPERTIES[name]}"
                 yield Violation(pair.element, text)
-        elif name not in PROPERTIES and name not in OLD_PROPERTIES:
+        elif name not in OLD_PROPERTIES and _is_misspelled(name, PROPERTIES):
             yield Violation(pair.element, f"unknown cluster property {name}{suggest(name, PROPERTIES)}")
 
 
@@ -104,29 +106,31 @@ def property_bad_value(context: Context) -> Iterator[Violation]:
 
 
 def _properties(context: Context) -> Iterator[tuple[str, Pair]]:
-    """Yield the properties of the first set and of cib-bootstrap-options. Agents store private data in other sets."""
     cib = context.cib
-    first = next(cib.configuration.iterfind("crm_config/cluster_property_set"), None)
-    sets = [
-        each
-        for each in cib.configuration.iterfind("crm_config/cluster_property_set")
-        if each is first or each.get("id") == BOOTSTRAP_OPTIONS
-    ]
-    for pair in cib.resolver.pairs(sets):
+    for pair in cib.resolver.pairs(cib.configuration.iterfind("crm_config/cluster_property_set")):
         yield pair.name, pair
+
+
+def _is_misspelled(name: str, known: Mapping[str, Kind]) -> bool:
+    spelling = name.lower().replace("_", "-")
+    return name not in known and bool(difflib.get_close_matches(spelling, known, n=1, cutoff=0.75))
 
 
 @rule(
     "meta-unknown",
     WARNING,
     "a meta attribute is unknown",
-    why="Pacemaker silently ignores it.",
+    why="Pacemaker only passes it to the agent. This is a note unless it resembles a meta attribute or is a parameter.",
     fix="correct the name, or move it to params if it is an agent parameter",
 )
 def meta_unknown(context: Context) -> Iterator[Violation]:
     for owner, pair in _meta_attributes(context):
         if pair.name not in META and not pair.name.startswith(("$", "#")):
-            yield Violation(pair.element, f"{owner}: unknown meta attribute {pair.name}{suggest(pair.name, META)}")
+            resource = context.cib.by_id.get(owner)
+            metadata = resource and context.agents.find(resource.standard, resource.provider, resource.type)
+            mistaken = _is_misspelled(pair.name, META) or (metadata and pair.name in metadata.parameters)
+            text = f"{owner}: unknown meta attribute {pair.name}{suggest(pair.name, META)}"
+            yield Violation(pair.element, text, advisory=not mistaken)
 
 
 @rule(
@@ -174,7 +178,7 @@ def meta_among_parameters(context: Context) -> Iterator[Violation]:
 
 @rule(
     "meta-of-clone-on-primitive",
-    WARNING,
+    NOTE,
     "a clone option is set on a resource that is not cloned",
     why="The meta attribute has no effect outside a clone.",
     fix="set it on a clone, or remove it",

@@ -185,6 +185,14 @@ def planned(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
     )
 
 
+def stalled(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """The pending transition has an action of the resource that can never begin."""
+    for stall in situation.planned.stalls:
+        if stall.resource == resource.id and node in ("", stall.node):
+            yield Cause("stalled", str(stall), stall.constraints or (resource.id,), stall.node)
+            return
+
+
 def _change_target(situation: Situation, resource: Resource, setting: Pair) -> str:
     """Return the resource on which to override *setting*. Changing a default or template would affect others."""
     return setting.owner if setting.owner in situation.cib.resources else resource.owner

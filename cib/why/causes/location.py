@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.cib.query.constraints import CLI_PREFIXES, DRBD_FENCE_PREFIX
-from quorate.cib.query.placement import Preference, locations_of
+from quorate.cib.query.placement import Colocation, Preference, locations_of
 from quorate.cib.query.values import INFINITY, format_score
 from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.why import changes
-from quorate.cib.why.cause import Cause, Dependency
+from quorate.cib.why.cause import Cause, Change, Dependency
 from quorate.cib.why.situation import Resource, Situation
 
 
@@ -105,19 +105,40 @@ def outscored(situation: Situation, resource: Resource, node: str) -> Iterator[C
                 if each.score > 0
                 for change in changes.clear(situation.cib, each.id)
             ),
+            *without_stickiness(situation, resource, best),
             changes.move(resource.owner, node),
         ),
     )
 
 
+def unmet_colocations(situation: Situation, resource: Resource, node: str) -> Iterator[tuple[Colocation, str]]:
+    """Yield each advisory colocation that *resource* does not meet on *node*, with a node on which it would."""
+    names, scores = situation.cib.constraint_names(resource.id), situation.scores(resource.id)
+    for each in () if resource.is_cloned else situation.colocations:
+        if each.dependent in names and 0 < abs(each.score) < INFINITY and each.attribute == "#uname":
+            near = situation.available_on(each.primary, each.primary_role)
+            wanted = [host for host in scores if (host in near) == (each.score > 0) and scores[host] > -INFINITY]
+            if wanted and node not in wanted:
+                yield each, max(wanted, key=scores.__getitem__)
+
+
+def without_stickiness(situation: Situation, resource: Resource, node: str) -> tuple[Change, ...]:
+    """Return the change that lets *resource* leave *node* to follow a colocation, now and after later failovers."""
+    if situation.stickiness(resource.id)[0] <= 0 or not any(unmet_colocations(situation, resource, node)):
+        return ()
+    text = f"set resource-stickiness=0 on {resource.owner}, so that its colocation decides"
+    return (changes.set_meta(resource.owner, "resource-stickiness", "0", text),)
+
+
 def _score_parts(situation: Situation, resource: Resource, node: str) -> list[str]:
     """Describe how constraints and stickiness contribute to the score of *node*."""
     found = [f"{each.id} {format_score(each.score)}" for each in situation.preferences(resource.id, node) if each.score]
-    stickiness = situation.cib.meta(resource.id, "resource-stickiness")
-    if node in situation.where(resource.id) and stickiness and stickiness.value != "0":
-        found.append(f"stickiness {stickiness.value} ({stickiness.id})")
+    stickiness, description = situation.stickiness(resource.id)
+    if node in situation.where(resource.id) and stickiness:
+        found.append(description)
     names = situation.cib.constraint_names(resource.id)
     for each in situation.colocations:
-        if each.dependent in names and node in situation.where(each.primary) and each.score and not each.group:
+        there = each.dependent in names and node in situation.available_on(each.primary, each.primary_role)
+        if there and each.score and not each.group:
             found.append(f"{each.id} {format_score(each.score)}")
     return found

@@ -10,6 +10,7 @@ from quorate.cib.why.cause import Cause, Change
 from quorate.cib.why.causes.clone_limits import clone_node_limit, multiply_active
 from quorate.cib.why.causes.cluster import no_quorum
 from quorate.cib.why.causes.failures import blocked
+from quorate.cib.why.causes.location import unmet_colocations, without_stickiness
 from quorate.cib.why.causes.registry import node_causes
 from quorate.cib.why.situation import Resource, Situation
 
@@ -23,6 +24,7 @@ def placement_causes(situation: Situation, resource: Resource, node: str) -> tup
         *_banned_but_active(situation, resource, node),
         *_unmanaged(situation, resource, node),
         *_colocated(situation, resource, node),
+        *_outweighed(situation, resource, node),
         *_preferred(situation, resource, node),
         *_only_eligible_node(situation, resource, node),
     ]
@@ -38,6 +40,9 @@ def relocation_changes(situation: Situation, resource: Resource, node: str) -> t
         return ()
     preferences = [each for each in situation.preferences(resource.id, node) if each.score > 0]
     found = [change for each in preferences for change in changes.clear(situation.cib, each.id)]
+    if any(unmet_colocations(situation, resource, node)):
+        # A move or ban would keep the resource from following its colocation after the next failover.
+        return (*found, *without_stickiness(situation, resource, node))
     scores = situation.scores(resource.id)
     others = sorted(
         (name for name in situation.current.online if name != node and scores.get(name, -INFINITY) > -INFINITY),
@@ -82,6 +87,33 @@ def _colocated(situation: Situation, resource: Resource, node: str) -> Iterator[
                 strength = "must run" if each.score >= INFINITY else f"prefers (score {each.score}) to run"
                 text = f"{resource.id} {strength} with {each.primary} ({each.id}), which is on {node}"
                 yield Cause("colocation", text, (each.id,), node)
+
+
+def _outweighed(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:
+    """An advisory colocation or a location preference favours another node, but the current one scores no less."""
+    scores, (stickiness, description) = situation.scores(resource.id), situation.stickiness(resource.id)
+    wishes = [
+        (
+            each.id,
+            other,
+            f"to run {'with' if each.score > 0 else 'apart from'} {each.primary}"
+            f"{f':{each.primary_role}' if each.primary_role else ''} ({each.id}, score {each.score}), on {other}",
+        )
+        for each, other in unmet_colocations(situation, resource, node)
+    ]
+    own = sum(each.score for each in situation.preferences(resource.id, node))
+    wishes += [
+        (each.id, other, f"{other} ({each.id}, score {format_score(each.score)})")
+        for other in (() if resource.is_cloned else scores)
+        for each in situation.preferences(resource.id, other)
+        if other != node and each.score > max(own, 0) and scores[other] > -INFINITY
+    ]
+    for constraint, other, wish in wishes:
+        if (score := scores.get(node, -INFINITY)) >= scores[other]:
+            winner = description if stickiness > 0 and score - stickiness < scores[other] else "its other constraints"
+            totals = f"{node} scores {format_score(score)}, and {other} {format_score(scores[other])}"
+            text = f"{resource.owner} prefers {wish}, but that loses to {winner}: {totals}"
+            yield Cause("outweighed", text, (constraint,), node)
 
 
 def _preferred(situation: Situation, resource: Resource, node: str) -> Iterator[Cause]:

@@ -91,6 +91,8 @@ def resource_causes(situation: Situation, resource: Resource, node: str) -> list
     per_node = [
         node_causes(situation, resource, each) for each in (situation.cib.members if members_only else situation.hosts)
     ]
+    # Nodes that were never meant to run the resource explain nothing, unless there is no other.
+    per_node = [causes for causes in per_node if all(each.kind != "resource-discovery" for each in causes)] or per_node
     if all(per_node) or not (found or situation.available_on(resource.id)):
         found += [cause for causes in per_node for cause in causes if cause.kind != "lower score"]
     return found

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.query.constraints import Edge
+from quorate.cib.query.constraints import Edge, needs_any_instance
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.placement import Colocation
+from quorate.cib.query.placement import Colocation, is_paired, permitted_nodes
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.query.values import INFINITY, boolean, number
 from quorate.cib.why.cause import Cause, Dependency
@@ -75,7 +75,7 @@ def ordered_after_stopped(situation: Situation, resource: Resource, node: str) -
         setting, nodes = situation.cib.meta(edge.first, "clone-min"), situation.available_on(edge.first)
         if setting and len(nodes) < (number(setting.value) or 0):
             text = f"{resource.subject} waits for clone-min={setting.value} instances of {edge.first} ({edge.id})"
-            missing = [host for host in situation.hosts if host not in nodes]
+            missing = [host for host in permitted_nodes(situation.cib, edge.first) if host not in nodes]
             for host in missing:
                 needed = _unmet(situation, edge.first, False, host)
                 yield Cause("clone-min", f"{text}, and {host} has none", (edge.id, setting.id), dependency=needed)
@@ -87,9 +87,21 @@ def ordered_after_local_instance(situation: Situation, resource: Resource, node:
     """An interleaved clone waits for the instance of another clone on the same node."""
     clone = situation.cib.clone_of(resource.id)
     for edge in _orders(situation, resource) if clone and clone.interleave else ():
-        paired = situation.cib.clone_of(edge.first) and not situation.cib.meta(edge.first, "clone-min")
-        if paired and situation.available_on(edge.first) and (unmet := _unmet(situation, edge.first, False, node)):
+        if (
+            is_paired(situation.cib, edge)
+            and situation.available_on(edge.first)
+            and (unmet := _unmet(situation, edge.first, False, node))
+        ):
             yield _waiting(resource, edge, unmet)
+
+
+def pending_orders(situation: Situation, resource: Resource) -> Iterator[Cause]:
+    """The resource is about to start, but a mandatory order makes it wait for another start in the same transition."""
+    for edge in situation.orders:
+        if edge.then in resource.lineage and situation.available_on(edge.first) and not situation.where(edge.first):
+            cloned = situation.cib.clone_of(edge.first) and needs_any_instance(edge.element)
+            text = f"{resource.id} waits for {'any instance of ' if cloned else ''}{edge.first} to start ({edge.id})"
+            yield Cause("order pending", text, (edge.id,))
 
 
 def dependents(situation: Situation, resource: Resource) -> Iterator[tuple[Resource, str]]:

@@ -67,7 +67,7 @@ alerts:
     attributes: [rack]
     recipients: [ops, {value: night shift, attributes: {x: 1}}]
   - {name: log, path: /usr/local/bin/log, recipients: [/var/log/alerts]}
-invariants: {active: {default: 1, galera: 2}, even_split: no}
+invariants: {active: {default: 1, galera: 2}, progress: no}
 """
 
 RULE_BASED_DEFAULTS = """\

@@ -10,6 +10,8 @@ C = A.replace("primitive a", "primitive c")
 D = A.replace("primitive a", "primitive d")
 CLONES = f"{N3}{A}{B}clone ac a meta interleave=true\n"
 FENCE = "primitive f stonith:fence_x params pcmk_host_list='n1 n2 n3' op monitor interval=60s\n"
+BROKER = "primitive mq rabbitmq-cluster\nclone mq-clone mq"
+REMOTE = "primitive r ocf:pacemaker:remote\n"
 PROMOTABLE = (
     "primitive a ocf:pacemaker:Stateful op monitor interval=10s role=Promoted op monitor interval=11s role=Unpromoted\n"
 )
@@ -86,6 +88,16 @@ PAIRS: dict[str, tuple[str, str]] = {
     ),
     # cluster-wide settings
     "quorum-ignored": (with_property("no-quorum-policy=ignore"), with_property("no-quorum-policy=stop")),
+    "quorum-needs-third-vote": (f"{N2}property stonith-watchdog-timeout=10", f"{N2}{FENCE}"),
+    "quorum-service-members": (f"{N3}{BROKER} meta clone-max=2", f"{N3}{BROKER}"),
+    "data-service-on-remote-node": (
+        f"{N3}{REMOTE}{BROKER}",
+        f"{N3}{REMOTE}{BROKER}\nlocation l mq-clone rule -inf: #kind ne cluster",
+    ),
+    "fencing-without-unfencing": (
+        "primitive f stonith:fence_mpath",
+        "primitive f stonith:fence_mpath meta provides=unfencing",
+    ),
     "quorum-even-nodes": (f"{N2}{FENCE}", f"{N3}{FENCE}"),
     "maintenance-mode-left": (with_property("maintenance-mode=true"), with_property("maintenance-mode=false")),
     "stop-all-left": (with_property("stop-all-resources=yes"), with_property("stop-all-resources=no")),

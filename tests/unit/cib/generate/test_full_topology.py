@@ -216,7 +216,7 @@ def test_pcs_script_is_valid_shell_and_contains_all_ids(cib: Cib, root: etree._E
 def test_invariants_are_carried(topology: Topology) -> None:
     invariants = topology.invariants
     assert (invariants.default, invariants.active) == (1, (("galera", 2),))
-    assert (invariants.undisturbed, invariants.recovery, invariants.even_split) == (True, True, False)
+    assert (invariants.undisturbed, invariants.recovery, invariants.progress) == (True, True, False)
 
 
 def test_service_subset_is_valid(topology: Topology) -> None:

@@ -35,7 +35,7 @@ def found(text: str) -> str:
         ("notify-missing.crm", [NOTIFY]),
         ("drbd-fence-leftover.crm", [LEFTOVER]),
         ("same-bmc.yaml", ["fencing-shared-target"]),
-        ("bootstrap.xml", ["fencing-off", "fencing-device-unmonitored"]),
+        ("bootstrap.xml", ["fencing-off"]),
         ("primary-good.crm", []),
         ("round-robin.yaml", []),
     ],

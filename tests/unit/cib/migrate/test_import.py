@@ -58,6 +58,17 @@ def test_galera() -> None:
         ("systemd:openstack-keystone", "keystone", {"unit": "openstack-keystone.service"}),
         ("ocf:openstack:nova-api params os_password=hunter2", "nova-api", {"binary": "/usr/bin/nova-api"}),
         ("ocf:openstack:keystone params config=/etc/k.conf", "keystone", {"config": "/etc/k.conf"}),
+        ("ocf:openstack:glance-api", "glance-api", {}),
+        ("ocf:openstack:cinder-api", "cinder-api", {"binary": "/usr/bin/cinder-api"}),
+        ("ocf:openstack:cinder-schedule params additional_parameters=-d", "cinder-scheduler", {"options": "-d"}),
+        ("ocf:openstack:heat-engine params amqp_server_port=5672", "heat-engine", {}),
+        ("ocf:openstack:nova-scheduler params user=n", "nova-scheduler", {"user": "n"}),
+        ("ocf:openstack:nova-novnc params console_port=6081", "nova-novncproxy", {"port": "6081"}),
+        (
+            "ocf:openstack:neutron-server",
+            "neutron-api",
+            {"binary": "/usr/bin/neutron-server", "unit": "neutron-server.service"},
+        ),
         ("apache params statusurl=http://localhost:5000/v3", "keystone", {"unit": "apache2.service"}),
         (
             """rabbitmq-cluster params set_policy='ha ^q {"ha-mode":"exactly","ha-params":3}'""",
@@ -68,13 +79,13 @@ def test_galera() -> None:
 )
 def test_agents(definition: str, service: str, parameters: dict[str, str]) -> None:
     services = topology(f"primitive p {definition}\nclone p-clone p")["services"]
-    assert services == {service: {"id": "p", "parameters": parameters}}
+    assert services == {service: {"id": "p", **({"parameters": parameters} if parameters else {})}}
 
 
 @pytest.mark.parametrize(
     "cluster",
     [
-        "primitive other ocf:openstack:glance-api",
+        "primitive other ocf:openstack:glance-registry",
         "primitive other systemd:mariadb",
         "primitive other galera\nbundle b docker image=i primitive other",
         "primitive other systemd:apache2\nprimitive horizon apache",
@@ -84,6 +95,48 @@ def test_what_cannot_be_mapped_is_listed(cluster: str) -> None:
     result = imported(cluster)
     assert "other" not in str(yaml.safe_load(result.text))
     assert any("resource other" in note for note in result.notes)
+
+
+MQ = "primitive p rabbitmq-cluster\nclone c p"
+API = "primitive p systemd:glance-api\n"
+OTHER = "primitive d Dummy\nclone dc d\nlocation l dc -inf: n3\n"
+
+
+@pytest.mark.parametrize(
+    ("cluster", "reason"),
+    [
+        (f"{API}clone c p\nprimitive hv ocf:pacemaker:remote", "remote node hv"),
+        (f"{API}clone c p\n{OTHER}order o dc c", "only beside dc"),
+        (f"{API}primitive fs Filesystem\ncolocation k inf: p fs", "storage fs moves"),
+        (f"{API}primitive vip IPaddr2\ngroup g vip p", "group g"),
+        ("primitive p systemd:rabbitmq-server", "single server"),
+        (f"{MQ} meta clone-max=2", "runs 2 server(s)"),
+        (f"{MQ}\n{OTHER}colocation k inf: c dc", "member on n3"),
+        (f"{MQ}\nlocation l c rule -inf: not_defined set-at-boot", "member on n1"),
+        ("primitive p galera\nms c p meta master-max=2", "runs 2 server(s)"),
+        ("primitive p galera params config=/etc/second.cnf\nms c p meta master-max=3", "/etc/second.cnf"),
+        ("primitive p galera params wsrep_cluster_address=gcomm://n1,n2,n3,far\nms c p meta master-max=3", "n3, far"),
+    ],
+)
+def test_a_service_that_would_get_other_nodes_instances_or_storage_is_refused(cluster: str, reason: str) -> None:
+    result = imported(cluster)
+    assert yaml.safe_load(result.text)["services"] == {}
+    assert result.notes[0].startswith("p: cannot become")
+    assert reason in result.notes[0]
+
+
+@pytest.mark.parametrize(
+    "agent", ["systemd:keystone", "ocf:openstack:ceilometer-agent-central", "ocf:openstack:cinder-volume"]
+)
+def test_a_resource_that_is_not_cloned_keeps_its_one_instance(agent: str) -> None:
+    (service,) = topology(f"primitive p {agent}")["services"].values()
+    assert service["meta"] == {"clone-max": "1"}
+
+
+def test_a_connectivity_rule_does_not_restrict_a_service() -> None:
+    ping = "primitive ping ocf:pacemaker:ping params host_list=gateway\nclone ping-clone ping\n"
+    services = topology(f"{MQ}\n{ping}location l c rule -inf: not_defined pingd")["services"]
+    assert "on" not in services["rabbitmq"]
 
 
 def test_only_permanent_constraints_restrict_a_service() -> None:

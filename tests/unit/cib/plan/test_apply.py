@@ -301,7 +301,7 @@ def test_plan_file_round_trips_with_mode_0600(move: Plan, tmp_path: Path) -> Non
         ("[]", "is not a plan"),
         ('{"format": 1}', "is not a plan"),
         ('{"format": 99, "configuration": "x"}', "format 99"),
-        ('{"format": 1, "configuration": "<configuration/>"}', "invalid plan"),
+        ('{"format": 2, "configuration": "<configuration/>"}', "invalid plan"),
     ],
 )
 def test_invalid_plan_file_is_rejected(text: str, message: str, tmp_path: Path) -> None:

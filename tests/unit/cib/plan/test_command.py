@@ -110,7 +110,7 @@ def test_plan_apply_and_rollback(files: dict[str, str], live: FakeCluster) -> No
 
 
 def test_a_plan_against_a_saved_cib(files: dict[str, str]) -> None:
-    data = json.loads(run("plan", files["new"], "--against", files["old"], "--json").output)
+    data = json.loads(run("plan", files["new"], "--against", files["old"], "--json").stdout)
     assert [each["kind"] for each in data["prediction"]["effects"]] == ["move"]
     assert "configuration" not in data
 

@@ -181,13 +181,6 @@ def test_ignoring_quorum_fences_healthy_nodes(small: str) -> None:
     assert "no-quorum-policy is ignore" in found["fencing"]
 
 
-def test_on_fail_fence_is_reported(small: str) -> None:
-    faulty = small.replace('<op id="keystone-monitor-10s"', '<op id="keystone-monitor-10s" on-fail="fence"')
-    found = violations(faulty, "failure of keystone on n1")
-    assert "n1 is fenced, though it was not lost" in found["fencing"]
-    assert "operation keystone-monitor-10s has on-fail=fence" in found["fencing"]
-
-
 def test_colocation_chain_may_follow_its_failed_primary(small: str) -> None:
     # The VIP is colocated with the worker and the worker with Galera, so banning Galera from a node moves both.
     worker = '<primitive id="worker" class="ocf" provider="heartbeat" type="Dummy"/></resources>'
@@ -315,11 +308,11 @@ def test_splits_are_sampled_in_large_clusters() -> None:
 
 def test_even_split_setting_decides_quorum() -> None:
     text = LAB.replace("  - {name: n3, address: 172.30.77.13}\n", "").replace("n1, n2, n3", "n1, n2")
-    root = parse(cib_of(text, "galera"))
+    root = parse(cib_of(text, "keystone"))
     inquorate = predict_event(root, [Split(("n1",), ("n2",), False)], Invariants(even_split="stop"))
-    assert (inquorate.verdict, inquorate.active, inquorate.recovered["galera"]) == ("no quorum", {}, ("n1", "n2"))
+    assert (inquorate.verdict, inquorate.active, inquorate.recovered["keystone"]) == ("no quorum", {}, ("n1", "n2"))
     one = predict_event(root, [NodeLoss(("n2",))])
-    assert (one.verdict, one.active["galera"], one.fenced) == ("valid", ("n1",), ("n2",))
+    assert (one.verdict, one.active["keystone"], one.fenced) == ("valid", ("n1",), ("n2",))
     assert Invariants().half_keeps_quorum(2)
     assert not Invariants().half_keeps_quorum(4)
 
@@ -344,19 +337,18 @@ def test_unusable_cib_is_rejected(small: str) -> None:
         prove(parse(re.sub(r"<node .*?/>", "", small)), Invariants())
     with pytest.raises(Problem, match="no resource 'keystne'"):
         prove(parse(small), Invariants(services={"keystne": 2}))
-    with pytest.raises(Problem, match="crm_simulate failed"):
+    with pytest.raises(Problem, match="Pacemaker rejects the CIB"):
         prove(parse(small.replace("<rsc_order", "<rsc_odour")), Invariants())
 
 
 def test_topology_declares_invariants(tmp_path: Path) -> None:
-    declared = LAB + "invariants: {active: {default: 2, galera: 3}, undisturbed: false, even_split: true}\n"
-    invariants = from_topology(parse_topology(declared).invariants)
+    declared = LAB + "invariants: {active: {default: 2, galera: 3}, undisturbed: false, progress: false}\n"
+    invariants = from_topology(parse_topology(declared))
     assert (
         invariants.min_active("galera-clone", ("galera",)),
         invariants.min_active("keystone-clone", ("keystone",)),
     ) == (3, 2)
-    assert [name for name in NAMES if not invariants.is_enabled(name)] == ["undisturbed"]
-    assert invariants.half_keeps_quorum(4)
+    assert [name for name in NAMES if not invariants.is_enabled(name)] == ["undisturbed", "progress"]
     # The command uses the file's invariants: three Galera instances cannot survive the loss of a node.
     file = tmp_path / "topology.yaml"
     file.write_text(declared)

@@ -87,7 +87,7 @@ def baseline(lab: str) -> Simulation:
 
 
 def test_all_output_sections_are_parsed() -> None:
-    parsed = parse_simulation(OUTPUT, '<cib have-quorum="1"/>', "a warning on stderr\n")
+    parsed = parse_simulation(OUTPUT, '<cib have-quorum="1"/>')
     assert parsed.actions == (
         PlannedAction("fence", "", "", "n2", reason="peer is no longer part of the cluster"),
         PlannedAction("shutdown", "", "", "n1"),
@@ -125,7 +125,6 @@ def test_all_output_sections_are_parsed() -> None:
         ("db:1", "n2", 100),
     ]
     assert parsed.quorum
-    assert parsed.errors == "a warning on stderr\nInvalid resource name: foo"
     assert [str(action) for action in parsed.actions[3:]] == [
         "move vip from n2 to n1",
         "promote db:1 on n1 (Unpromoted to Promoted)",
@@ -144,7 +143,7 @@ def test_malformed_output_is_rejected(output: str, message: str) -> None:
 
 def test_steady_state_has_all_resources_started(baseline: Simulation) -> None:
     assert baseline.where("galera") == ("n1", "n2", "n3")
-    assert (baseline.quorum, baseline.online, baseline.settled, baseline.errors) == (True, {"n1", "n2", "n3"}, True, "")
+    assert (baseline.quorum, baseline.online, baseline.settled, baseline.stalls) == (True, {"n1", "n2", "n3"}, True, ())
 
 
 def test_a_lost_node_is_fenced_and_comes_back(baseline: Simulation) -> None:
@@ -211,9 +210,6 @@ def test_injected_failure_is_not_treated_as_a_definition_change(baseline: Simula
     # Without the added digest, crm_simulate would restart the instance in every transition.
     transitions = settle(baseline.after, [op_failed("galera", "start", "n1", 1)])
     assert [[action.kind for action in transition.actions] for transition in transitions] == [["recover"], []]
-    assert (
-        simulate(baseline.after, [Injection("--op-inject", "foo_start_0@n1=1")]).errors == "Invalid resource name: foo"
-    )
 
 
 def test_cancelled_monitor_does_not_mark_the_resource_active() -> None:

@@ -1,0 +1,131 @@
+"""Check the configuration that results from a change, before a command emits or applies it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+
+from lxml import etree
+
+from quorate.cib.agent_metadata import Catalogue, InstalledCatalogue
+from quorate.cib.canonical.normalize import normalize
+from quorate.cib.document import Document
+from quorate.cib.lint.rule import Severity
+from quorate.cib.lint.run import Finding, lint, select_rules
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.scheduler.result import Simulation
+from quorate.cib.scheduler.runner import SimulationTimeout, cold_start
+from quorate.cib.secret import Redactor
+from quorate.lib.errors import Failed, Problem, Unavailable
+
+COLD_START = "cold-start"
+"""The name under which the simulation is allowed to fail, like a lint rule."""
+
+MAX_SIMULATED_NODES = 100
+"""The cold start of a larger cluster takes the scheduler minutes."""
+_MAX_SHOWN = 3
+
+
+def check_change(
+    current: etree._Element | None,
+    target: etree._Element,
+    allowed: Collection[str] = (),
+    agents: Catalogue | None = None,
+) -> list[str]:
+    """Refuse to replace the CIB *current* (None for a new cluster) with *target* if the result cannot work.
+
+    Faults that *current* already has are accepted. This runs crm_simulate.
+
+    Args:
+        current: The cluster's CIB. Its status section is ignored.
+        target: The complete CIB after the change.
+        allowed: Ids of lint rules, or :data:`COLD_START`, whose faults the operator accepts.
+        agents: The metadata for lint. By default, the ``meta-data`` action of the installed agents is run.
+
+    Returns:
+        Warnings: new lint warnings of an existing cluster, lost instances, and a simulation that had to be skipped.
+
+    Raises:
+        Problem: *target* has a new lint error, or a resource no longer starts when all nodes start together.
+        Failed: Pacemaker rejects *target*.
+    """
+    if current is not None and normalize(current) == normalize(target):
+        return []
+    before, after = None if current is None else read_cib(current), read_cib(target)
+    findings = _new_findings(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
+    if errors := [each for each in findings if each.rule.severity is Severity.ERROR]:
+        faults = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in errors]
+        raise _refusal("the resulting configuration has a new error", faults, sorted({each.rule.id for each in errors}))
+    warnings = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in findings if before]
+    if COLD_START in allowed or not after.members:
+        return warnings
+    if len(after.hosts) > MAX_SIMULATED_NODES:
+        return [*warnings, f"the cold start was not checked: the cluster has more than {MAX_SIMULATED_NODES} nodes"]
+    try:
+        old = _previous_cold_start(before)
+        new = cold_start(target)
+    except (Unavailable, Failed) as error:
+        # A CIB that Pacemaker rejects is an old fault if it also rejects the current one.
+        if not isinstance(error, Unavailable | SimulationTimeout) and (old or before is None):
+            raise
+        return [*warnings, f"the cold start was not checked: {error}"]
+    if faults := list(_cold_start_faults(before, old, after, new)):
+        raise _refusal("a cold start would fail", Redactor([target]).redact(faults), [COLD_START])
+    had, has = (Counter(each.resource for each in state.active) for state in (old or new, new))
+    return warnings + [
+        f"after a cold start, {name} has {has[name]} instead of {had[name]} instances"
+        for name in after.by_id
+        if 0 < has[name] < had[name]
+    ]
+
+
+def _refusal(summary: str, faults: list[str], names: list[str]) -> Problem:
+    more = f"; and {len(faults) - _MAX_SHOWN} more" if len(faults) > _MAX_SHOWN else ""
+    options = " ".join(f"--allow {name}" for name in names)
+    return Problem(f"refused, because {summary}: {'; '.join(faults[:_MAX_SHOWN])}{more}. To accept that, add {options}")
+
+
+def _new_findings(before: CibView | None, after: CibView, allowed: set[str], agents: Catalogue) -> list[Finding]:
+    if before is None or not before.has_fencing_method:
+        # Such a cluster loses nothing, and disabling fencing always takes an explicit setting.
+        allowed = allowed | {"fencing-off"}
+    rules = select_rules(ignore=allowed, min_severity=Severity.WARNING)
+    found = lint(Document("", after.root, "xml"), rules, agents, Severity.WARNING)
+    old = lint(Document("", before.root, "xml"), rules, agents, Severity.WARNING) if before and found else []
+    # A change can alter the wording of an old finding, or the id of its element.
+    known = {(each.rule.id, key) for each in old for key in (each.message, each.id) if key}
+    return [each for each in found if known.isdisjoint({(each.rule.id, each.message), (each.rule.id, each.id)})]
+
+
+def _previous_cold_start(before: CibView | None) -> Simulation | None:
+    try:
+        return cold_start(before.root) if before and before.members else None
+    except SimulationTimeout:
+        raise
+    except Failed:
+        return None  # The change may be the one that repairs the configuration.
+
+
+def _cold_start_faults(
+    before: CibView | None, old: Simulation | None, after: CibView, new: Simulation
+) -> Iterator[str]:
+    known = {(each.task, each.resource) for each in old.stalls} if old else set()
+    stalls = {each.resource: each for each in reversed(new.stalls) if (each.task, each.resource) not in known}
+    yield from map(str, reversed(stalls.values()))
+    started, promoted = _running(new)
+    was_started, was_promoted = _running(old) if old else (set(), set())
+    blocked = {each.resource: f" ({each.reason})" for each in new.actions if each.blocked and each.reason}
+    for name in (each for each in after.by_id if each not in stalls):
+        is_new = before is None or name not in before.by_id
+        if name not in started:
+            if is_new or name in was_started:
+                yield f"{name} would not start on any node{blocked.get(name, '')}"
+        elif after.is_promotable(name) and name not in promoted and (is_new or name in was_promoted):
+            yield f"no instance of {name} would be promoted"
+
+
+def _running(state: Simulation) -> tuple[set[str], set[str]]:
+    """Return the ids of the active primitives, and of the promoted ones."""
+    promoted = {each.resource for each in state.active if each.role in PROMOTED_ROLES}
+    return {each.resource for each in state.active}, promoted

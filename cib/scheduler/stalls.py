@@ -1,0 +1,98 @@
+"""Find the actions of a transition that can never begin, and the constraints that hold them back.
+
+The scheduler can plan an action that waits for an unrunnable one, or for itself through a cycle. The controller runs
+the rest and logs "Transition failed: terminated". crm_simulate calls that an invalid transition, and names no action.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
+
+from lxml import etree
+
+from quorate.cib.query.cluster import CibView
+from quorate.cib.query.placement import resource_edges
+from quorate.cib.query.resources import base_id
+from quorate.cib.safe_xml import parse_xml
+from quorate.cib.scheduler.result import Stall
+
+_OPERATION_KEY = re.compile(r"(.+?)_(?:(?:confirmed-)?(?:pre|post)_notify_[a-z]+|migrate_(?:to|from)|[a-z-]+)_\d+")
+_TASKS = {
+    **{task: task for task in ("stop", "demote", "start", "promote")},
+    "migrate_to": "migration",
+    "monitor": "probe",
+    "stonith": "fencing",
+    "do_shutdown": "shutdown",
+}
+"""The operations that are reported, most important first, and their names in messages."""
+
+
+def find_stalls(cib: CibView, graph: str) -> tuple[Stall, ...]:
+    """Return the actions that never begin in the transition *graph* (XML) of *cib*, except recurring monitors."""
+    actions: dict[str, etree._Element] = {}
+    inputs: dict[str, list[str]] = {}
+    for synapse in parse_xml(graph).iterfind("synapse"):
+        triggers = {each.get("id", ""): each for each in synapse.iterfind("inputs/trigger/*")}
+        for identifier, trigger in triggers.items():
+            actions.setdefault(identifier, trigger)
+        for action in synapse.iterfind("action_set/*"):
+            actions[action.get("id", "")], inputs[action.get("id", "")] = action, list(triggers)
+    # An input that is not in the graph is unrunnable. Making it wait for itself keeps it from completing.
+    sorter, stuck = TopologicalSorter({each: inputs.get(each, [each]) for each in actions}), set(actions)
+    with suppress(CycleError):
+        sorter.prepare()
+    while ready := sorter.get_ready():
+        stuck.difference_update(ready)
+        sorter.done(*ready)
+    waiting = {each: [other for other in inputs[each] if other in stuck] for each in inputs if each in stuck}
+    orders: dict[frozenset[str], list[str]] = {}
+    for edge in resource_edges(cib, cib.orders):
+        orders.setdefault(frozenset(map(cib.top_level_id, (edge.first, edge.then))), []).append(edge.id)
+    stalls = (
+        _explain(cib, [actions[step] for step in _path(waiting, each)], orders)
+        for each in waiting
+        if _is_reported(actions[each])
+    )
+    return tuple(sorted(dict.fromkeys(stalls), key=lambda stall: list(_TASKS.values()).index(stall.task)))
+
+
+def _is_reported(action: etree._Element) -> bool:
+    recurring = action.tag == "rsc_op" and not action.get("operation_key", "").endswith("_0")
+    return action.tag != "pseudo_event" and action.get("operation") in _TASKS and not recurring
+
+
+def _path(waiting: Mapping[str, list[str]], action: str) -> Iterator[str]:
+    """Yield *action* and what it waits for in turn, up to an unrunnable action or the first repetition."""
+    seen = set()
+    while action in waiting and action not in seen:
+        yield action
+        seen.add(action)
+        action = min(waiting[action], key=waiting.__contains__)
+    yield action
+
+
+def _explain(cib: CibView, path: list[etree._Element], orders: Mapping[frozenset[str], list[str]]) -> Stall:
+    first, last = path[0], path[-1]
+    owners = [cib.top_level_id(name) for name in map(_resource, path) if name in cib.resources]
+    pairs = [frozenset(pair) for pair in pairwise(owners) if pair[0] != pair[1]] or [frozenset(owners[:1])]
+    constraints = tuple(dict.fromkeys(name for pair in pairs for name in orders.get(pair, ())))
+    if last in path[:-1]:
+        members = dict.fromkeys(cib.top_level_id(_resource(each)) for each in path[path.index(last) :])
+        reason = f"it waits for a cycle of actions of {', '.join(filter(None, members))}"
+    else:
+        task = last.get("operation", "")
+        where = f" on {last.get('on_node')}" if last.get("on_node") else ""
+        subject = f" of {_resource(last)}" if _resource(last) else ""
+        reason = f"it waits for the {_TASKS.get(task, f'action {task}')}{subject}{where}, which cannot run"
+    if constraints:
+        reason += f" (order{'s' if len(constraints) > 1 else ''} {', '.join(constraints)})"
+    return Stall(_TASKS[first.get("operation", "")], _resource(first), first.get("on_node", ""), reason, constraints)
+
+
+def _resource(action: etree._Element) -> str:
+    match = _OPERATION_KEY.fullmatch(action.get("operation_key", ""))
+    return base_id(match[1]) if match else ""

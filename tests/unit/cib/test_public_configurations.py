@@ -1,0 +1,232 @@
+"""Configurations from vendors' guides and public sites that once got a wrong answer, and variants of them.
+
+The migration with an order cycle is in migrate/test_cold_start.py.
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from quorate.cib.document import document_of, parse_document
+from quorate.cib.nodeconfig.output import render_to
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.topology.reader import parse_topology, read_topology
+from quorate.cib.why import why
+from quorate.lib.errors import Problem
+from tests.support.cib.commands import CASES, run_cib
+from tests.support.cib.topologies import changed
+from tests.unit.cib.conftest import Write
+
+IPMI = "  - {name: ipmi, template: ipmi, hosts: {n1: 192.0.2.111, n2: 192.0.2.112}, parameters: {username: fence}}\n"
+WATCHDOG = "  - {name: watchdog, template: watchdog}\n"
+
+
+def case(name: str, old: str = "", new: str = "") -> str:
+    text = (CASES / name).read_text()
+    assert old in text
+    return text.replace(old, new)
+
+
+def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
+    return run_cib("prove", path, "--quiet", "--jobs=1", "--only", only, *options)
+
+
+# -- lint --
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (case("two-nodes-diskless-sbd.crm"), ["quorum-needs-third-vote"]),
+        (case("site-b-two-nodes-watchdog.yaml"), ["quorum-needs-third-vote"]),
+        (case("scsi-without-unfencing.crm"), ["fencing-without-unfencing"]),
+        (changed(fencing=[{"name": "f", "agent": "fence_scsi", "meta": {"provides": "unfencing"}}]), []),
+        (case("database-on-compute-nodes.crm"), ["data-service-on-remote-node"]),
+        (case("database-on-compute-nodes.crm", "a,b,c", "a,b,hv1"), []),
+        (case("database-on-compute-nodes.crm", "a,b,c", "a,hv1"), ["quorum-service-members"]),
+        (case("agent-property-set.crm"), []),
+        (case("agent-property-set.crm", "stonith-enabled=true", "db_REPL_INFO=a"), []),
+        (case("agent-property-set.crm", "hana_ab1_glob_topology", "stonith-timout"), ["property-unknown"]),
+        (case("good-hana.crm"), []),
+        (case("good-hana.crm", "clone hana-clone hana meta promotable=true", "ms hana-clone hana meta"), []),
+        (case("good-hana.crm", " op monitor interval=60s timeout=60s"), []),
+        (case("good-hana.crm", "=5000", "=1 failure-timeout=60"), []),
+        (case("good-gfs2.crm"), []),
+        (case("good-gfs2.crm", "op_defaults timeout=100s\n"), []),
+        (case("why-require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'), []),
+    ],
+    ids=lambda value: "+".join(value) if isinstance(value, list) else "",
+)
+def test_lint_fails_only_for_what_is_wrong(text: str, expected: list[str], write: Write) -> None:
+    code, output = run_cib("lint", write(text), "--severity=warning", "--format=sarif")
+    log, _ = json.JSONDecoder().raw_decode(output[output.index("{") :])
+    assert (code, [each["ruleId"] for each in log["runs"][0]["results"]]) == (int(bool(expected)), expected), output
+
+
+def test_the_state_of_an_agent_gets_no_finding_at_all() -> None:
+    assert "hana" not in run_cib("lint", CASES / "agent-property-set.crm")[1]
+
+
+# -- addresses --
+
+
+def test_a_bmc_at_the_nodes_own_address_is_an_error() -> None:
+    code, output = run_cib("lint", CASES / "mistake-bmc-is-node.yaml")
+    assert (code, "yaml:5: fencing: the BMC of n1 cannot be at 192.0.2.11" in output) == (2, True), output
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "message"),
+    [
+        ("2001:db8:2::11", "2001:DB8:0::12", "belongs to node n2"),
+        ("2001:db8:2::11", "2001:db8:1::11", "belongs to node n1"),
+        ("2001:db8:2::11", "N1", "belongs to node n1"),
+        ("2001:db8:2::11", "2001:db8::10", "belongs to the resource vip-internal"),
+        ("2001:db8:2::11", "localhost", "loopback"),
+        ("2001:db8:2::11", "192.0.2.300", "not an IP address"),
+        ("2001:db8::10/64", "ff02::1/64", "not the address of a single host"),
+        ("2001:db8::10/64", "2001:db8::10/0", "prefix length of 0"),
+        ('"2001:db8::11"', '"::1"', "loopback"),
+        ("eth1}", "eth1, parameters: {nic: eth2}}", "use the key 'interface'"),
+        ("eth1}", "eth1, parameters: {prefered_lft: 0}}", "did you mean 'preferred_lft'"),
+    ],
+)
+def test_an_address_that_cannot_be_right_is_rejected(old: str, new: str, message: str) -> None:
+    with pytest.raises(Problem, match=message):
+        parse_topology(case("site-d-ipv6.yaml", old, new))
+
+
+def test_further_parameters_of_an_address() -> None:
+    text = case("site-d-ipv6.yaml", "eth1}}", "eth1, parameters: {preferred_lft: forever}}}\n  parameters: {nodad: 1}")
+    text += "  own: {agent: 'ocf:heartbeat:IPaddr2', parameters: {ip: '2001:db8::20'}}\n"
+    found = {each.name: dict(each.primitives[0].parameters) for each in parse_topology(text).resources}
+    settings = [
+        (found[name]["preferred_lft"], found[name].get("nodad")) for name in ("vip-internal", "vip-public", "own")
+    ]
+    assert settings == [("0", "1"), ("forever", "1"), ("0", None)]
+
+
+def test_an_ipv6_floating_address_is_generated_as_deprecated() -> None:
+    cib = read_cib(document_of(str(CASES / "site-d-ipv6.yaml")).root)
+    assert [cib.by_id[f"vip-{name}"].parameters["preferred_lft"].value for name in ("internal", "public")] == ["0", "0"]
+
+
+@pytest.mark.root
+def test_an_ipv6_floating_address_does_not_become_the_source_address(tmp_path: Path) -> None:
+    parameters = read_cib(document_of(str(CASES / "site-d-ipv6.yaml")).root).by_id["vip-internal"].parameters
+    settings = " ".join(f"OCF_RESKEY_{name}={pair.value}" for name, pair in parameters.items())
+    script = f"""
+        ip link add eth0 type veth peer name other; ip link set other up; ip link set eth0 up
+        ip addr add 2001:db8::11/64 dev eth0 nodad
+        OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=vip HA_RSCTMP={tmp_path} {settings} \\
+            /usr/lib/ocf/resource.d/heartbeat/IPaddr2 start >/dev/null 2>&1
+        while ip -6 addr show tentative to 2001:db8::10 | grep -q inet6; do sleep 0.2; done
+        ip -6 addr show to 2001:db8::10; ip -6 route get 2001:db8::12
+    """
+    output = subprocess.run(
+        ["unshare", "-n", "sh", "-ec", script], capture_output=True, text=True, timeout=60, check=True
+    )
+    assert ("inet6 2001:db8::10/64" in output.stdout, "src 2001:db8::11" in output.stdout) == (True, True), output
+
+
+# -- quorum --
+
+
+@pytest.mark.parametrize(("fencing", "survives"), [(WATCHDOG, False), (IPMI, True), (IPMI + WATCHDOG, False)])
+def test_prove_lint_and_render_agree_on_two_nodes(fencing: str, survives: bool, write: Write, tmp_path: Path) -> None:
+    topology = write(case("site-b-two-nodes-watchdog.yaml", WATCHDOG, fencing))
+    render_to(read_topology(topology), tmp_path / "out")
+    assert ("two_node" in next(tmp_path.glob("out/**/corosync.conf")).read_text()) == survives
+    assert ("quorum-needs-third-vote" not in run_cib("lint", topology)[1]) == survives
+    code, output = prove(topology, "loss of n1")
+    assert (code, "has no quorum" in output) == ((0, False) if survives else (1, True)), output
+
+
+def test_only_the_operator_knows_of_a_quorum_device() -> None:
+    assert prove(CASES / "two-nodes-diskless-sbd.crm", "loss of a")[0] == 1
+    assert prove(CASES / "two-nodes-diskless-sbd.crm", "loss of a", "--even-split=one")[0] == 0
+
+
+@pytest.mark.parametrize("service", ["galera", "rabbitmq"])
+def test_two_members_have_no_majority_after_a_loss(service: str, write: Write) -> None:
+    nodes = [{"name": f"n{n}", "address": f"192.0.2.{n}", "roles": ["data"] * (n < 3)} for n in (1, 2, 3)]
+    topology = write(changed(nodes=nodes, services={service: {"on": ["data"]}}))
+    results = run_cib("lint", topology), prove(topology, "loss of n1"), run_cib("generate", topology)
+    assert [(code, "only two members" in output) for code, output in results] == [(1, True), (1, True), (0, True)]
+    assert prove(topology, "loss of n3")[0] == 0
+
+
+# -- import --
+
+
+def test_a_broker_on_remote_nodes_is_not_imported(tmp_path: Path) -> None:
+    addresses = [f"--address={name}=192.0.2.{number}" for number, name in enumerate("abc", start=11)]
+    code, output = run_cib("import", CASES / "import-broker-on-remotes.crm", "-o", tmp_path / "t.yaml", *addresses)
+    assert (code, yaml.safe_load((tmp_path / "t.yaml").read_text())["services"]) == (0, {})
+    assert "rabbitmq: cannot become rabbitmq: it may run on the remote node mq1" in output
+
+
+# -- stalled transitions --
+
+STALL = "the stop of api on a is blocked: it waits for the stop of volume on b, which cannot run (order o)"
+
+
+def test_prove_names_the_blocked_action_and_the_order() -> None:
+    code, output = prove(CASES / "clone-then-primitive.crm", "split*")
+    assert (code, f"violated: progress: without quorum, {STALL}" in output, "invalid" in output) == (1, True, False)
+
+
+def test_prove_names_the_orders_of_a_cycle(write: Write) -> None:
+    code, output = prove(write(case("clone-then-primitive.crm") + "order p volume api-clone"), "loss of a")
+    assert (code, "cycle of actions" in output, "(orders o, p)" in output or "(orders p, o)" in output) == (
+        1,
+        True,
+        True,
+    )
+
+
+def test_plan_and_why_show_a_stalled_cluster() -> None:
+    stalled = CASES / "minority-stalled.xml"
+    code, output = run_cib("plan", stalled, "--against", stalled)
+    assert (code, "No changes." in output, "The cluster is stalled" in output, STALL in output) == (0, True, True, True)
+    assert STALL in run_cib("why", "api", "--cib", stalled)[1]
+
+
+# -- on-fail --
+
+
+@pytest.mark.parametrize(("policy", "only"), [("fence", "failure of dlm*"), ("standby", "fail* of fs on a")])
+def test_prove_accepts_what_on_fail_asks_for(policy: str, only: str, write: Write) -> None:
+    code, output = prove(write(case("good-gfs2.crm", "on-fail=fence", f"on-fail={policy}")), only)
+    assert code == 0, output
+
+
+# -- why --
+
+
+def test_why_an_order_with_require_all_false_waits_for_any_instance() -> None:
+    (answer,) = why(document_of(str(CASES / "why-require-all-starting.xml")), "compute")
+    assert [each.kind for each in answer.causes] == ["planned", "order pending"]
+    assert "waits for any instance of conductor-clone" in answer.causes[1].message
+
+
+def test_why_blames_no_node_that_was_never_meant_to_run_the_resource() -> None:
+    text = case("why-require-all-starting.xml")
+    for name in "ab":
+        standby = f'<nvpair id="{name}-standby" name="standby" value="on"/>'
+        text = text.replace(f'id="{name}-instance_attributes">', f'id="{name}-instance_attributes">{standby}')
+    (answer,) = why(parse_document(text, "cib"), "compute", propose=False)
+    assert [(each.kind, each.node) for each in answer.root_causes] == [("standby", "a"), ("standby", "b")]
+
+
+def test_why_a_colocation_loses_to_stickiness() -> None:
+    (answer,) = why(document_of(str(CASES / "hana-vip-stays-behind.xml")), "front")
+    assert answer.causes[0].elements == ("vip-with-primary",)
+    assert "score 2000), on a, but that loses to stickiness 3000" in answer.causes[0].message
+    commands = [change.crm for proposal in answer.proposals for change in proposal.changes]
+    assert commands == ["crm resource meta front set resource-stickiness 0"]
