@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
-from quorate.cib.nodeconfig.mysql_check import CHECK_USER
+from quorate.cib.nodeconfig.mysql_check import CHECK_CONNECTIONS, CHECK_USER
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
@@ -97,6 +97,7 @@ def _accounts(site: Site, secrets: Secrets) -> bytes:
     return render_template(
         "accounts.sql",
         check_user=CHECK_USER,
+        check_connections=CHECK_CONNECTIONS,
         proxies=site.proxy_hosts.values(),
         owned=owned,
         passwords={project: password(secrets, project) for project in owned},

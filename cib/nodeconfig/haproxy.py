@@ -11,6 +11,9 @@ from quorate.cib.nodeconfig.templating import render_template
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import excludes
 
+_UPLOADS = ("glance-api", "dashboard")
+"""The services that receive images, which can take any time."""
+
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:
     """Yield the files of *host*. Raises Problem if an HTTPS service would lose TLS, or HAProxy cannot reach one."""
@@ -32,14 +35,41 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
     remote_clients = any(each.databases and each.hosts.keys() - site.proxy_hosts for each in site.services.values())
     if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
         site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
+    settings = {"maxconn": "8000", "user": "haproxy", "group": "haproxy"} | site.config.options("haproxy")
+    database_address = site.internal_address if remote_clients else None
+    # Only Neutron's agents use the metadata API.
+    addresses = {
+        each.name: [ip for label, ip in site.frontend.addresses if (label, each.name) != ("public", "nova-metadata")]
+        for each in http
+    }
+    listeners = {
+        "database": 0 if site.database is None else 2 if database_address else 1,
+        "loopback": sum(bool(each.project) for each in http),
+        "front_end": sum(map(len, addresses.values())),
+    }
     content = render_template(
         "haproxy.cfg",
         site=site,
         host=host,
         loopback=LOOPBACK,
-        settings={"maxconn": "8000", "user": "haproxy", "group": "haproxy"} | site.config.options("haproxy"),
+        settings=settings,
+        limits=_limits(settings["maxconn"], listeners),
         checks=CHECKS,
-        database_address=site.internal_address if remote_clients else None,
+        database_address=database_address,
+        addresses=addresses,
+        uploads=_UPLOADS,
         http_services=http,
     )
     yield ConfigFile("/etc/haproxy/haproxy.cfg", content)
+
+
+def _limits(maxconn: str, listeners: dict[str, int]) -> dict[str, int]:
+    """Return the connection limit of one listener of each kind, given the number of *listeners* of each.
+
+    The kinds get equal shares of *maxconn*. Raises Problem if that leaves a listener without a connection.
+    """
+    used = {kind: count for kind, count in listeners.items() if count}
+    least = len(used) * max(used.values(), default=0)
+    if not maxconn.isdecimal() or int(maxconn) < least:
+        raise Problem(f"config.haproxy.maxconn: must be a number of at least {least}, because the listeners share it")
+    return {kind: int(maxconn) // len(used) // count for kind, count in used.items()}

@@ -2,19 +2,25 @@
 
 HAProxy's own ``mysql-check`` only logs in, which also succeeds on a non-Primary Galera node and on an SQL node without
 data nodes. This check reads a status variable. Its user has no password and no privileges, so the packets are constant.
+They are sent together, because a check cannot skip the query after a refused login.
 See https://dev.mysql.com/doc/dev/mysql-server/latest/PAGE_PROTOCOL.html.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import ClassVar
 
 CHECK_USER = "haproxy"
+CHECK_CONNECTIONS = 32
+"""The limit for each proxy's account. A check needs one, but each check of a hung server may leave one behind."""
 
 # CLIENT_LONG_PASSWORD, CLIENT_PROTOCOL_41 and CLIENT_SECURE_CONNECTION
 _CAPABILITIES = 0x00000001 | 0x00000200 | 0x00008000
 _CLIENT_PLUGIN_AUTH = 0x00080000
 _NATIVE = "mysql_native_password"
+# Replies to the login: error 1226 (ER_USER_LIMIT_REACHED), and the request for the second method in accounts.sql.
+_ACCOUNT_FULL, _PASSWORD_WAS_SET = "^......02FFCA04", "^......02FE"
 
 
 @dataclass(frozen=True)
@@ -22,11 +28,16 @@ class StatusCheck:
     """A check of the status *variable* on a server whose greeting names the authentication *plugin*.
 
     *healthy* is a regular expression for the value's length byte and text, in upper-case hex as HAProxy matches it.
+    *no_verdict* is one for the replies to the login that another user of the account can cause.
     """
 
     plugin: str
     variable: str
     healthy: str
+    no_verdict: str
+
+    quit: ClassVar[bytes] = b"\x01\x00\x00\x00\x01"
+    """The COM_QUIT packet."""
 
     @property
     def login(self) -> bytes:
@@ -50,9 +61,9 @@ class StatusCheck:
 
 CHECKS = {
     # Synced (4), or Donor/Desynced (2): a donor may be the only node still serving.
-    "galera": StatusCheck(_NATIVE, "wsrep_local_state", "01(34|32)"),
+    "galera": StatusCheck(_NATIVE, "wsrep_local_state", "01(34|32)", f"{_ACCOUNT_FULL}|{_PASSWORD_WAS_SET}"),
     # Any number but 0. MySQL 9 has removed mysql_native_password.
-    "ndb-sql": StatusCheck("caching_sha2_password", "Ndb_number_of_ready_data_nodes", "0[1-3]3[1-9]"),
+    "ndb-sql": StatusCheck("caching_sha2_password", "Ndb_number_of_ready_data_nodes", "0[1-3]3[1-9]", _ACCOUNT_FULL),
 }
 
 

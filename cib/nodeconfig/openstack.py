@@ -84,13 +84,8 @@ def _default_file(site: Site, host: Host, service: Deployed, agent: type[OsloSer
     path, directory = f"/etc/default/{agent.default_file or agent.default_unit}", f"{service.parameters['config']}.d"
     if "uwsgi" not in agent.default_binary:
         return ConfigFile(path, render_template("daemon.default", directory=directory))
-    address = _listen_address(site, host, service)
+    address = site.listen_address(service, host)
     return ConfigFile(path, render_template("uwsgi.default", address=address, port=service.port, directory=directory))
-
-
-def _listen_address(site: Site, host: Host, service: Deployed) -> str:
-    """Return the address for *service* to listen on, or "" for every IPv4 address."""
-    return host.address if site.shares_port(service) else "::" if site.ipv6 else ""
 
 
 def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Sections:
@@ -135,7 +130,7 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
     agent = service.agent
     if issubclass(agent, ApiService) and agent.listen_options and "uwsgi" not in agent.default_binary:
         address, port = agent.listen_options
-        listen = {address: _listen_address(site, host, service) or "0.0.0.0", port: str(service.port)}
+        listen = {address: site.listen_address(service, host), port: str(service.port)}
         return {agent.listen_section: listen} if service.address_is_rendered else {}
     if service.name == "nova-metadata":
         # With Debian's empty secret, any client could read any server's metadata.
@@ -264,6 +259,7 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
     yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
     yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", render_template("apache.conf"))
     # Debian's ports.conf takes ports 80 and 443 on every address.
-    if site.proxied.get(dashboard.name) in (dashboard.port, 80, 443):
-        content = render_template("apache-ports.conf", address=host.address, port=dashboard.port)
+    if dashboard.address_is_rendered or site.proxied.get(dashboard.name) in (dashboard.port, 80, 443):
+        listen = site.listen_addresses(dashboard, host)
+        content = render_template("apache-ports.conf", addresses=listen, port=dashboard.port)
         yield ConfigFile("/etc/apache2/ports.conf", content)

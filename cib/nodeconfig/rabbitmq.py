@@ -2,32 +2,41 @@
 
 from __future__ import annotations
 
+import ipaddress
+import struct
 from collections.abc import Iterator
 from urllib.parse import quote
 
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
-from quorate.cib.nodeconfig.site import Deployed, Host, Site
+from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.lib.errors import Problem
-from quorate.lib.system.addresses import bracketed
+from quorate.lib.system.addresses import bracketed, numeric
 
 AMQP_USER = "openstack"
 _LOGIN = "/etc/quorate/rabbitmq.login"
 _INETRC = "/etc/rabbitmq/erl_inetrc"
+_EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. Raises Problem if only some of the brokers' node names are fully qualified."""
+    """Yield the files of *host*. Raises Problem if the brokers' names or addresses do not suit Erlang."""
     broker = site.on(host, "rabbitmq")
     if broker is None:
         return
     if len({"." in name for name in broker.hosts}) > 1:
         raise Problem("nodes: RabbitMQ cannot mix short and fully qualified node names; use one form for all brokers")
+    if named := [name for name, each in broker.hosts.items() if not numeric(each.address)]:
+        raise Problem(f"remotes: RabbitMQ listens on the address of {named[0]}, so that must be an IP address")
     parameters = broker.parameters
     user, password, vhost = parameters["user"], _password(secrets), _vhost(broker)
     settings = {
-        "listeners.tcp.1": f"{'::' if site.ipv6 else '0.0.0.0'}:{broker.port}",
+        **{
+            f"listeners.tcp.{number}": f"{address}:{broker.port}"
+            for number, address in enumerate(site.listen_addresses(broker, host), 1)
+        },
+        "distribution.listener.interface": host.address,
         # The default of 128 is too small when the clients of a failed broker all reconnect.
         "tcp_listen_options.backlog": "4096",
         "cluster_partition_handling": parameters["partition_handling"],
@@ -43,8 +52,11 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, "root", user, 0o640)
     content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host))
     yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content)
-    if site.ipv6:
-        yield ConfigFile(_INETRC, b"{inet6, true}.\n")
+    addresses = {name: _erlang_address(each.address) for name, each in broker.hosts.items()}
+    yield ConfigFile(_INETRC, render_template("erl_inetrc", addresses=addresses, ipv6=site.ipv6))
+    # The CLI tools and the broker register with epmd on the loopback address.
+    listen = dict.fromkeys((host.address, LOOPBACK, *(("::1",) if site.ipv6 else ())))
+    yield ConfigFile(_EPMD_SOCKET, render_template("epmd.socket", addresses=listen))
     content = render_template("settings.conf", settings={"username": AMQP_USER, "password": password, "vhost": vhost})
     yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)
     cookie = f"{parameters['home']}/.erlang.cookie"
@@ -73,12 +85,24 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
     variables = {
         "NODENAME": f"{broker.parameters['nodename']}@{host.name}",
         "DIST_PORT": broker.parameters["distribution_port"],
+        # For an epmd that Erlang starts itself, which happens without systemd. It adds the loopback addresses.
+        "ERL_EPMD_ADDRESS": host.address,
     }
     if "." in host.name:
         variables["USE_LONGNAME"] = "true"
     variables |= {name.removeprefix("RABBITMQ_"): value for name, value in site.config.options("rabbitmq-env").items()}
+    # A running CLI tool accepts distribution connections too.
+    flags = f"-kernel inetrc '{_INETRC}' -kernel inet_dist_use_interface {_erlang_address(host.address)}"
     if site.ipv6:
         # https://www.rabbitmq.com/docs/networking#distribution-ipv6
-        for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):
-            variables[name] = f"-kernel inetrc '{_INETRC}' -proto_dist inet6_tcp {variables.get(name, '')}".strip()
+        flags += " -proto_dist inet6_tcp"
+    for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):
+        variables[name] = f"{flags} {variables.get(name, '')}".strip()
     return variables
+
+
+def _erlang_address(address: str) -> str:
+    """Return the IP *address* as an Erlang tuple without spaces, such as ``{192,0,2,1}``."""
+    packed = ipaddress.ip_address(address).packed
+    numbers = packed if len(packed) == 4 else struct.unpack("!8H", packed)
+    return f"{{{','.join(map(str, numbers))}}}"

@@ -100,9 +100,20 @@ class Site:
         service = self.services.get(name)
         return service if service and host.name in service.hosts else None
 
-    def shares_port(self, service: Deployed) -> bool:
-        """Return whether HAProxy uses the port of *service*, which must then listen on its node's address only."""
-        return self.proxied.get(service.name) == service.port
+    def listen_address(self, service: Deployed, host: Host) -> str:
+        """Return the address on which *service* accepts its clients on *host*.
+
+        That is the node's own, so that nothing but HAProxy answers on a public or floating address. A service that
+        serves floating addresses itself needs the wildcard, because they come and go while it runs.
+        """
+        if service.name in self.frontend.serves and service.name not in self.proxied:
+            return "::" if self.ipv6 else "0.0.0.0"
+        return host.address
+
+    def listen_addresses(self, service: Deployed, host: Host) -> list[str]:
+        """Return :meth:`listen_address`, and the loopback address for local tools unless the first includes it."""
+        address = self.listen_address(service, host)
+        return list(dict.fromkeys((address, LOOPBACK))) if address == host.address else [address]
 
     def endpoint(self, service: Deployed, client: Host) -> tuple[str, bool]:
         """Return the ``HOST:PORT`` at which *client* reaches *service*, and whether HTTP requests to it need TLS."""

@@ -64,6 +64,7 @@ def read_frontend(
         certificate=_matching(items["certificate"], r"/[\w./+@-]+", "an absolute path")
         if "certificate" in items
         else "",
+        serves=serves,
     )
     return frontend, tuple(resources), tuple(warnings)
 

@@ -147,7 +147,8 @@ class Frontend:
     """The part of ``frontend`` that configuration files depend on. Its resources are in :attr:`Topology.resources`.
 
     *proxy* is HAProxy's placement, or None without a proxy. *addresses* holds (name, IP address) pairs, and *ports*
-    (service, port) pairs. *names* are DNS names, and *certificate* is a path on the nodes.
+    (service, port) pairs. *names* are DNS names, and *certificate* is a path on the nodes. *serves* are the services
+    that accept connections on the addresses themselves, without a proxy.
     """
 
     proxy: Placement | None = None
@@ -156,6 +157,7 @@ class Frontend:
     names: tuple[str, ...] = ()
     certificate: str = ""
     dns: Dns | None = None
+    serves: tuple[str, ...] = ()
 
     def proxy_port(self, service: str, own_port: int) -> int:
         """Return the port on which HAProxy offers *service*, which itself listens on *own_port*."""
