@@ -10,6 +10,7 @@ from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 
 PORT = 11211
+_KEYSTONE_MODULE = "quorate_keystone_cache"
 _DEAD_RETRY = "30"
 """Seconds for which a client avoids a server that did not respond. Each retry of a lost node delays one request."""
 
@@ -18,7 +19,7 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
     """Yield the files of *host*."""
     if host.name in site.cache_hosts:
         settings = {
-            "listen": f"{LOOPBACK},{host.address}",
+            "listen": ",".join(dict.fromkeys((LOOPBACK, host.address))),
             "port": str(PORT),
             "user": "memcache",
             "pidfile": "/run/memcached/memcached.pid",
@@ -26,9 +27,11 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
             "conn-limit": "8192",
         } | site.config.options("memcached")
         yield ConfigFile("/etc/memcached.conf", render_template("memcached.conf", settings=settings))
+    if site.cache_hosts and site.on(host, "keystone"):
+        yield ConfigFile(f"/usr/lib/python3/dist-packages/{_KEYSTONE_MODULE}.py", render_template("keystone-cache.py"))
 
 
-def keystone_options(site: Site) -> dict[str, str]:
+def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:
     """Return Keystone's ``[cache]`` section. All nodes share one cache, so that they see each other's invalidations."""
     return {
         "enabled": "true",
@@ -38,6 +41,9 @@ def keystone_options(site: Site) -> dict[str, str]:
         "memcache_dead_retry": _DEAD_RETRY,
         # While the clients disagree about which servers are up, one of them can miss an invalidation.
         "expiration_time": "30",
+        # oslo.cache supports SASL and TLS only with clients that stall or fail while a server is down.
+        "proxies": f"{_KEYSTONE_MODULE}.SecretNames",
+        "quorate_secret_key": secrets.password("keystone-cache-key", forbidden="\\\"'$"),
     }
 
 
@@ -47,7 +53,7 @@ def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:
         "memcached_servers": _servers(site),
         "memcache_pool_socket_timeout": "1",
         "memcache_pool_dead_retry": _DEAD_RETRY,
-        # memcached has no authentication.
+        # This also derives the names of the entries from the secret key.
         "memcache_security_strategy": "ENCRYPT",
         "memcache_secret_key": secrets.password("memcache-secret-key", forbidden="\\\"'$"),
     }

@@ -100,7 +100,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         sections.update(_messaging_sections(site, secrets))
         sections["DEFAULT"]["my_ip"] = host.address
     if project == "keystone":
-        sections.update(_keystone_sections(site))
+        sections.update(_keystone_sections(site, secrets))
     elif "keystone" in site.services:
         sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
         sections.update(_client_sections(site, project, locate, secrets))
@@ -119,9 +119,9 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
     return sections
 
 
-def _keystone_sections(site: Site) -> Sections:
+def _keystone_sections(site: Site, secrets: Secrets) -> Sections:
     sections = {section: {"key_repository": f"/etc/keystone/{name}"} for section, name in _KEY_REPOSITORIES.items()}
-    cache = memcached.keystone_options(site) if site.cache_hosts else {}
+    cache = memcached.keystone_options(site, secrets) if site.cache_hosts else {}
     return {"token": {"provider": "fernet"}, **sections, "cache": cache}
 
 

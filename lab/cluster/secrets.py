@@ -64,6 +64,7 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
     }
     projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, OsloService)})
     names = [
+        "keystone-cache-key",
         "memcache-secret-key",
         "metadata-proxy-secret",
         *(f"{each}-{use}-password" for each in projects for use in ("db", "service")),

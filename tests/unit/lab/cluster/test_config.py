@@ -27,6 +27,7 @@ ALLOWED_FILES = {
     "keystone-db-password": {"/etc/quorate/accounts.sql", KEYSTONE},
     "nova-db-password": {"/etc/quorate/accounts.sql", NOVA},
     "nova-service-password": {NOVA},
+    "keystone-cache-key": {KEYSTONE},
     "memcache-secret-key": {NOVA},
     "dns_key": {"/etc/quorate/dns-alias.key"},
     "galera-tls/n1.key": {"/etc/mysql/quorate-tls/galera.key"},
