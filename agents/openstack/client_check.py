@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 INVALID_CREDENTIAL = "quorate-monitor"
 # The statuses that show that a request was processed. A redirect, for example, shows nothing.
 PROCESSED = (200, 401, 404)
+# How Keystone and keystonemiddleware reject a request, in lower case.
+KEYSTONE_TEXTS = ("www-authenticate: keystone", '{"error":')
 
 
 class ClientRequest:
@@ -31,12 +33,20 @@ class ClientRequest:
         headers: Header lines, each ending with CRLF.
         body: If not empty, the request is a POST.
         error_texts: Messages by which a page with status 200 reports a failure.
+        own_texts: Lower-case texts, of which the application's response has one and another web server's has none.
     """
 
-    __slots__ = ("advice", "body", "error_texts", "headers", "name", "path")
+    __slots__ = ("advice", "body", "error_texts", "headers", "name", "own_texts", "path")
 
     def __init__(
-        self, name: str, advice: str, path: str, headers: str, body: str = "", error_texts: tuple[str, ...] = ()
+        self,
+        name: str,
+        advice: str,
+        path: str,
+        headers: str,
+        body: str = "",
+        error_texts: tuple[str, ...] = (),
+        own_texts: tuple[str, ...] = KEYSTONE_TEXTS,
     ) -> None:
         self.name = name
         self.advice = advice
@@ -44,12 +54,13 @@ class ClientRequest:
         self.headers = headers
         self.body = body
         self.error_texts = error_texts
+        self.own_texts = own_texts
 
     def failure(self, host: Host, address: str, endpoint: Endpoint, deadline: Deadline) -> str | None:
         """Send the request to *endpoint*'s port on *address*.
 
         Returns:
-            How it failed, "" if it was processed, or None if the response is inconclusive.
+            How it failed, "" if the application processed it, or None if the response is inconclusive.
 
         Raises:
             HealthCheckError: The connection was refused, or timed out.
@@ -71,7 +82,7 @@ class ClientRequest:
                 forwarded_https=True,
                 headers=f"{self.headers}Referer: https://{endpoint.authority or bracketed(address)}/\r\n",
                 body=self.body,
-                expect=b"</form>" if self.error_texts else b"",
+                expect=b"</form>" if self.error_texts else b"}",
             )
         except HealthCheckError as error:
             if error.refused or error.timed_out:
@@ -81,7 +92,8 @@ class ClientRequest:
         if response.status >= 500:
             return f"HTTP status {response.status}"
         found = next((text for text in self.error_texts if text.encode() in response.data), "")
-        return found or ("" if response.status in PROCESSED else None)
+        is_own = any(text.encode() in response.data.lower() for text in self.own_texts)
+        return found or ("" if is_own and response.status in PROCESSED else None)
 
 
 def authenticated_get(path: str) -> tuple[ClientRequest]:

@@ -16,6 +16,7 @@ LOGIN = ClientRequest(
     f"&username={INVALID_CREDENTIAL}&password={INVALID_CREDENTIAL}",
     # From openstack_auth/plugin/base.py in Horizon.
     ("Unable to establish connection to keystone", "An error occurred authenticating"),
+    ("csrfmiddlewaretoken",),
 )
 
 
