@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import re
-
 from quorate.cib.query.nvpairs import Pairs, value
+from quorate.lib.system.cib import accepts_new_property_names
 
 RENAMED_PROPERTIES = {
     "cancel-removed-actions": "stop-orphan-actions",
@@ -21,8 +20,7 @@ RENAMED_PROPERTIES = {
 
 def accepts_new_names(properties: Pairs) -> bool:
     """Return whether the cluster reads the new names. That is assumed unless ``dc-version`` is older than 3.0.2."""
-    version = re.match(r"(\d{1,4})\.(\d{1,4})\.(\d{1,4})", value(properties, "dc-version") or "")
-    return version is None or tuple(map(int, version.groups())) >= (3, 0, 2)
+    return accepts_new_property_names(value(properties, "dc-version") or "")
 
 
 def with_common_names(properties: Pairs) -> Pairs:

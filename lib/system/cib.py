@@ -15,9 +15,27 @@ FALSE = ("false", "off", "no", "n", "0")
 
 
 def fencing_enabled(cib: Element) -> bool:
-    """Return the ``stonith-enabled`` cluster property, or false if the CIB has no configuration."""
+    """Return whether the cluster fences lost nodes, or false if the CIB has no configuration.
+
+    Since Pacemaker 3.0.2, ``fencing-enabled`` takes precedence over ``stonith-enabled``, whichever sets they are in
+    (``cluster_option_value`` in its ``lib/common/options.c``). An older DC ignores the new name.
+    """
     configuration = cib.find("configuration")
-    return configuration is not None and _cluster_property(configuration, "stonith-enabled").lower() not in FALSE
+    if configuration is None:
+        return False
+    old = _cluster_property(configuration, "stonith-enabled")
+    new = _cluster_property(configuration, "fencing-enabled")
+    if not accepts_new_property_names(_cluster_property(configuration, "dc-version")):
+        new = ""
+    return (new or old).lower() not in FALSE
+
+
+def accepts_new_property_names(dc_version: str) -> bool:
+    """Return whether a DC reads the names of Pacemaker 3.0.2. That is assumed unless *dc_version* is an older one."""
+    import re
+
+    version = re.match(r"(\d{1,4})\.(\d{1,4})\.(\d{1,4})", dc_version)
+    return version is None or tuple(map(int, version.groups())) >= (3, 0, 2)
 
 
 def unmanaged_reason(cib: Element, resource: str, node: str) -> str:
@@ -93,7 +111,7 @@ def _attribute(sets: Iterator[Element] | list[Element], configuration: Element, 
 
 
 def _is_restrictive(name: str, value: str) -> bool:
-    return value.lower() in (FALSE if name in ("is-managed", "stonith-enabled") else TRUE)
+    return value.lower() in (FALSE if name in ("is-managed", "stonith-enabled", "fencing-enabled") else TRUE)
 
 
 def _precedence(attributes: Element) -> tuple[bool, float]:
