@@ -320,7 +320,8 @@ class Galera(Clustered):
         from quorate.lib.system.port_block import PortBlock
 
         # The load balancer on this node connects through the loopback interface.
-        return PortBlock(self.host, self.log, self.context.instance, self.params.number("port"), "", loopback=True)
+        context, port = self.context, self.params.number("port")
+        return PortBlock(self.host, self.log, context.instance, port, "", lifetime=context.timeout, loopback=True)
 
     def close_idle_connections(self, deadline: Deadline) -> None:
         from quorate.agents.galera.stop import close_idle_connections

@@ -289,7 +289,7 @@ class HttpService(Daemon):
 
         endpoint = self.endpoint()
         bind = "" if self.server.may_have_several_sockets else endpoint.bind
-        return PortBlock(self.host, self.log, self.context.instance, endpoint.port, bind)
+        return PortBlock(self.host, self.log, self.context.instance, endpoint.port, bind, lifetime=self.context.timeout)
 
     def check_health(self, deadline: Deadline) -> None:
         try:
@@ -390,8 +390,13 @@ class HttpService(Daemon):
         return None
 
     def _works_on_a_peer(self, request: ClientRequest) -> bool:
+        """Ask only the nodes that run this resource: another node may have anything on its port."""
+        from quorate.lib.system.attributes import ENVIRONMENT
+
+        locate = ["crm_resource", "--locate", "--quiet", "--resource", self.context.instance]
+        located = self.host.run(locate, timeout=self.deadline.at_most(PEER_TIMEOUT), env=ENVIRONMENT)
         try:
-            peers = sorted(self.host.attributes.members() - {self.node()})
+            peers = [] if located.rc else sorted(set(located.out.split()) - {self.node()})
         except OcfError:
             return False
         for peer in peers:

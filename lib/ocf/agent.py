@@ -24,9 +24,22 @@ class Context:
         probe: A non-recurring monitor from Pacemaker. It also runs on nodes where the service is not installed.
         recurring: A monitor with a non-zero interval. A manual monitor is neither this nor a probe.
         node: The local node name, or "" if the caller did not provide it.
+        node_id: The id of that node in the CIB, or "".
     """
 
-    __slots__ = ("action", "depth", "depth_given", "host", "instance", "log", "node", "probe", "recurring", "timeout")
+    __slots__ = (
+        "action",
+        "depth",
+        "depth_given",
+        "host",
+        "instance",
+        "log",
+        "node",
+        "node_id",
+        "probe",
+        "recurring",
+        "timeout",
+    )
 
     def __init__(
         self,
@@ -41,6 +54,7 @@ class Context:
         probe: bool = False,
         recurring: bool = False,
         node: str = "",
+        node_id: str = "",
     ) -> None:
         self.host = host
         self.log = log
@@ -52,6 +66,7 @@ class Context:
         self.probe = probe
         self.recurring = recurring
         self.node = node
+        self.node_id = node_id
 
 
 class Agent:

@@ -4,15 +4,21 @@ Pacemaker retries a failed start at once, and each failure aborts the transition
 failing one then starts on no node until ``migration-threshold`` is reached, even with an optional, interleaved order.
 
 Pacemaker has no retry delay, but it sums all of a resource's ``fail-count-RESOURCE#OPERATION_INTERVAL`` attributes. So
-the agent sets one of its own to INFINITY and deletes it with dampening (see ``--delay`` in attrd_updater(8)). attrd
-then ends the delay by itself.
+the agent adds one of its own with the value INFINITY, under a rule that holds only until the delay is over. The
+scheduler evaluates the rule, and runs again when it changes ("Time-based rules" in Pacemaker Explained).
+
+The delay and its end are one CIB update, so no step is left that a killed agent or a stalled daemon could miss. The
+rule also has a beginning, so a wrong clock can move the delay but not prolong it. ``crm_resource --ban --lifetime``
+would change the configuration, whose newest version wins even if it comes from a partition without quorum.
 """
 
 from __future__ import annotations
 
+import time
+from xml.etree.ElementTree import Element, SubElement, tostring
+
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.attributes import ENVIRONMENT
-from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -20,30 +26,41 @@ if TYPE_CHECKING:
 
 # Seconds without a start. This is enough to recover a few other services in sequence.
 RETRY_DELAY = 20
-# Seconds for the fail count to reach the CIB, and for each command. An action has at most 3 s left after its deadline.
-WRITE_TIMEOUT, COMMAND_TIMEOUT = 1.0, 2.0
-POLL_INTERVAL = 0.05
+# Seconds by which the DC's clock may be behind this node's.
+CLOCK_TOLERANCE = 5
+# Seconds. An action has at most 3 s left after its deadline.
+COMMAND_TIMEOUT = 2.0
 
 
 def delay_next_start(context: Context) -> None:
-    """Keep Pacemaker from starting this instance for RETRY_DELAY. Raises OcfError if attrd does not answer."""
-    host = context.host
-    # Dampening applies to all nodes' values of an attribute, so each node has its own name.
-    name = f"fail-count-{context.instance}#backoff-{context.node}_0"
-
-    def update(*arguments: str) -> None:
-        result = host.run(["attrd_updater", "--name", name, *arguments], timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
-        if result.rc:
-            raise OcfError(ERR_GENERIC, f"attrd_updater failed: {result.last_line()}")
-
-    update("--update-both", "INFINITY", "--delay", "0")
-    try:
-        # attrd would merge the deletion with a write that it has not begun.
-        query = ["crm_attribute", "--type", "status", "--node", context.node, "--name", name, "--query"]
-        deadline = Deadline(host.clock, WRITE_TIMEOUT)
-        while host.run(query, timeout=WRITE_TIMEOUT, env=ENVIRONMENT).rc and not deadline.passed():
-            host.clock.sleep(POLL_INTERVAL)
-        update("--update-delay", "--delay", str(RETRY_DELAY))
-    finally:
-        update("--delete")
+    """Keep Pacemaker from starting this instance for RETRY_DELAY. Raises OcfError if the CIB is not updated in time."""
+    now, name = context.host.clock.time(), _set_id(context)
+    state = Element("node_state", id=context.node_id)
+    transient = SubElement(state, "transient_attributes", id=context.node_id)
+    attributes = SubElement(transient, "instance_attributes", id=name)
+    period = {"operation": "in_range", "start": _date(now - CLOCK_TOLERANCE), "end": _date(now + RETRY_DELAY)}
+    SubElement(SubElement(attributes, "rule", id=f"{name}-rule"), "date_expression", period, id=f"{name}-period")
+    fail_count = f"fail-count-{context.instance}#backoff-{context.node}_0"
+    SubElement(attributes, "nvpair", id=f"{name}-count", name=fail_count, value="INFINITY")
+    _update_status(context, "--modify", state)
     context.log.warning(f"start: failed again, so Pacemaker will retry in {RETRY_DELAY} s")
+
+
+def remove_delay(context: Context) -> None:
+    """Delete a delay that is over, so that it confuses nobody who reads the CIB. Raises OcfError."""
+    _update_status(context, "--delete", Element("instance_attributes", id=_set_id(context)))
+
+
+def _set_id(context: Context) -> str:
+    return f"quorate-retry-delay-{context.instance}-{context.node_id}"
+
+
+def _date(seconds: float) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%SZ", time.gmtime(seconds))
+
+
+def _update_status(context: Context, operation: str, element: Element) -> None:
+    argv = ["cibadmin", operation, "--scope", "status", "--xml-text", tostring(element, encoding="unicode")]
+    result = context.host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
+    if result.rc:
+        raise OcfError(ERR_GENERIC, f"cibadmin {operation} failed: {result.last_line()}")

@@ -240,6 +240,7 @@ class Daemon(Supervised):
             raise
         if self.host.files.exists(failed):
             self.host.files.remove(failed)
+            self._remove_delay()
 
     def _back_off(self, marker: str) -> None:
         """Record a failed start in *marker*. If it is not the first in a row, delay the next one."""
@@ -249,10 +250,19 @@ class Daemon(Supervised):
             if not self.host.files.exists(marker):
                 self.host.files.make_dir(RUN_DIR, 0o700)
                 self.host.files.write(marker, b"")
-            elif self.may_delay_start():
+            elif self.context.node_id and self.may_delay_start():
                 delay_next_start(self.context)
         except (OcfError, OSError) as error:
             self.log.warning(f"start: cannot delay the next attempt: {error}")
+
+    def _remove_delay(self) -> None:
+        from quorate.lib.ocf.backoff import remove_delay
+
+        try:
+            if self.context.node_id:
+                remove_delay(self.context)
+        except OcfError as error:
+            self.log.info(f"start: an expired retry delay stays in the CIB: {error}")
 
     def _start(self) -> None:
         self._unregister()

@@ -88,6 +88,7 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
         probe=probe,
         recurring=action == "monitor" and interval not in ("", "0"),
         node=node if is_valid_name(node) else "",
+        node_id=environ.get(f"{META}on_node_uuid", ""),
     )
 
 

@@ -5,10 +5,13 @@ whereas a TCP reset makes it fail over immediately. The loopback interface stays
 planned stop, the block lets open connections drain.
 
 Rules match only the service's own addresses, because a load balancer may use the same port on another address. They are
-found by the resource name in their comment, so a stop removes them even if the parameters have changed.
+found by the resource name in their comment, so a stop removes them even if the parameters have changed. They also
+expire, like the sentinel's, in case the agent is killed and no stop follows.
 """
 
 from __future__ import annotations
+
+import time
 
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, covers, from_proc, is_ipv6, numeric
 from quorate.lib.system.deadline import Deadline
@@ -32,7 +35,7 @@ COMMAND_TIMEOUT = 3.0
 REMOVAL_ATTEMPTS = 5
 # Exit statuses that are worth a retry: another program holds the xtables lock, or iptables timed out.
 BUSY = (4, TIMED_OUT)
-# Seconds allowed for removing rules even after the action's deadline, because they never expire.
+# Seconds allowed for removing rules even after the action's deadline.
 MIN_REMOVAL_TIMEOUT = 6.0
 POLL_INTERVAL = 0.05
 TABLES = ("/proc/net/tcp", "/proc/net/tcp6")
@@ -43,12 +46,16 @@ class PortBlock:
     """The packet filter rules of one resource. Without iptables it has no effect.
 
     *bind* is the address that the service will listen on, or "" if only its own configuration file says so. With
-    *loopback*, local clients are rejected too, which needs a health check that does not use the port.
+    *loopback*, local clients are rejected too, which needs a health check that does not use the port. A rule
+    expires *lifetime* seconds after it was added.
     """
 
-    __slots__ = ("_addresses", "_bind", "_comment", "_host", "_inserted", "_log", "_loopback", "_port")
+    __slots__ = ("_addresses", "_bind", "_comment", "_host", "_inserted", "_lifetime", "_log", "_loopback", "_port")
 
-    def __init__(self, host: Host, log: Log, instance: str, port: int, bind: str, *, loopback: bool = False) -> None:
+    def __init__(
+        self, host: Host, log: Log, instance: str, port: int, bind: str, *, lifetime: float, loopback: bool = False
+    ) -> None:
+        self._lifetime = lifetime
         self._loopback = loopback
         self._host = host
         self._log = log
@@ -81,6 +88,8 @@ class PortBlock:
         program = "ip6tables" if is_ipv6(address) else "iptables"
         rule = ["INPUT"] if address in (ANY_IPV4, ANY_IPV6) else ["INPUT", "-d", address]
         rule += ["-p", "tcp", "--dport", str(self._port), "--syn", *(() if self._loopback else ("!", "-i", "lo"))]
+        expiry = time.gmtime(self._host.clock.time() + self._lifetime)
+        rule += ["-m", "time", "--datestop", time.strftime("%Y-%m-%dT%H:%M:%S", expiry)]
         rule += ["-m", "comment", "--comment", self._comment, "-j", "REJECT", "--reject-with", "tcp-reset"]
         result = self._run(program, ["-I", *rule], deadline)
         # A command that timed out may have inserted the rule.

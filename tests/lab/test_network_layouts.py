@@ -57,7 +57,7 @@ PORT_BLOCK = f"""
 import logging, sys, time
 sys.path.insert(0, "/usr/lib/ocf/lib")
 from quorate.lib.system import deadline, host, port_block
-block = port_block.PortBlock(host.RealHost(), logging, "test", 9100, "[{IPV6[0].upper()}]")
+block = port_block.PortBlock(host.RealHost(), logging, "test", 9100, "[{IPV6[0].upper()}]", lifetime=600)
 assert getattr(block, sys.argv[1])(deadline.Deadline(time, 30))
 """
 

@@ -89,6 +89,7 @@ def context(
         probe=probe,
         recurring=recurring,
         node=node,
+        node_id=node and "1",
     )
 
 

@@ -320,17 +320,17 @@ def test_a_bad_parameter_fails_a_recurring_monitor_but_no_probe(host: FakeHost) 
 
 @pytest.mark.parametrize(("node", "expected"), [("n1", [False, True, True, False, False]), ("", [False] * 5)])
 def test_retry_is_delayed_from_the_second_failed_start(host: FakeHost, node: str, expected: list[bool]) -> None:
-    host.commands.update(dict.fromkeys(("attrd_updater", "crm_attribute"), Result(0, "", "")))
+    host.commands["cibadmin"] = Result(0, "", "")
     works = host.on_spawn
 
     def is_delayed(on_spawn: Callable[[FakeProcess], object]) -> bool:
         host.on_spawn = on_spawn
         host.ran.clear()
         run_action(Service, host, "start", node=node)
-        updates = [argv for argv in host.ran if argv[0] == "attrd_updater"]
+        updates = [argv for argv in host.ran if argv[:2] == ["cibadmin", "--modify"]]
         run_action(Service, host, "stop", node=node)
         host.sockets.clear()
-        return bool(updates) and "INFINITY" in updates[0] and "--delete" in updates[-1]
+        return bool(updates)
 
     fails = dies(host, 1)
     assert [is_delayed(each) for each in (fails, fails, fails, works, fails)] == expected
