@@ -62,7 +62,9 @@ def _service_keys(node: Node) -> Iterator[Finding]:
         path = f"{service.get('home')}/.erlang.cookie"
         _record(node, "the Erlang cookie", path, _read(files, path).strip())
         if files.exists(path) and files.mode(path) & 0o077:
-            yield Finding(path, f"other users can access {path}, so Erlang refuses to start", f"chmod 400 {path}")
+            # Not as root: the directory's owner could replace the file with a link.
+            fix = f"runuser -u {service.get('user')} -- chmod 400 {path}"
+            yield Finding(path, f"other users can access {path}, so Erlang refuses to start", fix)
     for service in node.services("keystone"):
         if files.exists(service.get("config")):
             options = oslo_config.parse(oslo_config.read(files, service.get("config")))

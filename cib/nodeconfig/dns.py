@@ -19,5 +19,5 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     dns, aliases = site.frontend.dns, (each for each in site.topology.resources if each.alias_of)
     if dns and any(allowed_nodes(each.placement, (host,)) for each in aliases):
         name, statement = secrets.tsig_key(KEY_SECRET, "quorate-dns-alias")
-        yield ConfigFile(dns.key_file, statement, mode=0o600)
+        yield ConfigFile(dns.key_file, statement, mode=0o600, key_store=dns.key_file)
         yield ConfigFile(NAMED_CONF, render_template("named.conf", dns=dns, key=name, key_secret=KEY_SECRET))

@@ -50,7 +50,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         sections = _sections(site, host, services, secrets)
         content = render_template("oslo.conf", sections=sections)
         for config, user in {each.parameters["config"]: each.parameters["user"] for each in services}.items():
-            yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640)
+            yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640, overrides=config)
         if project == "keystone":
             for section, name in _KEY_REPOSITORIES.items():
                 directory, user = sections[section]["key_repository"].rstrip("/"), services[0].parameters["user"]

@@ -52,7 +52,11 @@ def back_up_definitions() -> Step:
         "Back up the definitions",
         "A rollback needs the current users, permissions, policies and durable queues. The file contains password "
         "hashes.",
-        commands=(f"rabbitmqctl export_definitions {BACKUP_FILE}", f"chmod 600 {BACKUP_FILE}"),
+        # Not as root: the directory's owner could replace the file with a link.
+        commands=(
+            f"rabbitmqctl export_definitions {BACKUP_FILE}",
+            f"runuser -u rabbitmq -- chmod 600 {BACKUP_FILE}",
+        ),
         check=(f"test -s {BACKUP_FILE}",),
         rollback=(f"rm {BACKUP_FILE}",),
     )

@@ -48,6 +48,20 @@ def test_database_is_on_the_internal_address_only_if_a_client_has_no_proxy() -> 
         assert f"@{expected[-1]}:3307/" in files("c", frontend=frontend % role)[NOVA]
 
 
+def test_listeners_together_cannot_exceed_the_connection_limit() -> None:
+    frontend = "{kind: virtual-ip, addresses: {internal: 192.0.2.10, public: 203.0.113.10}, on: [db]}"
+    proxy = files("a", frontend=frontend, config="{haproxy: {maxconn: 900}}")[HAPROXY]
+    assert re.findall(r"  bind \S+ maxconn (\d+)", proxy) == ["150", "150", "300", "150", "150"]
+    assert proxy.count("  bind ") == 5
+
+
+def test_only_a_service_that_serves_floating_addresses_listens_on_them() -> None:
+    frontend = "{kind: virtual-ip, addresses: {public: 203.0.113.10}, haproxy: false, serves: [keystone]}"
+    node = files("c", frontend=frontend, services="{keystone: {}, nova-api: {}}")
+    assert "-socket 0.0.0.0:5000/" in node["/etc/default/keystone"]
+    assert "-socket 192.0.2.3:8774/" in node["/etc/default/nova-api"]
+
+
 def test_connection_without_failover_causes_a_warning() -> None:
     assert len(set(rendered(frontend="").warnings) - set(rendered().warnings)) == 1
     assert not any("fail over" in each for each in rendered().warnings)
@@ -103,6 +117,7 @@ def test_remote_nodes_get_only_the_pacemaker_key() -> None:
         ("frontend", "{kind: local, ports: {galera: 3306}}", "frontend.ports.galera"),
         ("frontend", "{kind: local, ports: {nova-api: 3307}}", "frontend.ports.nova-api"),
         ("services", "{rabbitmq: {parameters: {credentials_file: /../../../x}}}", "/../../../x"),
+        ("config", "{haproxy: {maxconn: many}}", "config.haproxy.maxconn"),
         ("config", "{openstack: {nuva: {api: {x: 1}}}}", "nuva"),
         ("config", "{openstack: {nova: {neutron: {password: sesame}}}}", "config.openstack.nova.neutron"),
         ("config", "{rabbitmq: {default_pass: sesame}}", "config.rabbitmq"),
