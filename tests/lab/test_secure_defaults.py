@@ -116,7 +116,8 @@ def install(sandbox: Sandbox) -> dict[str, bytes]:
     """Give *sandbox* its addresses and files, and return the secrets."""
     secrets = Secrets({})
     copy_script(sandbox, secrets)
-    sandbox.sh(f"ip address add 192.0.2.1/32 dev lo; ip address add 192.0.2.10/32 dev lo; {INSTALL} --replace-keys")
+    sandbox.sh("ip address add 192.0.2.1/32 dev lo; ip address add 192.0.2.10/32 dev lo")
+    assert sandbox.sh(f"{INSTALL} --replace-keys > /dev/null") == ""
     return secrets.generated
 
 
