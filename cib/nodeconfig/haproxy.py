@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.cib.nodeconfig.model import ConfigFile
-from quorate.cib.nodeconfig.mysql_check import CHECKS
+from quorate.cib.nodeconfig.mysql_check import CHECKS, majority_check
 from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.lib.errors import Problem
@@ -47,6 +47,7 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
         "loopback": sum(bool(each.project) for each in http),
         "front_end": sum(map(len, addresses.values())),
     }
+    galera_members = len(site.services["galera"].hosts) if "galera" in site.services else 0
     content = render_template(
         "haproxy.cfg",
         site=site,
@@ -55,6 +56,7 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
         settings=settings,
         limits=_limits(settings["maxconn"], listeners),
         checks=CHECKS,
+        majority=majority_check(galera_members) if galera_members > 1 else None,
         database_address=database_address,
         addresses=addresses,
         uploads=_UPLOADS,

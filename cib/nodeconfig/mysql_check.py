@@ -8,7 +8,7 @@ See https://dev.mysql.com/doc/dev/mysql-server/latest/PAGE_PROTOCOL.html.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar
 
 CHECK_USER = "haproxy"
@@ -65,6 +65,14 @@ CHECKS = {
     # Any number but 0. MySQL 9 has removed mysql_native_password.
     "ndb-sql": StatusCheck("caching_sha2_password", "Ndb_number_of_ready_data_nodes", "0[1-3]3[1-9]", _ACCOUNT_FULL),
 }
+
+
+def majority_check(members: int) -> StatusCheck:
+    """Return the check that a Galera server's component has more than half of the configured *members*."""
+    # An arbitrator (garbd) counts as a member too.
+    sizes = (str(size).encode() for size in range(members // 2 + 1, members + 2))
+    enough = "|".join((bytes([len(size)]) + size).hex() for size in sizes)
+    return replace(CHECKS["galera"], variable="wsrep_cluster_size", healthy=f"({enough})")
 
 
 def _packet(payload: bytes, sequence: int) -> bytes:

@@ -93,6 +93,7 @@ def test_each_database_is_synced_behind_the_proxy(lab: Lab) -> None:
         command = "echo 'show stat' | socat - UNIX-CONNECT:/run/haproxy/admin.sock | cut -d, -f1,2,18"
         rows = dict(line.rsplit(",", 1) for line in lab.exec(node, ["sh", "-c", command]).out.split() if line[0] != "#")
         assert [rows[f"galera,{name}"] for name in NAMES] == ["UP"] * 3
+        assert [rows[f"galera-majority,{name}"] for name in NAMES] == ["UP"] * 3
         assert [rows[f"keystone,{name}"] for name in NAMES] == ["UP"] * 3
 
 
