@@ -38,7 +38,7 @@ def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
     assert re.findall(r"@([\d.]+):5672", api[NOVA]) == ["192.0.2.1", "192.0.2.2"]
     for each in (database, api):
-        assert re.findall(r"server (\w) \S+:3306.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")]
+        assert re.findall(r"server (\w) \S+:3306.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")] * 2
 
 
 def test_database_is_on_the_internal_address_only_if_a_client_has_no_proxy() -> None:
