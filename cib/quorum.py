@@ -42,17 +42,21 @@ def lacks_third_vote(cib: CibView) -> bool:
 
 
 def without_spare_member(cib: CibView) -> Iterator[tuple[Primitive, str]]:
-    """Yield each of the :data:`VOTING_SERVICES` that has no majority after one member is lost, with a message."""
+    """Yield each database or broker that has no majority after one member is lost, with a message."""
     for resource in cib.services if len(cib.hosts) > 1 else ():
         clone = cib.clone_of(resource.id)
         found = translate(resource) if clone else None
-        if clone is None or found is None or found.service not in VOTING_SERVICES:
+        if clone is None or found is None or found.service not in (*VOTING_SERVICES, "ndb-data"):
             continue
         # The member list can include an arbitrator outside the cluster.
         count = len(found.hosts)
         if not count:
             limit = replicas(clone) if clone.kind == "bundle" else number(value(clone.meta, "clone-max"))
             count = len(permitted_nodes(cib, resource.id)[:limit])
+        if found.service == "ndb-data" and count == 2:
+            # NDB's arbitrator is a third vote, unless it is lost together with a data node.
+            managers = (each.id for each in cib.services if each.type == "ndb-mgmd")
+            count = len({node for name in (resource.id, *managers) for node in permitted_nodes(cib, name)})
         # In this mode, ocf:heartbeat:galera restores the primary component after the peer is fenced.
         if count in (1, 2) and not boolean(value(resource.parameters, "two_node_mode")):
             yield resource, no_majority_message(resource.id, count)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -18,6 +19,8 @@ from quorate.lib.errors import Failed, Unavailable
 PACKAGE = "pacemaker-cli-utils"
 TIMEOUT = 120
 """Seconds allowed for crm_verify. It takes a second for 100 nodes, and minutes only beyond 1000."""
+
+_LOG_LINE = re.compile(r"^(?:\(\w+\)\s+)?(?:crit|error|warning): (.+)", re.MULTILINE)
 
 
 def verify(xml: str, name: str = "the CIB") -> None:
@@ -36,7 +39,11 @@ def verify(xml: str, name: str = "the CIB") -> None:
     _validate_schema(root, name)
     # The real status section would cause warnings about offline nodes and past failures.
     set_running_status(root)
-    _run_crm_verify(program, etree.tostring(root, encoding="unicode"), name)
+    text = etree.tostring(root, encoding="unicode")
+    if output := _run_crm_verify(program, text, name, "-V"):
+        # -V only counts the warnings. -VV lists them, but also some that do not make a configuration invalid.
+        messages = _LOG_LINE.findall(output) or _LOG_LINE.findall(_run_crm_verify(program, text, name, "-VV"))
+        raise Failed(f"{name}: crm_verify reported: {'; '.join(dict.fromkeys(messages)) or ' '.join(output.split())}")
 
 
 def _validate_schema(root: etree._Element, name: str) -> None:
@@ -55,13 +62,14 @@ def _validate_schema(root: etree._Element, name: str) -> None:
         raise Failed(f"{where}: not valid under {schema}: {error.message}")
 
 
-def _run_crm_verify(program: str, xml: str, name: str) -> None:
+def _run_crm_verify(program: str, xml: str, name: str, verbosity: str) -> str:
+    """Return the output of crm_verify, which is empty if it has no objection."""
     with tempfile.TemporaryDirectory(prefix="quorate-verify-") as directory:
         file = Path(directory, "cib.xml")
         file.write_text(xml, encoding="utf-8")
         try:
             result = subprocess.run(
-                [program, "-V", "--xml-file", str(file)],
+                [program, verbosity, "--xml-file", str(file)],
                 capture_output=True,
                 text=True,
                 errors="replace",
@@ -72,6 +80,4 @@ def _run_crm_verify(program: str, xml: str, name: str) -> None:
             )
         except subprocess.TimeoutExpired:
             raise Failed(f"{name}: crm_verify timed out after {TIMEOUT} s") from None
-    output = " ".join((result.stdout + result.stderr).split())
-    if result.returncode != 0 or output:
-        raise Failed(f"{name}: crm_verify reported: {output or f'exit code {result.returncode}'}")
+    return (result.stdout + result.stderr).strip() or (f"exit code {result.returncode}" if result.returncode else "")

@@ -22,13 +22,18 @@ from quorate.cib.scheduler.result import Stall
 
 _OPERATION_KEY = re.compile(r"(.+?)_(?:(?:confirmed-)?(?:pre|post)_notify_[a-z]+|migrate_(?:to|from)|[a-z-]+)_\d+")
 _TASKS = {
-    **{task: task for task in ("stop", "demote", "start", "promote")},
+    "stop": "stop",
+    "demote": "demotion",
+    "start": "start",
+    "promote": "promotion",
     "migrate_to": "migration",
     "monitor": "probe",
     "stonith": "fencing",
     "do_shutdown": "shutdown",
 }
 """The operations that are reported, most important first, and their names in messages."""
+_COMPLETIONS = {"stopped": "stop", "running": "start", "promoted": "promote", "demoted": "demote"}
+"""The pseudo-actions that end an operation of a group or clone."""
 
 
 def find_stalls(cib: CibView, graph: str) -> tuple[Stall, ...]:
@@ -84,7 +89,7 @@ def _explain(cib: CibView, path: list[etree._Element], orders: Mapping[frozenset
         members = dict.fromkeys(cib.top_level_id(_resource(each)) for each in path[path.index(last) :])
         reason = f"it waits for a cycle of actions of {', '.join(filter(None, members))}"
     else:
-        task = last.get("operation", "")
+        task = _COMPLETIONS.get(last.get("operation", ""), last.get("operation", ""))
         where = f" on {last.get('on_node')}" if last.get("on_node") else ""
         subject = f" of {_resource(last)}" if _resource(last) else ""
         reason = f"it waits for the {_TASKS.get(task, f'action {task}')}{subject}{where}, which cannot run"

@@ -71,7 +71,7 @@ def quorum_even_nodes(context: Context) -> Iterator[Violation]:
     WARNING,
     "a database or broker cannot lose a member",
     why="Galera and RabbitMQ need a majority of their own members, whatever Corosync's quorum is. With two, the "
-    "survivor of a crash or partition stops serving.",
+    "survivor of a crash or partition stops serving. Two NDB data nodes need an arbitrator on a third node.",
     fix="run it on at least three nodes",
 )
 def quorum_service_members(context: Context) -> Iterator[Violation]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from quorate.cib.query.placement import locations_of, permitted_nodes
 from quorate.cib.why.cause import Cause, Dependency
 from quorate.cib.why.causes import clone_limits, cluster, failures, location, node_state, promotion, relations
 from quorate.cib.why.situation import Resource, Situation
@@ -88,11 +89,13 @@ def resource_causes(situation: Situation, resource: Resource, node: str) -> list
     # Fencing devices and remote connections run only on cluster nodes.
     primitive = resource.primitive
     members_only = primitive and (primitive.is_fence_device or primitive.agent == "ocf:pacemaker:remote")
-    per_node = [
-        node_causes(situation, resource, each) for each in (situation.cib.members if members_only else situation.hosts)
-    ]
-    # Nodes that were never meant to run the resource explain nothing, unless there is no other.
-    per_node = [causes for causes in per_node if all(each.kind != "resource-discovery" for each in causes)] or per_node
+    hosts = situation.cib.members if members_only else situation.hosts
+    # The nodes that a rule or an opt-in leaves out were never meant to run the resource, unless there is no other.
+    meant = {
+        *permitted_nodes(situation.cib, resource.id),
+        *(each.node for each in locations_of(situation.cib, resource.id)),
+    }
+    per_node = [node_causes(situation, resource, each) for each in [each for each in hosts if each in meant] or hosts]
     if all(per_node) or not (found or situation.available_on(resource.id)):
         found += [cause for causes in per_node for cause in causes if cause.kind != "lower score"]
     return found

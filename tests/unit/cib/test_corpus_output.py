@@ -28,6 +28,7 @@ def outputs(path: Path, folder: Path) -> Iterator[tuple[str, int, str]]:
         ("prove", path, "--only", cases, "--limit=4", "--samples=0", "--jobs=1", "--quiet"),
         ("plan", path, "--against", path),
         *(("why", each.id, "--cib", path, "--no-proposals") for each in cib.primitives[-1:]),
+        ("verify", path),
         ("import", path, "-o", topology, *addresses),
         ("generate", topology, "--against", path),
     ]

@@ -49,6 +49,10 @@ def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
         (case("database-on-compute-nodes.crm"), ["data-service-on-remote-node"]),
         (case("database-on-compute-nodes.crm", "a,b,c", "a,b,hv1"), []),
         (case("database-on-compute-nodes.crm", "a,b,c", "a,hv1"), ["quorum-service-members"]),
+        (
+            case("site-b-two-nodes-watchdog.yaml", WATCHDOG, IPMI).replace("keystone", "ndb-data"),
+            ["quorum-service-members"],
+        ),
         (case("agent-property-set.crm"), []),
         (case("agent-property-set.crm", "stonith-enabled=true", "db_REPL_INFO=a"), []),
         (case("agent-property-set.crm", "hana_ab1_glob_topology", "stonith-timout"), ["property-unknown"]),
@@ -215,8 +219,12 @@ def test_why_an_order_with_require_all_false_waits_for_any_instance() -> None:
     assert "waits for any instance of conductor-clone" in answer.causes[1].message
 
 
-def test_why_blames_no_node_that_was_never_meant_to_run_the_resource() -> None:
+@pytest.mark.parametrize("exclusive", [True, False])
+def test_why_blames_no_node_that_was_never_meant_to_run_the_resource(exclusive: bool) -> None:
     text = case("why-require-all-starting.xml")
+    if not exclusive:
+        for old, new in ((' resource-discovery="exclusive"', ""), ('score="0"', 'score="-INFINITY"'), ('"eq"', '"ne"')):
+            text = text.replace(old, new)
     for name in "ab":
         standby = f'<nvpair id="{name}-standby" name="standby" value="on"/>'
         text = text.replace(f'id="{name}-instance_attributes">', f'id="{name}-instance_attributes">{standby}')

@@ -45,7 +45,7 @@ def test_crm_verify_detects_duplicate_operation() -> None:
     op = '<op id="keystone-monitor-10s" name="monitor" interval="10s" timeout="20s"/>'
     bad = VALID.replace(op, op + op.replace("keystone-monitor-10s", "twin"))
     assert bad != VALID
-    with pytest.raises(Failed, match=r"^some.xml: crm_verify reported: .*twin"):
+    with pytest.raises(Failed, match=r"^some.xml: crm_verify reported: Operation [^;]*twin[^;]*$"):
         verify(bad, "some.xml")
 
 
