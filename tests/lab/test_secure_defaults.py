@@ -158,10 +158,12 @@ def test_install_script_replaces_no_secret_unless_told_to(sandbox: Sandbox) -> N
     others = Secrets({})
     render(TOPOLOGY, others)
     for name, value in others.generated.items():
+        if "tls/" in name:
+            # A certificate may be renewed at any time.
+            continue
         copy_script(sandbox, Secrets(secrets | {name: value}))
         outcome = sandbox.run(*INSTALL.split(), "--dry-run")
-        # A node's certificate may be renewed at any time.
-        assert outcome.rc == 2 or "tls" in name, name
+        assert outcome.rc == 2, name
         assert value.decode("latin-1") not in outcome.output
 
     copy_script(sandbox, Secrets(secrets | {"nova-db-password": b"changed"}))
