@@ -237,6 +237,9 @@ class Coordinator:
 
     def require_same_cluster(self, states: States) -> None:
         """Raise OcfError if booting the local database would create a second cluster."""
+        if self._data.is_separate():
+            # An absent peer still has the data of the first cluster.
+            self._refuse_conflicts(frozenset(node for node in self._non_members() if states.get(node) != FRESH))
         self._refuse_conflicts(election.conflicting_peers(self._me, self._peers, states, self._non_members()))
 
     def verify_same_cluster(self) -> None:

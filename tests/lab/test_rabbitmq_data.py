@@ -107,7 +107,7 @@ class Brokers:
         self.n1.sh("""rabbitmqctl set_policy unreplicated '^orders$' '{"max-length": 1000}'""")
 
     def crm_mon(self) -> str:
-        return self.n1.run("crm_mon", "-1", "--pending").output
+        return self.n1.run("crm_mon", "-1", "--pending", "--inactive").output
 
     def wait(self, condition: Callable[[], object]) -> None:
         deadline = time.monotonic() + 400

@@ -6,8 +6,9 @@ import pytest
 
 from quorate.agents.rabbitmq.cluster_status import majority_without, partitioned_from
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster
-from tests.support.rabbit_node import RabbitNode, started
+from tests.support.rabbit_node import RabbitNode, publish_states, started
 from tests.unit.agents.rabbitmq.test_start import MEMBERSHIP_ATTRIBUTE, with_running_peers
 
 BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
@@ -155,6 +156,18 @@ def test_second_cluster_is_stopped_and_keeps_its_data(cluster: FakeCluster, dept
     rc, reason = node.act("start")
     assert (rc, reason.endswith("--rebuild n1"), len(node.host.spawned)) == (ERR_GENERIC, True, 1)
     assert node.host.files.exists(f"{node.data}/msg_stores/0.rdq")
+
+
+@pytest.mark.parametrize(("peers", "expected"), [({}, ERR_GENERIC), ({"n2": "fresh", "n3": "fresh"}, SUCCESS)])
+def test_second_cluster_boots_again_only_if_all_peers_are_empty(
+    cluster: FakeCluster, peers: dict[str, str], expected: int
+) -> None:
+    node = RabbitNode(cluster)
+    node.put_database(ME)
+    node.host.files.put(f"{node.data}/quorate.separate")
+    node.host.commands["rm"] = Result(0, "", "")
+    publish_states(cluster, **peers)
+    assert node.act("start")[0] == expected
 
 
 def test_broker_is_not_stopped_if_its_peers_form_no_cluster_either(cluster: FakeCluster) -> None:
