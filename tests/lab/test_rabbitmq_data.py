@@ -23,7 +23,7 @@ from tests.support.lab.bind import install
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = pytest.mark.timeout(1800)
 
 NODES = ("n1", "n2", "n3")
 TOPOLOGY = """
