@@ -36,7 +36,7 @@ ENV, CONF = "/etc/rabbitmq/rabbitmq-env.conf", "/etc/rabbitmq/rabbitmq.conf"
 CONFIGURE = f"""
 rm -f /etc/rabbitmq/{{advanced.config,enabled_plugins}} {CONF}
 echo -n cookie | install -o rabbitmq -m 400 /dev/stdin {HOME}/.erlang.cookie
-printf '%s="+S 1:1 +sbwt none"\\n' SERVER_ADDITIONAL_ERL_ARGS CTL_ERL_ARGS >{ENV}
+printf '%s="+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"\\n' SERVER_ADDITIONAL_ERL_ARGS CTL_ERL_ARGS >{ENV}
 """
 RESOURCE = """
 property stonith-enabled=false start-failure-is-fatal=false load-threshold=9000%
