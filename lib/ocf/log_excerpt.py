@@ -16,11 +16,13 @@ _ERROR_PREFIX = re.compile(
 _BARE_ERROR = re.compile(r"(?:[\w.]+(?:Error|Exception): |AH00526: |\S+: Syntax error |bind\(\): )")
 # Headings and consequences, which say nothing about the cause.
 _UNINFORMATIVE = re.compile(
-    r"(?:\W*|BOOT FAILED|Aborting|crasher:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
+    r"(?:\W*|BOOT FAILED|Aborting|crasher:|neighbours:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
     r"|Exception during startup:|errorContext: .*|Mnesia.*core dumped to file.*)"
 )
 # The report of a crashed Erlang server prints its last message and its state before the reason.
 _ERLANG_SERVER = re.compile(r"\*\* (?:Generic server|State machine) .* terminating")
+# The details of such reports. They come first if the lines begin in the middle of one.
+_ERLANG_DETAIL = re.compile(r"\[error\] <[\d.]+> (?: {3,}(?! |exception )|\*\* (?:Last|When) )")
 _ERLANG_REASON = "** Reason for termination"
 # Pacemaker keeps 128 characters of an exit reason. This is oslo.log's heading, and the module of an exception.
 _PYTHON_PREFIX = re.compile(r"^(?:Unhandled error: )?(?:(?:[a-z_]\w*\.)+(?=[A-Z]\w*: ))?")
@@ -41,7 +43,7 @@ def first_error(lines: list[str]) -> str:
         if _ERLANG_SERVER.fullmatch(message):
             report = " ".join(map(_message, lines[lines.index(line) :]))
             return report.partition(_ERLANG_REASON)[2].lstrip(" =*")[:200] or message
-        if not _UNINFORMATIVE.fullmatch(message):
+        if not _UNINFORMATIVE.fullmatch(message) and not _ERLANG_DETAIL.search(line):
             return f"{message} {_message(following) or following}".strip() if message.endswith(":") else message
     return next((match[1] for line in lines if (match := _RETRIED_ERROR.search(line))), "")
 

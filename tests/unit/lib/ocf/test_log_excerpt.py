@@ -52,3 +52,8 @@ def test_crashed_erlang_server_is_quoted_by_its_reason() -> None:
     report = ["** Generic server writer terminating", "** Last message in was x", "** Reason for termination =="]
     lines = [f"[error] <0.1.0> {line}" for line in (*report, "** {error,invalid_segment_format}")]
     assert first_error(lines) == "{error,invalid_segment_format}"
+
+
+def test_rest_of_an_earlier_erlang_report_is_skipped() -> None:
+    report = ["    status: running", "  neighbours:", "", "  crasher:", "    exception exit: bad_segment"]
+    assert first_error([f"[error] <0.1.0> {line}" for line in report]) == "exception exit: bad_segment"
