@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.doctor import galera, keys, sriov
+from quorate.agents.doctor import certificates, galera, keys, sriov
 from quorate.lib.admin.doctor import client, clock, network, packages, units
 
 CHECKS = (
@@ -14,6 +14,7 @@ CHECKS = (
     network.PORTS,
     clock.CLOCK,
     keys.KEYS,
+    certificates.CERTIFICATES,
     client.CLIENT,
     sriov.SRIOV,
 )
