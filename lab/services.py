@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import socket
+import ssl
 from dataclasses import dataclass
 from functools import partial
 
 from quorate.agents import registry
+from quorate.cib.topology.tls import WITHOUT_TLS
 from quorate.lib.errors import Problem
 
 PROFILES = ("default", "cloud", "full")
@@ -52,19 +54,34 @@ class Service:
         """The id of the service's clone in every lab topology."""
         return f"{self.name}-clone"
 
-    def connection_problem(self, address: str, timeout: float = 2.0) -> str:
-        """Return an empty string if the service at *address* responds to a client, or else describe the failure."""
+    def connection_problem(self, address: str, timeout: float = 2.0, ca_file: str = "") -> str:
+        """Return an empty string if the service at *address* responds to a client, or else describe the failure.
+
+        *ca_file* is that of a lab with TLS.
+        """
         if not self.port:
             return ""
         try:
-            with socket.create_connection((address, self.port), timeout) as sock:
+            with socket.create_connection((address, client_port(self.port, ca_file)), timeout) as plain:
                 if self.hello is None:
                     return ""
-                sock.settimeout(timeout)
-                sock.sendall(self.hello)
-                return "" if sock.recv(1) else "closes the connection"
+                # A database server sends its greeting before TLS begins.
+                wrap = ca_file and self.hello and self.name not in WITHOUT_TLS
+                with tls_context(ca_file).wrap_socket(plain, server_hostname=address) if wrap else plain as sock:
+                    sock.sendall(self.hello)
+                    return "" if sock.recv(1) else "closes the connection"
         except OSError as error:
             return f"does not answer ({error})"
+
+
+def client_port(port: int, ca_file: str) -> int:
+    """Return the port that replaces a service's *port* if the lab has TLS, and therefore a *ca_file*."""
+    return {80: 443, 5672: 5671}.get(port, port) if ca_file else port
+
+
+def tls_context(ca_file: str) -> ssl.SSLContext:
+    """Return client settings that trust only *ca_file*. They are not cached, because a new lab has a new CA."""
+    return ssl.create_default_context(cafile=ca_file)
 
 
 _MIB = 1024 * 1024

@@ -22,17 +22,23 @@ class InvalidUrlError(ValueError):
 
 
 class Connection:
-    """One ``[section] connection = mysql+pymysql://user:password@host:port/name`` of a service's configuration."""
+    """One ``[section] connection = mysql+pymysql://user:password@host:port/name`` of a service's configuration.
 
-    __slots__ = ("database", "host", "password", "port", "section", "user")
+    *ca_file* is the URL's ``ssl_ca``, or empty without TLS.
+    """
 
-    def __init__(self, section: str, user: str, password: str, host: str, port: int, database: str) -> None:
+    __slots__ = ("ca_file", "database", "host", "password", "port", "section", "user")
+
+    def __init__(
+        self, section: str, user: str, password: str, host: str, port: int, database: str, ca_file: str = ""
+    ) -> None:
         self.section = section
         self.user = user
         self.password = password
         self.host = host
         self.port = port
         self.database = database
+        self.ca_file = ca_file
 
     @property
     def label(self) -> str:
@@ -48,7 +54,7 @@ def parse_url(section: str, url: str) -> Connection | None:
     Raises:
         InvalidUrlError: The scheme is incomplete, or the password contains an unescaped '@'.
     """
-    from urllib.parse import unquote
+    from urllib.parse import parse_qsl, unquote
 
     scheme, slashes, rest = url.partition("://")
     if not scheme.startswith("mysql"):
@@ -66,7 +72,9 @@ def parse_url(section: str, url: str) -> Connection | None:
     port = port or "3306"
     if not host or not (port.isascii() and port.isdecimal() and 0 < int(port[:6]) < 65536):
         return None
-    return Connection(section, unquote(user), unquote(password), host, int(port), database.partition("?")[0])
+    database, _, query = database.partition("?")
+    ca_file = dict(parse_qsl(query)).get("ssl_ca", "")
+    return Connection(section, unquote(user), unquote(password), host, int(port), database, ca_file)
 
 
 def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
@@ -102,7 +110,7 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
             problem = "has a host name that cannot be resolved"
         else:
             problem = (
-                _run_test_query(connection, address, timeout)[1]
+                _run_test_query(host, connection, address, timeout)[1]
                 if deep
                 else _handshake_problem(host, (address, connection.port), timeout)
             )
@@ -120,7 +128,7 @@ def database_rejection(host: Host, config: str, sections: tuple[str, ...], timeo
         return ""
     for connection in configured:
         if address := _resolve(host, connection.host, timeout):
-            code, problem = _run_test_query(connection, address, timeout)
+            code, problem = _run_test_query(host, connection, address, timeout)
             if code in (*TOO_MANY_CONNECTIONS, WSREP_NOT_READY):
                 return f"{connection.label} {problem}"
     return ""
@@ -150,14 +158,22 @@ def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> 
         sock.close()
 
 
-def _run_test_query(connection: Connection, address: str, timeout: float) -> tuple[object, str]:
+def _run_test_query(host: Host, connection: Connection, address: str, timeout: float) -> tuple[object, str]:
     """Return MySQL's error code or None, and a description of the failure or ""."""
     site_packages.enable()
     try:
         import pymysql
     except ImportError:
         return None, "cannot be checked: python3-pymysql is not installed"
-    seconds = max(1, round(timeout))
+    seconds, tls = max(1, round(timeout)), None
+    if connection.ca_file:
+        from quorate.lib.probes.tls import client_context
+
+        try:
+            # The name is not verified, because this connection goes to the address that it was resolved to.
+            tls = client_context(host.files.read(connection.ca_file))
+        except (OSError, ValueError):
+            return None, "cannot be checked: its ssl_ca is not a readable PEM certificate file"
     try:
         session = pymysql.connect(
             host=address,
@@ -168,6 +184,7 @@ def _run_test_query(connection: Connection, address: str, timeout: float) -> tup
             connect_timeout=seconds,
             read_timeout=seconds,
             write_timeout=seconds,
+            ssl=tls,
         )
         with session, session.cursor() as cursor:
             cursor.execute("SELECT 1")

@@ -73,6 +73,9 @@ def _distribution_problems(env: dict[str, str], address: str) -> Iterator[str]:
 def _listener_problems(env: dict[str, str], settings: dict[str, str], params: Params, address: str) -> Iterator[str]:
     port = params.number("port")
     configured = [value for name, value in settings.items() if name.startswith("listeners.tcp.")]
+    if f"127.0.0.1:{port}" in configured:
+        # The monitor uses that plain listener. The peers only test whether the port answers, so it may speak TLS.
+        configured += [value for name, value in settings.items() if name.startswith("listeners.ssl.")]
     # RabbitMQ writes an IPv6 listener without brackets, and a listener on all addresses as a bare port.
     listeners = [f"[{bound.strip('[]')}]:{number}" for bound, _, number in (v.rpartition(":") for v in configured)]
     if settings.get("listeners.tcp") == "none":

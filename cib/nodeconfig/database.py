@@ -7,19 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.cib.nodeconfig import tls
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.mysql_check import CHECK_CONNECTIONS, CHECK_USER
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
+from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lib.admin.ndb_schema import durable
-from quorate.lib.system.addresses import bracketed
+from quorate.lib.system.addresses import bracketed, split_port
 
 ACCOUNTS = "/etc/quorate/accounts.sql"
 DURABLE_COMMIT = "/etc/quorate/durable-commit.sql"
 GALERA_OPTIONS = "/etc/mysql/mariadb.conf.d/60-quorate.cnf"
-GALERA_TLS = "/etc/mysql/quorate-tls"
 
 _UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
 """Databases that a project uses although no configuration section names them."""
@@ -31,6 +32,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         yield from _galera_files(site, galera, host, secrets)
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
+        if site.tls_everywhere:
+            yield from tls.server_files(site, host, secrets, MYSQL_DIRECTORY, site.database.parameters["user"])
     if site.on(host, "ndb-sql"):
         yield ConfigFile(DURABLE_COMMIT, durable.installation(databases(site)).encode())
 
@@ -42,14 +45,12 @@ def password(secrets: Secrets, project: str) -> str:
 
 def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     mode, user, certificate = site.topology.tls, galera.parameters["user"], b""
-    if mode in ("none", "transition"):
-        site.warnings.add(f"tls: with '{mode}', anyone who can reach Galera's port can join it and read all data")
     if mode != "none":
         authority = Authority(secrets, "galera-tls", mutual=True)
         certificate, key = authority.identity(host.name, ())
-        yield ConfigFile(f"{GALERA_TLS}/galera-ca.pem", authority.trusted)
-        yield ConfigFile(f"{GALERA_TLS}/galera.crt", certificate)
-        yield ConfigFile(f"{GALERA_TLS}/galera.key", key, "root", user, 0o640)
+        yield ConfigFile(f"{MYSQL_DIRECTORY}/galera-ca.pem", authority.trusted)
+        yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.crt", certificate)
+        yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.key", key, "root", user, 0o640)
     check = render_template("galera-tls.sh", **galera.parameters, mode=mode, certificate=certificate.decode())
     # Debian's MariaDB logs to the journal and has no log directory, but the agent reads the error log.
     logs = (galera.parameters["log"].rpartition("/")[0], user)
@@ -64,11 +65,12 @@ def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
     provider_options = {"gmcast.listen_addr": f"tcp://{bracketed(host.address)}:{port}"}
     if site.topology.tls != "none":
         names = {"ca": "galera-ca.pem", "cert": "galera.crt", "key": "galera.key"}
-        provider_options |= {f"socket.ssl_{option}": f"{GALERA_TLS}/{name}" for option, name in names.items()}
+        provider_options |= {f"socket.ssl_{option}": f"{MYSQL_DIRECTORY}/{name}" for option, name in names.items()}
     if site.topology.tls == "transition":
         provider_options["socket.dynamic"] = "true"
     # A second wsrep_provider_options line would replace the first.
-    pairs = (each.partition("=") for each in settings.pop("wsrep_provider_options", "").strip("\"'").split(";"))
+    given = (settings.pop(f"{prefix}wsrep_provider_options", "").strip("\"'") for prefix in ("", "loose_"))
+    pairs = (each.partition("=") for each in ";".join(given).split(";"))
     provider_options |= {name.strip(): value.strip() for name, _, value in pairs if name.strip()}
     return render_template(
         "galera.cnf",
@@ -77,7 +79,9 @@ def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
         host=host,
         members={name: f"{bracketed(peer.address)}:{port}" for name, peer in galera.hosts.items()},
         provider_options=";".join(map("=".join, provider_options.items())),
-        directory=GALERA_TLS,
+        bind_address=site.listen_address(galera, host),
+        sst_address=split_port(settings.get("wsrep_sst_receive_address", ""))[0] or host.address,
+        directory=MYSQL_DIRECTORY,
         settings=settings,
     )
 
@@ -101,5 +105,6 @@ def _accounts(site: Site, secrets: Secrets) -> bytes:
         proxies=site.proxy_hosts.values(),
         owned=owned,
         passwords={project: password(secrets, project) for project in owned},
+        require_tls=site.tls_everywhere,
         ndb="ndb-sql" in site.services,
     )

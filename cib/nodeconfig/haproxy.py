@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.cib.nodeconfig import tls
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.mysql_check import CHECKS, majority_check
-from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import LOOPBACK, PROXY_CERTIFICATE, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import excludes
@@ -15,7 +17,7 @@ _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
 
 
-def files(site: Site, host: Host) -> Iterator[ConfigFile]:
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*. Raises Problem if an HTTPS service would lose TLS, or HAProxy cannot reach one."""
     if host.name not in site.proxy_hosts:
         return
@@ -29,7 +31,7 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
             raise Problem(
                 f"services.{service.name}.parameters.bind: HAProxy connects to each node's address, not {bind}"
             )
-        if service.uses_tls and site.frontend.addresses and not site.frontend.certificate:
+        if service.uses_tls and site.frontend.addresses and not site.certificate:
             raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
     # The database stays off the front end addresses, unless a client has no proxy on its own node.
     remote_clients = any(each.databases and each.hosts.keys() - site.proxy_hosts for each in site.services.values())
@@ -63,6 +65,8 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
         http_services=http,
     )
     yield ConfigFile("/etc/haproxy/haproxy.cfg", content)
+    if site.certificate == PROXY_CERTIFICATE:
+        yield ConfigFile(PROXY_CERTIFICATE, b"".join(tls.identity(site, host, secrets)), mode=0o600)
 
 
 def _limits(maxconn: str, listeners: dict[str, int]) -> dict[str, int]:

@@ -10,16 +10,17 @@ from urllib.parse import quote
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.oslo_service import OsloService
 from quorate.agents.openstack.rpc import RpcService
-from quorate.cib.nodeconfig import database, memcached, rabbitmq
+from quorate.cib.nodeconfig import database, memcached, rabbitmq, tls
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
-from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Site
+from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Location, Site
 from quorate.cib.nodeconfig.templating import render_template
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.system.addresses import bracketed
 
 Sections = dict[str, dict[str, str]]
-Locate = Callable[[Deployed], tuple[str, bool]]
-"""Returns a service's ``HOST:PORT`` for one client, and whether it needs TLS."""
+Locate = Callable[[Deployed], Location]
+"""Returns where one client reaches a service."""
 
 FRAGMENT = "60-quorate.conf"
 _KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
@@ -51,6 +52,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         content = render_template("oslo.conf", sections=sections)
         for config, user in {each.parameters["config"]: each.parameters["user"] for each in services}.items():
             yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640, overrides=config)
+        if site.tls_everywhere:
+            yield from _tls_files(site, host, services, secrets)
         if project == "keystone":
             for section, name in _KEY_REPOSITORIES.items():
                 directory, user = sections[section]["key_repository"].rstrip("/"), services[0].parameters["user"]
@@ -62,11 +65,13 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
 
 def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield what nova-compute and Neutron's agents need to fail over, if the topology has the services they use."""
+    if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
+        yield tls.ca_file(secrets)
     if "nova-conductor" in site.services:
         sections = _messaging_sections(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
         if console := site.services.get("nova-novncproxy"):
             # Nova hands this URL to the user's browser.
-            sections["vnc"] = {"novncproxy_base_url": f"{_url(console, site.external_endpoint)[0]}/vnc_lite.html"}
+            sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}
         directory = "/etc/nova/nova.conf.d"
         yield ConfigFile(
             f"{directory}/{FRAGMENT}", render_template("oslo.conf", sections=sections), "root", "nova", 0o640
@@ -76,8 +81,24 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
         sections = _messaging_sections(site, secrets)
         if "nova-metadata" in site.services:
             sections.setdefault("DEFAULT", {}).update(_metadata_secret(secrets))
+            if site.tls_everywhere and (metadata := site.external_endpoint(site.services["nova-metadata"])).tls:
+                sections["DEFAULT"]["nova_metadata_protocol"] = "https"
+                sections["DEFAULT"] |= {"auth_ca_cert": metadata.ca_file} if metadata.ca_file else {}
         content = render_template("oslo.conf", sections=sections)
         yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, "root", "neutron", 0o640)
+
+
+def _tls_directory(project: str) -> str:
+    return f"/etc/{project}/quorate-tls"
+
+
+def _tls_files(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Iterator[ConfigFile]:
+    directory = _tls_directory(services[0].project)
+    if users := {service.parameters["user"] for service in services if service.serves_our_certificate}:
+        for user in sorted(users):
+            yield from tls.server_files(site, host, secrets, directory, user)
+    else:
+        yield tls.ca_file(secrets, f"{directory}/ca.pem")
 
 
 def _default_file(site: Site, host: Host, service: Deployed, agent: type[OsloService]) -> ConfigFile:
@@ -85,7 +106,9 @@ def _default_file(site: Site, host: Host, service: Deployed, agent: type[OsloSer
     if "uwsgi" not in agent.default_binary:
         return ConfigFile(path, render_template("daemon.default", directory=directory))
     address = site.listen_address(service, host)
-    return ConfigFile(path, render_template("uwsgi.default", address=address, port=service.port, directory=directory))
+    keys = _tls_directory(service.project) if site.tls_everywhere and service.serves_our_certificate else ""
+    content = render_template("uwsgi.default", address=address, port=service.port, directory=directory, keys=keys)
+    return ConfigFile(path, content)
 
 
 def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Sections:
@@ -131,7 +154,11 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
     if issubclass(agent, ApiService) and agent.listen_options and "uwsgi" not in agent.default_binary:
         address, port = agent.listen_options
         listen = {address: site.listen_address(service, host), port: str(service.port)}
-        return {agent.listen_section: listen} if service.address_is_rendered else {}
+        sections = {agent.listen_section: listen} if service.address_is_rendered else {}
+        if site.tls_everywhere and service.name == "nova-novncproxy" and service.serves_our_certificate:
+            keys = _tls_directory(service.project)
+            sections["DEFAULT"] = {"ssl_only": "true", "cert": f"{keys}/node.crt", "key": f"{keys}/node.key"}
+        return sections
     if service.name == "nova-metadata":
         # With Debian's empty secret, any client could read any server's metadata.
         return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
@@ -165,7 +192,10 @@ def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
     options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
     if broker.parameters["default_queue_type"] == "quorum":
         options["rabbit_quorum_queue"] = "true"
-    return {"DEFAULT": {"transport_url": rabbitmq.transport_url(broker, secrets)}, "oslo_messaging_rabbit": options}
+    if site.tls_everywhere:
+        options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
+    url = rabbitmq.transport_url(site, broker, secrets)
+    return {"DEFAULT": {"transport_url": url}, "oslo_messaging_rabbit": options}
 
 
 def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets) -> Sections:
@@ -176,7 +206,7 @@ def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets)
             # Nova calls Glance with the user's token.
             sections[section] = ({} if name == "glance-api" else _login(site, project, locate, secrets)) | options
             if project == "nova":
-                url, ca_file = _url(site.services[name], locate)
+                url, ca_file = _url(site, site.services[name], locate)
                 sections[section] |= {"endpoint_override": url} | ({"cafile": ca_file} if ca_file else {})
     return sections
 
@@ -185,11 +215,13 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
     if site.database is None or not service.databases:
         return {}
     login = f"{service.project}:{quote(database.password(secrets, service.project), safe='')}"
-    server, _ = site.endpoint(site.database, host)
-    plugin = "&plugin=quorate_ndb_durable" if site.database.name == "ndb-sql" else ""
+    server = site.endpoint(site.database, host).server
+    options = "&plugin=quorate_ndb_durable" if site.database.name == "ndb-sql" else ""
+    if site.tls_everywhere:
+        options += f"&ssl_ca={_tls_directory(service.project)}/ca.pem"
     return {
         section: {
-            "connection": f"mysql+pymysql://{login}@{server}/{name}?charset=utf8&connect_timeout=5{plugin}",
+            "connection": f"mysql+pymysql://{login}@{server}/{name}?charset=utf8&connect_timeout=5{options}",
             # Pooled connections return to the active server within this time after a failback.
             "connection_recycle_time": "300",
             # By default, a worker is blocked for 100 s while the database is down.
@@ -200,17 +232,19 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
     }
 
 
-def _url(service: Deployed, locate: Locate) -> tuple[str, str]:
+def _url(site: Site, service: Deployed, locate: Locate) -> tuple[str, str]:
     """Return the base URL of *service*, and the CA file that verifies it or ""."""
-    server, tls = locate(service)
-    return (f"https://{server}", service.parameters.get("ca_file", "")) if tls else (f"http://{server}", "")
+    location = locate(service)
+    # A client that uses the proxy on its own node also follows the HTTPS URLs in Keystone's catalog.
+    for_catalog = CA_FILE if site.tls_everywhere and not (location.tls or site.frontend.certificate) else ""
+    return location.url, location.ca_file or for_catalog
 
 
 def _keystone(site: Site, locate: Locate) -> tuple[str, str]:
     """Return Keystone's URL, and the CA file that verifies it. Either may be empty."""
     if "keystone" not in site.services:
         return "", ""
-    url, ca_file = _url(site.services["keystone"], locate)
+    url, ca_file = _url(site, site.services["keystone"], locate)
     return f"{url}/v3", ca_file
 
 
@@ -254,10 +288,13 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
         secret_key=secrets.password("horizon-secret-key"),
         keystone_url=url,
         ca_file=ca_file,
-        behind_tls=bool(site.frontend.certificate),
+        behind_tls=bool(site.certificate) or (site.tls_everywhere and dashboard.uses_tls),
     )
     yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
-    yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", render_template("apache.conf"))
+    keys = "/etc/apache2/quorate-tls" if site.tls_everywhere and dashboard.serves_our_certificate else ""
+    yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", render_template("apache.conf", keys=keys))
+    if keys:
+        yield from tls.server_files(site, host, secrets, keys, "root")
     # Debian's ports.conf takes ports 80 and 443 on every address.
     if dashboard.address_is_rendered or site.proxied.get(dashboard.name) in (dashboard.port, 80, 443):
         listen = site.listen_addresses(dashboard, host)

@@ -7,6 +7,8 @@ import struct
 from collections.abc import Iterator
 from urllib.parse import quote
 
+from quorate.cib.nodeconfig import tls
+from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Site
@@ -17,6 +19,7 @@ from quorate.lib.system.addresses import bracketed, numeric
 AMQP_USER = "openstack"
 _LOGIN = "/etc/quorate/rabbitmq.login"
 _INETRC = "/etc/rabbitmq/erl_inetrc"
+_TLS = "/etc/rabbitmq/quorate-tls"
 _EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
 
 
@@ -32,10 +35,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     parameters = broker.parameters
     user, password, vhost = parameters["user"], _password(secrets), _vhost(broker)
     settings = {
-        **{
-            f"listeners.tcp.{number}": f"{address}:{broker.port}"
-            for number, address in enumerate(site.listen_addresses(broker, host), 1)
-        },
+        **_listeners(site, broker, host),
         "distribution.listener.interface": host.address,
         # The default of 128 is too small when the clients of a failed broker all reconnect.
         "tcp_listen_options.backlog": "4096",
@@ -51,7 +51,11 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     content = render_template("settings.conf", settings=settings)
     yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, "root", user, 0o640)
     content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host))
-    yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content)
+    same_protocol = render_template("erlang-tls.sh", user=user, tls=site.tls_everywhere).decode()
+    yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content, precondition=same_protocol)
+    if site.tls_everywhere:
+        yield from tls.server_files(site, host, secrets, _TLS, user)
+        yield from _distribution_files(host, secrets, user)
     addresses = {name: _erlang_address(each.address) for name, each in broker.hosts.items()}
     yield ConfigFile(_INETRC, render_template("erl_inetrc", addresses=addresses, ipv6=site.ipv6))
     # The CLI tools and the broker register with epmd on the loopback address.
@@ -63,12 +67,42 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)
 
 
-def transport_url(broker: Deployed, secrets: Secrets) -> str:
+def transport_url(site: Site, broker: Deployed, secrets: Secrets) -> str:
     """Return the oslo.messaging URL, with the password. It lists every broker, because clients fail over themselves."""
     login = f"{AMQP_USER}:{quote(_password(secrets), safe='')}"
-    hosts = ",".join(f"{login}@{bracketed(host.address)}:{broker.port}" for host in broker.hosts.values())
+    port = broker.parameters["tls_port" if site.tls_everywhere else "port"]
+    hosts = ",".join(f"{login}@{bracketed(host.address)}:{port}" for host in broker.hosts.values())
     vhost = _vhost(broker)
     return f"rabbit://{hosts}/{'' if vhost == '/' else quote(vhost, safe='')}"
+
+
+def _listeners(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
+    if not site.tls_everywhere:
+        addresses = enumerate(site.listen_addresses(broker, host), 1)
+        return {f"listeners.tcp.{number}": f"{address}:{broker.port}" for number, address in addresses}
+    return {
+        # Only the local monitor speaks plain AMQP.
+        "listeners.tcp.1": f"{LOOPBACK}:{broker.port}",
+        "listeners.ssl.1": f"{site.listen_address(broker, host)}:{broker.parameters['tls_port']}",
+        # The peers' agents connect to this port to see whether the broker is serving.
+        **({"listeners.ssl.2": f"{host.address}:{broker.port}"} if host.address != LOOPBACK else {}),
+        "ssl_options.cacertfile": f"{_TLS}/ca.pem",
+        "ssl_options.certfile": f"{_TLS}/node.crt",
+        "ssl_options.keyfile": f"{_TLS}/node.key",
+        # Clients log in with a password.
+        "ssl_options.verify": "verify_none",
+        "ssl_options.fail_if_no_peer_cert": "false",
+    }
+
+
+def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[ConfigFile]:
+    authority = Authority(secrets, "erlang-tls", mutual=True)
+    # Erlang verifies the host part of the node name.
+    certificate, key = authority.identity(host.name, [host.name])
+    yield ConfigFile(f"{_TLS}/erlang-ca.pem", authority.trusted)
+    yield ConfigFile(f"{_TLS}/erlang.crt", certificate)
+    yield ConfigFile(f"{_TLS}/erlang.key", key, "root", user, 0o640)
+    yield ConfigFile(f"{_TLS}/erlang.config", render_template("erlang-tls.config", directory=_TLS))
 
 
 def _password(secrets: Secrets) -> str:
@@ -93,7 +127,9 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
     variables |= {name.removeprefix("RABBITMQ_"): value for name, value in site.config.options("rabbitmq-env").items()}
     # A running CLI tool accepts distribution connections too.
     flags = f"-kernel inetrc '{_INETRC}' -kernel inet_dist_use_interface {_erlang_address(host.address)}"
-    if site.ipv6:
+    if site.tls_everywhere:
+        flags += f" -proto_dist inet{'6' if site.ipv6 else ''}_tls -ssl_dist_optfile {_TLS}/erlang.config"
+    elif site.ipv6:
         # https://www.rabbitmq.com/docs/networking#distribution-ipv6
         flags += " -proto_dist inet6_tcp"
     for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from quorate.cib.nodeconfig import compute, corosync, database, dns, haproxy, memcached, openstack, rabbitmq
+from quorate.cib.nodeconfig import compute, corosync, database, dns, haproxy, memcached, openstack, rabbitmq, tls
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
@@ -39,10 +39,12 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
     for (section, name, *_), _ in topology.config.settings:
         if section == "openstack" and name not in projects:
             raise Problem(f"config.openstack: no service belongs to the project {name!r}{suggest(name, projects)}")
+    tls.check(site)
     files = {
         host.name: [
             *corosync.files(site, host, secrets),
-            *haproxy.files(site, host),
+            *tls.files(site, host, secrets),
+            *haproxy.files(site, host, secrets),
             *dns.files(site, host, secrets),
             *database.files(site, host, secrets),
             *rabbitmq.files(site, host, secrets),

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.topology.model import Node, Placement, Remote, Topology
 from quorate.cib.topology.placement import allowed_nodes
+from quorate.cib.topology.tls import CA_FILE, has_default_http_server, parameters_with_tls
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.system.addresses import bracketed
@@ -16,6 +18,23 @@ Host = Node | Remote
 
 LOOPBACK = "127.0.0.1"
 DATABASES = ("galera", "ndb-sql")
+PROXY_CERTIFICATE = "/etc/haproxy/quorate-tls/node.pem"
+
+
+class Location(NamedTuple):
+    """Where a client reaches a service: at *server* (``HOST:PORT``), and for HTTP with or without *tls*.
+
+    *ca_file* verifies the certificate. If it is empty, the system's CAs do.
+    """
+
+    server: str
+    tls: bool = False
+    ca_file: str = ""
+
+    @property
+    def url(self) -> str:
+        """The base URL of an HTTP service."""
+        return f"{'https' if self.tls else 'http'}://{self.server}"
 
 
 @dataclass(frozen=True)
@@ -53,6 +72,15 @@ class Deployed:
         tls = self.parameters.get("tls")
         return tls == "true" or (tls != "false" and bool(self.parameters.get("ca_file")))
 
+    def location(self, host: str) -> Location:
+        """Return the service's own listener on *host*, a name or a bracketed address."""
+        return Location(f"{host}:{self.port}", self.uses_tls, self.parameters["ca_file"] if self.uses_tls else "")
+
+    @property
+    def serves_our_certificate(self) -> bool:
+        """Whether ``tls: all`` configures the service's HTTP server."""
+        return self.parameters.get("ca_file") == CA_FILE and has_default_http_server(self.agent, self.parameters)
+
     @property
     def project(self) -> str:
         """The OpenStack project whose oslo.config files the service reads, or empty."""
@@ -78,6 +106,7 @@ class Site:
 
     :attr:`proxied` holds HAProxy's port for each service behind it, and :attr:`warnings` collects the connections that
     :meth:`endpoint` could not make highly available. :attr:`cache_hosts` run a clone of memcached's unit.
+    :attr:`certificate` is the file with which HAProxy serves the front end addresses, or empty for plain HTTP.
     """
 
     def __init__(self, topology: Topology) -> None:
@@ -86,6 +115,9 @@ class Site:
         self.frontend = topology.frontend
         self.hosts: tuple[Host, ...] = (*topology.nodes, *topology.remotes)
         self.ipv6 = ":" in topology.nodes[0].address
+        self.tls_everywhere = topology.tls == "all"
+        rendered = PROXY_CERTIFICATE if self.tls_everywhere and self.frontend.addresses else ""
+        self.certificate = self.frontend.certificate or rendered
         self.services = self._deploy()
         self.database = next((self.services[name] for name in DATABASES if name in self.services), None)
         self.proxy_hosts = self._place("frontend", self.frontend.proxy) if self.frontend.proxy else {}
@@ -115,28 +147,34 @@ class Site:
         address = self.listen_address(service, host)
         return list(dict.fromkeys((address, LOOPBACK))) if address == host.address else [address]
 
-    def endpoint(self, service: Deployed, client: Host) -> tuple[str, bool]:
-        """Return the ``HOST:PORT`` at which *client* reaches *service*, and whether HTTP requests to it need TLS."""
+    def endpoint(self, service: Deployed, client: Host) -> Location:
+        """Return where *client* reaches *service*."""
         if client.name in self.proxy_hosts:
-            return f"{LOOPBACK}:{self.proxied[service.name]}", False
+            return Location(f"{LOOPBACK}:{self.proxied[service.name]}")
         if self.proxy_hosts and self.internal_address:
-            return f"{bracketed(self.internal_address)}:{self.proxied[service.name]}", bool(self.frontend.certificate)
+            return self._through_front_end(service, bracketed(self.internal_address))
         remedy = "name one address 'internal'" if self.proxy_hosts else "add HAProxy, such as 'frontend: {kind: local}'"
         self.warnings.add(f"frontend: clients of {service.name} use one instance and cannot fail over; {remedy}")
         server = service.hosts.get(client.name) or next(iter(service.hosts.values()))
-        return f"{bracketed(server.address)}:{service.port}", service.uses_tls
+        return service.location(bracketed(server.address))
 
-    def external_endpoint(self, service: Deployed) -> tuple[str, bool]:
+    def external_endpoint(self, service: Deployed) -> Location:
         """Like :meth:`endpoint`, for a client outside the cluster. It uses the service's DNS alias if there is one."""
         alias = self.frontend.dns.name_of(service.name) if self.frontend.dns else ""
         if self.proxy_hosts and self.frontend.addresses:
             # A certificate is rarely valid for an address.
             name = alias or (self.frontend.names[0] if self.frontend.certificate and self.frontend.names else "")
             address = name or bracketed(self.internal_address or self.frontend.addresses[0][1])
-            return f"{address}:{self.proxied[service.name]}", bool(self.frontend.certificate)
+            return self._through_front_end(service, address)
         if not alias:
             self.warnings.add(f"frontend: hypervisors use one instance of {service.name}; add an address or an alias")
-        return f"{alias or bracketed(next(iter(service.hosts.values())).address)}:{service.port}", service.uses_tls
+        return service.location(alias or bracketed(next(iter(service.hosts.values())).address))
+
+    def _through_front_end(self, service: Deployed, address: str) -> Location:
+        ca_file = service.parameters.get("ca_file", "") if self.certificate else ""
+        if self.tls_everywhere:
+            ca_file = "" if self.frontend.certificate else CA_FILE
+        return Location(f"{address}:{self.proxied[service.name]}", bool(self.certificate), ca_file)
 
     def _cache_hosts(self) -> dict[str, Host]:
         for resource in self.topology.resources:
@@ -152,7 +190,8 @@ class Site:
             service = managed.get(agent.name)
             if service or agent.name in self.config.other_services:
                 parameters = {each.name: each.default or "" for each in agent.parameters}
-                parameters.update(service.parameters if service else ())
+                unmanaged = parameters_with_tls(agent, {}) if self.tls_everywhere else {}
+                parameters.update(service.parameters if service else unmanaged)
                 hosts = self._place(f"services.{agent.name}", service.placement if service else Placement())
                 services[agent.name] = Deployed(agent, hosts, parameters)
         if all(name in services for name in DATABASES):

@@ -29,7 +29,7 @@ from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
-from quorate.cib.topology.tls import read_tls
+from quorate.cib.topology.tls import read_tls, services_with_tls
 from quorate.cib.yaml_source import Entry, suggest
 
 DEFAULT_NAME = "quorate"
@@ -68,6 +68,8 @@ def _read_root(root: Entry) -> Topology:
     defaults = options.read_options(cluster.get("resource-defaults"), options.RESOURCE_META)
     tls = read_tls(items.get("tls"))
     services = read_services(items["services"], nodes, ordering, dict(defaults))
+    if tls == "all":
+        services = services_with_tls(services)
     frontend, resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
     if "frontend" in items and "dns" in items["frontend"].items:
         frontend, aliases = read_dns(items["frontend"].items["dns"], frontend, nodes, services, resources)

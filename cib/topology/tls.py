@@ -1,9 +1,26 @@
-"""Read the key ``tls`` of a topology."""
+"""The key ``tls`` of a topology, and the agents' parameters that follow from it."""
 
 from __future__ import annotations
 
-from quorate.cib.topology.model import TLS_MODES
+from collections.abc import Mapping
+from dataclasses import replace
+
+from quorate.agents.registry import BY_NAME
+from quorate.cib.topology.model import TLS_MODES, Service
 from quorate.cib.yaml_source import Entry
+from quorate.lib.ocf.agent import Agent
+
+CA_FILE = "/etc/quorate/tls/ca.pem"
+"""On every node with ``tls: all``: the CA of the certificates that the services present to their clients."""
+MYSQL_DIRECTORY = "/etc/mysql/quorate-tls"
+WITHOUT_TLS = ("glance-api",)
+"""Debian's default server for these has no TLS. Glance removed it in Ussuri."""
+
+_SERVER_PARAMETERS = ("binary", "unit", "ini", "apache_config", "envvars")
+_SQL_OPTIONS = " ".join(
+    f"--ssl-{option}={MYSQL_DIRECTORY}/{file}"
+    for option, file in (("ca", "ca.pem"), ("cert", "node.crt"), ("key", "node.key"))
+)
 
 
 def read_tls(entry: Entry | None) -> str:
@@ -14,3 +31,29 @@ def read_tls(entry: Entry | None) -> str:
     if entry.scalar(expected) not in TLS_MODES:
         raise entry.type_error(expected)
     return entry.text
+
+
+def has_default_http_server(agent: type[Agent], given: Mapping[str, str]) -> bool:
+    """Return whether *agent*, with the *given* parameters, runs the HTTP server that Debian's package sets up."""
+    defaults = {each.name: each.default or "" for each in agent.parameters}
+    # The parameter `config` is Apache's file for the dashboard, and oslo.config's for the others.
+    names = (*_SERVER_PARAMETERS, *(() if "apache_config" in defaults else ("config",)))
+    return "probe_path" in defaults and all(given[name] == defaults.get(name) for name in names if name in given)
+
+
+def parameters_with_tls(agent: type[Agent], given: Mapping[str, str]) -> dict[str, str]:
+    """Return the *given* parameters of *agent*, and those that ``tls: all`` adds where they are not given."""
+    if agent.name == "ndb-sql":
+        return {**given, "options": f"{_SQL_OPTIONS} {given.get('options', '')}".strip()}
+    implied = {"rabbitmq": {"tls_port": "5671"}, "ndb-mgmd": {"tls": "require"}}.get(agent.name, {})
+    if has_default_http_server(agent, given) and agent.name not in WITHOUT_TLS:
+        implied = {"ca_file": CA_FILE} | ({"port": "443"} if agent.name == "dashboard" else {})
+    return {**given, **{name: value for name, value in implied.items() if name not in given}}
+
+
+def services_with_tls(services: tuple[Service, ...]) -> tuple[Service, ...]:
+    """Apply :func:`parameters_with_tls` to each service."""
+    return tuple(
+        replace(each, parameters=tuple(parameters_with_tls(BY_NAME[each.name], dict(each.parameters)).items()))
+        for each in services
+    )

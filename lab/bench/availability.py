@@ -44,7 +44,7 @@ def poll_service(
 
     def poll(node: str, address: str) -> None:
         while not stopped.wait(interval):
-            responded = not service.connection_problem(address, timeout)
+            responded = not service.connection_problem(address, timeout, lab.ca_file)
             availability.record(node, responded)
             if responded and until_up:
                 return

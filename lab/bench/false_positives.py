@@ -388,7 +388,7 @@ def _count_new_reports(before: Mapping[str, tuple[int, int]], after: Mapping[str
 @contextmanager
 def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Recorder]]:
     """Run a light client for every service. The block starts once each client has had successful requests."""
-    endpoints = [Endpoint(node, lab.address(node)) for node in lab.nodes]
+    endpoints = [Endpoint.of(lab, node) for node in lab.nodes]
     clones = lab.clones()
     workloads = [
         workload for workload in (create() for create in PING_WORKLOADS) if f"{workload.service}-clone" in clones

@@ -89,7 +89,7 @@ def measure(lab: Lab, workload: Workload, max_seconds: float = 120.0) -> Overhea
     The caller must hold the lab's lock. Raises Failed if no operation succeeds.
     """
     workload.prepare(lab)
-    endpoints = [Endpoint(node, lab.address(node)) for node in lab.nodes]
+    endpoints = [Endpoint.of(lab, node) for node in lab.nodes]
     rates: dict[bool, list[float]] = {True: [], False: []}
     cpu, ops = Counter[bool](), Counter[bool]()
     with tempfile.TemporaryDirectory() as name:

@@ -107,7 +107,7 @@ class _Run:
 
     def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
-        endpoints = [Endpoint(node, self.lab.address(node)) for node in self.lab.nodes]
+        endpoints = [Endpoint.of(self.lab, node) for node in self.lab.nodes]
         with self.progress.step("preparing tables, queues and users"):
             for workload in loads:
                 workload.prepare(self.lab)
@@ -117,7 +117,7 @@ class _Run:
                 workload,
                 endpoints,
                 self.scenario.profiles.get(workload.name),
-                resolver(self.lab.topology, workload.service),
+                resolver(self.lab.topology, workload.service, self.lab.ca_file),
             )
             for workload in loads
         ]

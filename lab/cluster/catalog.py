@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from quorate.cib.nodeconfig.site import LOOPBACK, Site
+from quorate.cib.nodeconfig.site import LOOPBACK, Location, Site
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.config import with_lab_settings
 from quorate.lab.services import SERVICES, Service, service
@@ -30,7 +30,7 @@ def entries(topology: Topology) -> list[Entry]:
             internal = f"http://{LOOPBACK}:{site.proxied[each.name]}{path}"
             # Without an alias or a shared address, only the nodes' own proxies are highly available.
             shared = site.frontend.addresses or site.frontend.dns
-            public = f"http://{site.external_endpoint(deployed)[0]}{path}" if shared else internal
+            public = site.external_endpoint(deployed).url + path if shared else internal
             found.append(Entry(deployed.project, each.catalog_type, internal, public, _numeric(topology, each) + path))
     return found
 
@@ -41,7 +41,7 @@ def dashboard_url(topology: Topology) -> str:
 
 
 def _numeric(topology: Topology, target: Service) -> str:
-    frontend = topology.frontend
-    if frontend.addresses and frontend.proxy:
-        return f"http://{frontend.addresses[0][1]}:{frontend.proxy_port(target.name, target.port)}"
-    return f"http://{topology.nodes[0].address}:{target.port}"
+    site = Site(with_lab_settings(topology))
+    if site.frontend.addresses and topology.frontend.proxy:
+        return Location(f"{site.frontend.addresses[0][1]}:{site.proxied[target.name]}", bool(site.certificate)).url
+    return site.services[target.name].location(topology.nodes[0].address).url

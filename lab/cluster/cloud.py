@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster import catalog
 from quorate.lab.cluster.config import REGION
 from quorate.lab.cluster.lab import Lab
@@ -46,6 +47,7 @@ def cloud_settings(lab: Lab, *, admin: bool = False, aliases: bool = False) -> d
             "project_domain_id": "default",
         },
         "region_name": REGION,
+        **({"cacert": CA_FILE if aliases else lab.ca_file} if lab.ca_file else {}),
         **({} if aliases else overrides),
     }
 

@@ -32,7 +32,7 @@ def health_problems(lab: Lab) -> tuple[str, ...]:
         for service in SERVICES
         if service.clone in clones
         for node in lab.nodes
-        if (problem := service.connection_problem(lab.address(node)))
+        if (problem := service.connection_problem(lab.address(node), ca_file=lab.ca_file))
     )
     if not unreachable and service("ndb-sql").clone in clones:
         return ndb.health_problems(lab)

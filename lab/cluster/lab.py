@@ -23,7 +23,7 @@ from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import state
 from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon, pending_operations
-from quorate.lab.cluster.secrets import Secrets, load_or_generate
+from quorate.lab.cluster.secrets import CA_FILE, Secrets, load_or_generate
 from quorate.lab.docker import archive, containers, engine
 from quorate.lab.docker import exec as remote
 from quorate.lab.docker.archive import File
@@ -81,6 +81,11 @@ class Lab:
     def secrets(self) -> Secrets:
         """The lab's secrets, generated and saved on first use."""
         return load_or_generate(self.folder)
+
+    @property
+    def ca_file(self) -> str:
+        """The file on this host that verifies the services' certificates, or "" without ``tls: all``."""
+        return str(self.folder / CA_FILE) if self.topology.tls == "all" else ""
 
     def address(self, node: str) -> str:
         """Return the IPv4 address of *node*. Raises Problem for an unknown node."""

@@ -177,8 +177,10 @@ def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
         "import pymysql, configparser, urllib.parse as u\n"
         "c = configparser.RawConfigParser(strict=False); c.read('/etc/keystone/keystone.conf.d/60-quorate.conf')\n"
         "p = u.urlsplit(c['database']['connection'])\n"
+        "ca = dict(u.parse_qsl(p.query)).get('ssl_ca')\n"
         f"pymysql.connect(host='127.0.0.1', port={DATABASE_PORT}, user=p.username, password=p.password,\n"
-        "                database='keystone', connect_timeout=2, read_timeout=2, ssl_disabled=True).ping()\n"
+        "                database='keystone', connect_timeout=2, read_timeout=2,\n"
+        "                **({'ssl': {'ca': ca}} if ca else {'ssl_disabled': True})).ping()\n"
     )
     deadline = time.monotonic() + timeout
     while True:

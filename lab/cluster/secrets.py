@@ -16,6 +16,7 @@ from quorate.lib.errors import Failed
 
 FILE = "secrets.json"
 CERTIFICATES_FILE = "certificates.json"
+CA_FILE = "ca.pem"
 
 
 @dataclass(frozen=True, repr=False)
@@ -99,6 +100,7 @@ def load_or_generate(folder: Path) -> Secrets:
 def save_certificates(folder: Path, certificates: dict[str, str]) -> None:
     """Replace the certificates in *folder*. Unlike the other secrets, they depend on the topology."""
     _write(folder / CERTIFICATES_FILE, certificates)
+    (folder / CA_FILE).write_text(certificates.get("service-tls/ca.pem", ""), encoding="ascii")
 
 
 def _write(path: Path, data: object) -> None:

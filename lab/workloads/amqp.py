@@ -11,6 +11,7 @@ import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
+from quorate.lab.services import client_port, tls_context
 from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, shut_down
 
@@ -59,7 +60,8 @@ class ChannelPool:
             self.drop(endpoint)
         parameters = pika.ConnectionParameters(
             endpoint.address,
-            PORT,
+            client_port(PORT, endpoint.ca_file),
+            ssl_options=pika.SSLOptions(tls_context(endpoint.ca_file), endpoint.address) if endpoint.ca_file else None,
             credentials=self._credentials,
             heartbeat=HEARTBEAT,
             socket_timeout=min(CONNECT_TIMEOUT, timeout),

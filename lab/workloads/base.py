@@ -36,10 +36,21 @@ class Uncertain(Exception):
 
 
 class Endpoint(NamedTuple):
-    """The name and IP address of a node."""
+    """The name and IP address of a node. With a *ca_file*, clients use TLS and verify the address."""
 
     node: str
     address: str
+    ca_file: str = ""
+
+    @classmethod
+    def of(cls, lab: Lab, node: str) -> Endpoint:
+        """Return the endpoint of *node* in *lab*."""
+        return cls(node, lab.address(node), lab.ca_file)
+
+    @property
+    def scheme(self) -> str:
+        """The scheme of its HTTP URLs."""
+        return "https" if self.ca_file else "http"
 
 
 @dataclass(frozen=True, slots=True)

@@ -105,7 +105,7 @@ class _Browser:
         remaining = self._deadline - time.monotonic()
         if remaining <= 0:
             raise TimeoutError(f"timed out before requesting {path}")
-        headers = {"Referer": f"http://{self._endpoint.address}{LOGIN}"}
+        headers = {"Referer": f"{self._endpoint.scheme}://{self._endpoint.address}{LOGIN}"}
         if self._cookies:
             headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self._cookies.items())
         if form is not None:

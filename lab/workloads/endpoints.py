@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from quorate.cib.topology.model import Topology
-from quorate.lab.services import service
+from quorate.lab.services import client_port, service
 from quorate.lab.workloads.base import Endpoint
 from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.tcp import HealthCheckError
@@ -20,27 +20,28 @@ Resolver = Callable[[], Sequence[Endpoint]]
 _QUERY_TIMEOUT = 1.0
 
 
-def resolver(topology: Topology, name: str) -> Resolver | None:
+def resolver(topology: Topology, name: str, ca_file: str = "") -> Resolver | None:
     """Return how clients find the service *name*, or None if they know its nodes.
 
     Workloads use the service's own port, so the front end counts only if HAProxy offers the service on that port.
     """
-    frontend, port = topology.frontend, service(name).port
+    frontend, port = topology.frontend, client_port(service(name).port, ca_file)
     shared = frontend.addresses
     if shared and frontend.proxy_port(name, port) != port:
         return None
     # A round-robin address is named after its node.
     names = {address: label for label, address in shared} or {node.address: node.name for node in topology.nodes}
     if frontend.dns and (alias := frontend.dns.name_of(name)):
-        return CachingResolver((frontend.dns.server, 53), alias, names)
-    endpoints = [Endpoint(label, address) for label, address in shared]
+        return CachingResolver((frontend.dns.server, 53), alias, names, ca_file)
+    endpoints = [Endpoint(label, address, ca_file) for label, address in shared]
     return (lambda: endpoints) if endpoints else None
 
 
 class CachingResolver:
     """Resolves *alias* at *server*, and keeps the answer for its TTL. *names* labels each possible address."""
 
-    def __init__(self, server: tuple[str, int], alias: str, names: Mapping[str, str]) -> None:
+    def __init__(self, server: tuple[str, int], alias: str, names: Mapping[str, str], ca_file: str = "") -> None:
+        self._ca_file = ca_file
         self._server = server
         self._alias = alias
         self._names = names
@@ -56,6 +57,8 @@ class CachingResolver:
                     records = address_records(RealHost(), self._server, self._alias, Deadline(time, _QUERY_TIMEOUT))
                 except HealthCheckError:
                     records = {}
-                self._endpoints = [Endpoint(self._names.get(each, each), each) for each in sorted(records)]
+                self._endpoints = [
+                    Endpoint(self._names.get(each, each), each, self._ca_file) for each in sorted(records)
+                ]
                 self._expires = time.monotonic() + min(records.values(), default=0)
             return self._endpoints

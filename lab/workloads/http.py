@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from quorate.lab.services import client_port
 from quorate.lab.workloads.base import Endpoint
-from quorate.lab.workloads.link import connect, shut_down
+from quorate.lab.workloads.link import connect, shut_down, start_tls
 
 
 class UnexpectedStatus(Exception):
@@ -58,9 +59,13 @@ class Http:
     ) -> Reply:
         """Send one request. Raises :class:`Refused` if the connection cannot be established."""
         deadline = time.monotonic() + timeout
-        sock = connect(endpoint, self._port, timeout)
+        port = client_port(self._port, endpoint.ca_file)
+        sock = connect(endpoint, port, timeout)
+        if endpoint.ca_file:
+            sock = start_tls(sock, endpoint, timeout)
         self._socket = sock
-        connection = http.client.HTTPConnection(endpoint.address, self._port)
+        connection = http.client.HTTPConnection(endpoint.address, port)
+        connection.default_port = client_port(80, endpoint.ca_file)
         connection.sock = sock
         try:
             sock.settimeout(max(0.05, deadline - time.monotonic()))

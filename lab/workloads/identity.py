@@ -39,7 +39,7 @@ def issue(http: Http, endpoint: Endpoint, timeout: float, user: str, password: s
 
 
 def _token(lab: Lab, user: str, password: str, project: str) -> str:
-    endpoint = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
+    endpoint = Endpoint.of(lab, lab.nodes[0])
     try:
         return issue(Http(PORT), endpoint, _SETUP_TIMEOUT, user, password, project)
     except (UnexpectedStatus, Refused, OSError) as error:

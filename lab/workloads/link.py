@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 
+from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
 
 HANDSHAKE_TIMEOUT = 3.0
@@ -20,10 +21,22 @@ def connect(endpoint: Endpoint, port: int, timeout: float) -> socket.socket:
     return sock
 
 
+def start_tls(sock: socket.socket, endpoint: Endpoint, timeout: float) -> socket.socket:
+    """Return *sock* after a verified handshake. If that fails, close it and raise :class:`Refused`."""
+    with sock:
+        try:
+            # A server's worker does the handshake, so it can take as long as a response.
+            sock.settimeout(max(0.05, timeout))
+            return tls_context(endpoint.ca_file).wrap_socket(sock, server_hostname=endpoint.address)
+        except OSError as error:
+            raise Refused(str(error)) from None
+
+
 def shut_down(sock: socket.socket | None) -> None:
     """Shut down both directions, so that a blocked reader gets end-of-file. A closed socket is ignored."""
     if sock is not None:
         try:
-            sock.shutdown(socket.SHUT_RDWR)
+            # SSLSocket's own method would also discard the TLS state that another thread is using.
+            socket.socket.shutdown(sock, socket.SHUT_RDWR)
         except OSError:
             pass

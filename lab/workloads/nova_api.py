@@ -83,7 +83,7 @@ class NovaApi:
 
     def prepare(self, lab: Lab) -> None:
         self._nodes = lab.nodes
-        endpoint, http = Endpoint(lab.nodes[0], lab.address(lab.nodes[0])), Http(PORT)
+        endpoint, http = Endpoint.of(lab, lab.nodes[0]), Http(PORT)
         self._catalogues["keypair"].token = demo_token(lab)
         self._catalogues["flavor"].token = admin_token(lab)
         try:

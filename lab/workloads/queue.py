@@ -57,7 +57,7 @@ class Queue:
 
     def prepare(self, lab: Lab) -> None:
         self._password = lab.secrets.amqp_password
-        endpoint = Endpoint(lab.nodes[0], lab.address(lab.nodes[0]))
+        endpoint = Endpoint.of(lab, lab.nodes[0])
         arguments = {"x-queue-type": self._kind, "x-expires": _EXPIRES}
         channels = ChannelPool(AMQP_USER, self._password)
         # queue_declare has no timeout of its own.

@@ -103,17 +103,18 @@ class Servers:
 
     # -- for the sessions --------------------------------------------------------------------------------
 
-    def connect(self, address: str) -> Connection:
-        """Return a connection that sends its compute requests to *address*, without retries."""
+    def connect(self, endpoint: Endpoint) -> Connection:
+        """Return a connection that sends its compute requests to *endpoint*, without retries."""
         import openstack
 
-        url = f"http://{address}:{nova_api.PORT}/v2.1"
+        url = f"{endpoint.scheme}://{endpoint.address}:{nova_api.PORT}/v2.1"
         connection = openstack.connect(
             load_yaml_config=False,
             load_envvars=False,
             auth_type="admin_token",
             auth={"endpoint": url, "token": self._token},
             compute_endpoint_override=url,
+            cacert=endpoint.ca_file or None,
             api_timeout=self.profile.deadline,
         )
         connection.session.session.trust_env = False
@@ -148,7 +149,7 @@ class ServerSession:
         # The SDK's errors do not show whether a request was sent, so find an address that is down first.
         link.connect(endpoint, nova_api.PORT, timeout).close()
         if endpoint.address not in self._connections:
-            self._connections[endpoint.address] = self._workload.connect(endpoint.address)
+            self._connections[endpoint.address] = self._workload.connect(endpoint)
         connection = self._connections[endpoint.address]
         try:
             if call.f == CREATE:

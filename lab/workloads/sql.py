@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
+from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import Endpoint, Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
 from quorate.lib.admin.ndb_schema import durable
@@ -117,8 +118,9 @@ class ConnectionPool:
             autocommit=True,
             init_command=self._init,
             defer_connect=True,
-            # The network is local to this host, and a TLS context per connection costs CPU time.
-            ssl_disabled=True,
+            # By default, PyMySQL would load the system's CAs for every connection, which costs CPU time.
+            ssl_disabled=not endpoint.ca_file,
+            ssl=tls_context(endpoint.ca_file) if endpoint.ca_file else None,
         )
         self._connections[endpoint.node] = connection
         try:
@@ -126,6 +128,8 @@ class ConnectionPool:
         except (pymysql.MySQLError, OSError) as error:
             self.drop(endpoint)
             raise Refused(str(error)) from None
+        # TLS replaces the socket object.
+        self._sockets[endpoint.node] = getattr(connection, "_sock", sock)
         return connection.with_timeout(timeout)
 
     def handle_error(self, endpoint: Endpoint, error: pymysql.MySQLError) -> Exception:

@@ -12,10 +12,10 @@ import docker
 import pytest
 
 from quorate.cib.nodeconfig.certificates import Authority
-from quorate.cib.nodeconfig.database import GALERA_TLS
 from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
+from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lab.docker import archive, engine
 from tests.support.lab.pair import listen_addresses
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
@@ -37,7 +37,7 @@ config:
 """
 LOG = "/var/log/mysql/error.log"
 SST, IST = 4444, 4568
-MEMBER, FOREIGN = f"{GALERA_TLS}/galera", "/tmp/foreign"
+MEMBER, FOREIGN = f"{MYSQL_DIRECTORY}/galera", "/tmp/foreign"
 
 
 class Cluster:

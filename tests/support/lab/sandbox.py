@@ -12,8 +12,9 @@ from typing import Any, NamedTuple
 from docker import DockerClient
 from docker.models.containers import Container
 
-from quorate.cib.nodeconfig.database import GALERA_OPTIONS, GALERA_TLS
+from quorate.cib.nodeconfig.database import GALERA_OPTIONS
 from quorate.cib.topology.reader import parse_topology
+from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lab.cluster.config import node_files
 from quorate.lab.cluster.secrets import PLACEHOLDERS
 from quorate.lab.docker import archive
@@ -79,7 +80,7 @@ def _galera_files() -> tuple[archive.File, ...]:
     (options,) = (each.content for each in files if each.path == GALERA_OPTIONS)
     options = re.sub(rb"(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;]*;", b"", options)
     options = options.replace(b"bind-address = 127.0.0.1", b"bind-address = 0.0.0.0")
-    return (archive.File(GALERA_OPTIONS, options), *(each for each in files if each.path.startswith(GALERA_TLS)))
+    return (archive.File(GALERA_OPTIONS, options), *(each for each in files if MYSQL_DIRECTORY in each.path))
 
 
 def configure_galera(container: Container) -> None:

@@ -81,7 +81,7 @@ def lab(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Any:
 
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     monkeypatch.setattr(runner, "audit", audited)
-    monkeypatch.setattr(services.Service, "connection_problem", lambda self, address, timeout=2.0: "")
+    monkeypatch.setattr(services.Service, "connection_problem", lambda self, address, timeout=2.0, ca_file="": "")
     monkeypatch.setattr(health, "RECOVERY_TIMEOUT", 0.0)
     return created
 
@@ -103,7 +103,7 @@ def test_unresponsive_service_is_detected_before_pacemaker_notices(lab: Any, mon
     assert health.health_problems(lab) == ()
     problems = {"n2": "does not answer (timed out)"}
     monkeypatch.setattr(
-        services.Service, "connection_problem", lambda self, address, timeout=2.0: problems.get(address, "")
+        services.Service, "connection_problem", lambda self, address, timeout=2.0, ca_file="": problems.get(address, "")
     )
     assert health.health_problems(lab) == ("galera on n2 does not answer (timed out)",)
     with pytest.raises(Failed, match="'fake' is not healthy after 0 s: galera on n2 does not answer"):

@@ -31,6 +31,7 @@ TOPOLOGIES = (
     paths.QUORUM_TOPOLOGY,
     paths.NDB_TOPOLOGY,
     paths.LAB / "topologies" / "vip.yaml",
+    paths.LAB / "topologies" / "tls.yaml",
 )
 
 
