@@ -121,7 +121,12 @@ class DeepMonitor:
                 if message_sent:
                     self._clear_failure("message")
                 raise OcfError(DEGRADED, error.reason) from None
-            if error.status != EX_TEMPFAIL:
+            # With TLS, a starved tool exceeds the broker's 7 s limit for the handshake, and an expired certificate
+            # fails it on all nodes at once. A restart helps in neither case.
+            uses_tls = bool(self._params.number("tls_port"))
+            if uses_tls and error.cookie_refused:
+                raise OcfError(DEGRADED, error.reason) from None
+            if error.status != EX_TEMPFAIL and not uses_tls:
                 raise
             raise OcfError(DEGRADED, self._record_failure("status", error.reason)) from None
         self._clear_failure("status")

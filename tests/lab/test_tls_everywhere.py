@@ -40,7 +40,7 @@ NDB = """\
 nodes: [{name: n1, address: 127.0.0.1}]
 fencing: none
 tls: all
-services: {ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}
+services: {ndb-mgmd: {}, ndb-data: {}, ndb-sql: {parameters: {options: --plugin-dir=/opt/mysql-cluster/plugin}}}
 """
 NOVA_CLIENT = """
 import oslo_messaging, sqlalchemy

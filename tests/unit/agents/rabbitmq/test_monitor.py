@@ -722,6 +722,16 @@ def test_certificates_are_checked_only_with_a_tls_port(cluster: FakeCluster, mon
     assert "30" in node.calls_to("check_certificate_expiration")[0]
 
 
+def test_failed_tls_handshake_of_the_cli_tool_restarts_no_broker(cluster: FakeCluster) -> None:
+    node = started(cluster)
+    error = "Error: unable to perform an operation on node 'rabbit@n1'.\nDIAGNOSTICS\n"
+    refusal = "rabbit@n1:\n  * connected to epmd\n  * TCP connection succeeded but Erlang distribution failed\n"
+    node.host.commands["/usr/sbin/rabbitmqctl"] = Result(69, "", error + refusal)
+    assert [node.act("monitor", depth=20, tls_port="5671")[0] for _ in range(3)] == [DEGRADED] * 3
+    node.host.commands["/usr/sbin/rabbitmqctl"] = Result(69, "", error)
+    assert [node.act("monitor", depth=20, tls_port="5671")[0] for _ in range(2)] == [DEGRADED, ERR_GENERIC]
+
+
 def test_overridden_partition_handling_is_reported(cluster: FakeCluster) -> None:
     node = started(cluster)
     node.partition_handling = "ignore"
