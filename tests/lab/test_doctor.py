@@ -203,6 +203,14 @@ def test_local_fault(cluster: Cluster, check: str, subject: str, fault: tuple[st
         assert cluster.findings(f"--check {check}") == {("n1", "error", subject)}
 
 
+@pytest.mark.parametrize(
+    "provider", ["gcache.size=16M", "socket.ssl_cert=/etc/mysql/quorate-tls/galera.crt;socket.dynamic=1"]
+)
+def test_galera_that_admits_anyone(cluster: Cluster, provider: str) -> None:
+    with cluster.fault("n1", *option(f'wsrep_provider_options="{provider}"')):
+        assert cluster.findings("--check certificates") == {("n1", "warning", "socket.ssl_cert")}
+
+
 def test_a_machine_needs_a_time_daemon(cluster: Cluster) -> None:
     with cluster.fault("n1", *hidden("/.dockerenv")), cluster.fault("n1", *hidden("/run/systemd/container")):
         assert cluster.findings("--check clock") == {("n1", "warning", "ntp")}
