@@ -214,12 +214,26 @@ def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(clus
         cluster.restart_each()
     assert [accepts(cluster, "n1", 4567, each) for each in ("", FOREIGN, MEMBER)] == [False, False, True]
 
-    # A renewed certificate needs no restart.
-    (cluster.site / "secrets/galera-tls/n1.crt").unlink()
-    assert cluster.install("n1").rc == 0
-    first.sh("mariadb -e \"SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'\"")
-    served = f"openssl s_client -connect {ADDRESSES['n1']}:4567 </dev/null 2>/dev/null | openssl x509"
-    assert first.sh(served) == first.sh(f"cat {MEMBER}.crt")
+    # Replace the CA and renew the certificates, without a restart.
+    directory, new = cluster.site / "secrets/galera-tls", Secrets({})
+    authority = Authority(new, "galera-tls", mutual=True).trusted
+    steps = (
+        {"ca.pem": (directory / "ca.pem").read_bytes() + authority},
+        {"ca-key.pem": new.generated["galera-tls/ca-key.pem"]},
+        {"ca.pem": authority},
+    )
+    for step in steps:
+        for file, content in step.items():
+            (directory / file).write_bytes(content)
+        for path in directory.glob("*.crt") if "ca-key.pem" in step else ():
+            path.unlink()
+        for name, node in cluster.nodes.items():
+            assert cluster.install(name).rc == 0
+            node.sh("mariadb -e \"SET GLOBAL wsrep_provider_options = 'socket.ssl_reload=1'\"")
+    cluster.stop("n3")
+    cluster.write("n1")
+    cluster.start("n3")
+    assert cluster.has_all_rows("n3")
 
     cluster.stop("n3")
     for name in ("n1", "n3"):

@@ -1,5 +1,7 @@
-"""The rendered files of ``tls: all``, with the agents and real services on one node. The smoke scenarios on
-``lab/topologies/tls.yaml`` cover a cluster."""
+"""The rendered files of ``tls: all``, with the agents and real services on one node.
+
+The smoke scenarios on ``lab/topologies/tls.yaml`` cover a cluster.
+"""
 
 from __future__ import annotations
 
@@ -77,15 +79,26 @@ def handshake(node: Sandbox, port: int, options: str = "") -> bool:
     return node.run("sh", "-c", f"openssl s_client -tls1_2 -connect [fd00::1]:{port} {options} </dev/null").rc == 0
 
 
-def test_every_connection_uses_tls(systemd_sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch) -> None:
     node, topology, secrets = systemd_sandbox, parse_topology(f"{CLUSTER}tls: all"), Secrets({})
     monkeypatch.setattr(certificates, "NODE_LIFETIME", timedelta(days=45))
     enable_ipv6(node)
     replace_pacemaker(node, ("n1",))
     node.sh("""ip address add fd00::1/64 dev lo; ip address add fd02::10/64 dev lo
         printf '127.0.0.1 localhost\\nfd00::1 n1\\nfd02::10 cloud.test\\n' > /etc/hosts""")
-    assert install(node, topology, secrets, "--replace-keys").rc == 0
-    node.sh("systemctl daemon-reload; systemctl try-restart epmd.socket; systemctl start haproxy")
+
+    # Switch an existing cluster, as the guide says.
+    before = parse_topology(CLUSTER)
+    assert install(node, before, secrets, "--replace-keys").rc == 0
+    node.sh("systemctl daemon-reload; systemctl try-restart epmd.socket")
+    for name in ("galera", "rabbitmq"):
+        act(node, before, name, "start")
+    node.sh("mariadb < /etc/quorate/accounts.sql")
+    assert "RabbitMQ is running without TLS" in install(node, topology, secrets).output
+    for name in ("galera", "rabbitmq"):
+        act(node, before, name, "stop")
+    assert install(node, topology, secrets).rc == 0
+    node.sh("systemctl start haproxy")
     act(node, topology, "galera", "start")
     node.sh("mariadb < /etc/quorate/accounts.sql")
     for name in ("rabbitmq", "keystone", "dashboard"):
@@ -110,7 +123,7 @@ def test_every_connection_uses_tls(systemd_sandbox: Sandbox, monkeypatch: pytest
     for port, own in ((25672, "/etc/rabbitmq/quorate-tls/erlang"), (4567, "/etc/mysql/quorate-tls/galera")):
         assert [handshake(node, port, each) for each in ("", shared, identity(own))] == [False, False, True]
 
-    assert "RabbitMQ is running with TLS" in install(node, parse_topology(CLUSTER), secrets).output
+    assert "RabbitMQ is running with TLS" in install(node, before, secrets).output
 
     node.sh("printf '#!/bin/sh\\nexit 102\\n' > /usr/sbin/cibadmin")
     findings = json.loads(node.run("quorate-doctor", "--json", "--check", "certificates").output)["findings"]

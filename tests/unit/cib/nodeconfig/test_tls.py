@@ -66,7 +66,7 @@ def test_operators_certificates_with_an_intermediate_ca_need_no_ca_key(tmp_path:
     installed = galera_files(supplied | {"galera-tls/a.crt": pem["a.pem"] + pem["middle.pem"] + pem["a.key"]})
     # The certificate's file is readable by everyone.
     assert installed["galera.crt"] == pem["a.pem"] + pem["middle.pem"]
-    with pytest.raises(Problem, match="a.crt does not lead to a root"):
+    with pytest.raises(Problem, match=r"a\.crt does not lead to a root"):
         galera_files(supplied | {"galera-tls/a.crt": pem["a.pem"]})
 
     (tmp_path / "new.pem").write_bytes(
@@ -115,7 +115,7 @@ def test_expired_certificate_is_refused_until_it_is_deleted(monkeypatch: pytest.
         patch.setattr(certificates, "NODE_LIFETIME", timedelta(hours=-1))
         with pytest.raises(Problem, match="expired"):
             Authority(store, "galera-tls", mutual=True).identity("a", ())
-    with pytest.raises(Problem, match="a.crt expired on"):
+    with pytest.raises(Problem, match=r"a\.crt expired on"):
         galera_files(secrets | store.generated)
     assert galera_files(secrets)["galera.key"] == secrets["galera-tls/a.key"]
 
@@ -151,7 +151,8 @@ def test_setting_that_would_undo_or_break_tls_is_refused(config: str) -> None:
 
 @pytest.mark.parametrize("frontend", ["{kind: local}", "{kind: virtual-ip, addresses: {a: 192.0.2.9}, on: [db]}", ""])
 def test_all_installs_every_file_that_it_names_and_leaves_no_plain_url(frontend: str) -> None:
-    apis = ["keystone", "nova-api", "placement", "neutron-api", "nova-metadata", "nova-novncproxy", "cinder-api", "heat-api", "dashboard"]
+    apis = ["keystone", "placement", "dashboard", "nova-metadata", "nova-novncproxy"]
+    apis += [f"{project}-api" for project in ("nova", "neutron", "cinder", "heat")]
     services = {name: {"on": ["api"]} for name in apis} | {name: {"on": ["db"]} for name in ("galera", "rabbitmq")}
     services |= {"nova-conductor": {}, "neutron-rpc-server": {}}
     result = rendered(
