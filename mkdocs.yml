@@ -26,6 +26,7 @@ nav:
       - guides/deploy.md
       - guides/migrate.md
       - guides/configure.md
+      - guides/tls.md
       - guides/doctor.md
       - guides/troubleshooting.md
       - guides/upgrade.md
