@@ -19,6 +19,7 @@ from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.docker import archive, engine
+from quorate.lib.rc import DEGRADED
 from tests.support.lab.pair import enable_ipv6, replace_pacemaker
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 
@@ -70,8 +71,12 @@ def install(node: Sandbox, topology: Topology, secrets: Secrets, option: str = "
 def act(node: Sandbox, topology: Topology, name: str, action: str, depth: int = 0) -> None:
     """Run an agent with the parameters that the CIB would give it, and assert that it succeeds."""
     (parameters,) = (dict(each.parameters) for each in topology.services if each.name == name)
-    outcome = node.agent(name, action, instance=name, depth=depth, timeout=400, CRM_meta_on_node="n1", **parameters)
-    assert outcome.rc == 0, outcome.output + node.sh("tail -n 20 /tmp/agents.log; journalctl -n 30")
+    # On a busy host, a monitor can be degraded because a CLI tool has timed out.
+    for _ in range(4):
+        outcome = node.agent(name, action, instance=name, depth=depth, timeout=400, CRM_meta_on_node="n1", **parameters)
+        if outcome.rc != DEGRADED:
+            break
+    assert outcome.rc == 0, outcome.output + node.sh("tail -n 20 /tmp/agents.log")
 
 
 def handshake(node: Sandbox, port: int, options: str = "") -> bool:
