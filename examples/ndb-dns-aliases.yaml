@@ -21,6 +21,9 @@ fencing:
     hosts: {"ctl[1-3]": "198.51.100.[111-113]"}
     parameters: {username: fence, password_script: /etc/quorate/ipmi-password}
 
+# Without this, NDB has no authentication between its nodes. It needs NDB 8.3 or later.
+tls: all
+
 services:
   ndb-mgmd:
     parameters:

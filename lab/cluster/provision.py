@@ -180,7 +180,7 @@ def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
         "ca = dict(u.parse_qsl(p.query)).get('ssl_ca')\n"
         f"pymysql.connect(host='127.0.0.1', port={DATABASE_PORT}, user=p.username, password=p.password,\n"
         "                database='keystone', connect_timeout=2, read_timeout=2,\n"
-        "                **({'ssl': {'ca': ca}} if ca else {'ssl_disabled': True})).ping()\n"
+        "                ssl=ca and {'ca': ca}, ssl_disabled=not ca).ping()\n"
     )
     deadline = time.monotonic() + timeout
     while True:

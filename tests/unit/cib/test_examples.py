@@ -19,7 +19,9 @@ def test_lints_and_renders_without_warnings(example: Path, tmp_path: Path) -> No
     code, output = run_cib("lint", example)
     assert code == 0, output
     topology = read_topology(example)
-    assert (*topology.warnings, *render_to(topology, tmp_path)[0].warnings) == ()
+    warnings = (*topology.warnings, *render_to(topology, tmp_path)[0].warnings)
+    # Glance's own server has no TLS.
+    assert [each for each in warnings if not each.startswith("services.glance-api: its server speaks")] == []
 
 
 @pytest.mark.slow

@@ -35,6 +35,7 @@ class FakeLab:
     """A lab with configurable health that records the calls made to it."""
 
     name = "fake"
+    ca_file = ""
     nodes = ("n1", "n2")
 
     def __init__(self) -> None:

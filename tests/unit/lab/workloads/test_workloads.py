@@ -241,7 +241,7 @@ def test_a_connection_to_the_database_builds_no_tls_context(monkeypatch: pytest.
     assert contexts == []
 
 
-def test_provisioning_connects_to_the_database_without_tls() -> None:
+def test_provisioning_connects_to_the_database_without_tls_unless_its_url_has_a_ca() -> None:
     calls: list[str] = []
 
     class Fake:
@@ -255,7 +255,7 @@ def test_provisioning_connects_to_the_database_without_tls() -> None:
         node for node in ast.walk(ast.parse(script)) if getattr(getattr(node, "func", 0), "attr", "") == "connect"
     )
     assert isinstance(call, ast.Call)
-    assert {key.arg: ast.unparse(key.value) for key in call.keywords}["ssl_disabled"] == "True"
+    assert {key.arg: ast.unparse(key.value) for key in call.keywords}["ssl_disabled"] == "not ca"
 
 
 DENIED = "ALTER USER 'x' IDENTIFIED BY 'sesame'\nERROR 1227 (42000) at line 2: Access denied"
