@@ -108,8 +108,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     node.sh("mariadb < /etc/quorate/accounts.sql")
     for name in ("rabbitmq", "keystone", "dashboard"):
         act(node, topology, name, "start")
-    for name, depth in (("rabbitmq", 10), ("rabbitmq", 20), ("keystone", 0), ("dashboard", 0)):
-        act(node, topology, name, "monitor", depth)
+        act(node, topology, name, "monitor")
 
     version, denied = node.sh(f"timeout 200 python3 -c {shlex.quote(NOVA_CLIENT)} 2>/dev/null", user="nova").split()
     assert (version[:3], denied) == ("TLS", "1045")
@@ -135,6 +134,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     expiring = [f"{owner}/quorate-tls/node.crt" for owner in ("apache2", "keystone", "mysql", "nova", "rabbitmq")]
     expiring += ["haproxy/quorate-tls/node.pem", "mysql/quorate-tls/galera.crt", "rabbitmq/quorate-tls/erlang.crt"]
     assert {(each["severity"], each["subject"]) for each in findings} == {("warning", f"/etc/{e}") for e in expiring}
+    act(node, topology, "rabbitmq", "monitor", 20)
 
 
 @pytest.mark.ndb
