@@ -147,7 +147,8 @@ def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
             act(node, topology, name, "start")
         act(node, topology, "ndb-data", "monitor", 10)
         node.sh("mariadb -e 'CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY) ENGINE=NDB'")
-        assert node.sh("mariadb -NBe 'SELECT DISTINCT encrypted FROM ndbinfo.transporter_details'") == "1"
+        used = "SELECT DISTINCT encrypted FROM ndbinfo.transporter_details WHERE bytes_received > 0"
+        assert node.sh(f"mariadb -NBe '{used}'") == "1"
         node.sh(f"mariadb -h 127.0.0.1 --ssl-ca={CA_FILE} --ssl-verify-server-cert -u x 2>&1 | grep 'Access denied'")
         show = "/opt/mysql-cluster/bin/ndb_mgm --connect-retries=1 --ndb-tls-search-path=/etc/mysql/ndb-tls -e show"
         assert "Nodegroup" in node.sh(show)

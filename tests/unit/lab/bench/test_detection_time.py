@@ -116,6 +116,7 @@ class FakeLab:
     """A healthy lab whose nodes all have the loopback address."""
 
     nodes = ("n1", "n2", "n3")
+    ca_file = ""
 
     def __init__(self) -> None:
         self.cleaned = 0

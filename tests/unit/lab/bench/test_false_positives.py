@@ -157,6 +157,7 @@ class FakeLab:
     """A lab in which bans take effect immediately, or never if *stuck*."""
 
     nodes = ("n1", "n2", "n3")
+    ca_file = ""
 
     def __init__(self, stuck: bool = False) -> None:
         self.stuck = stuck
