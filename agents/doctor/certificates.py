@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from datetime import datetime, timezone
 
 from quorate.agents.galera.layout import server_options
+from quorate.agents.openstack.oslo_service import OsloService
 from quorate.lib.admin.doctor.model import ERROR, WARNING, Check, Finding
 from quorate.lib.admin.doctor.node import Node, Service
 
@@ -91,16 +92,16 @@ def _files_of(node: Node, service: Service) -> Iterator[tuple[str, bool]]:
         yield service.get("ca_file"), True
     if service.name == "rabbitmq":
         files = [*_listed(node, _RABBITMQ, (".conf", ".config")), *_listed(node, f"{_RABBITMQ}/conf.d", (".conf",))]
-        yield from _named_in(node, _ERLANG, *files)
+        yield from _named_in(node, _ERLANG, *files, f"{_RABBITMQ}/quorate-tls/erlang.config")
     elif service.name.startswith("ndb-"):
         yield from ((path, False) for path in _listed(node, service.get("certificates"), ("-cert",)))
         yield from _matches(_MYSQL, service.get("options"))
     elif service.name == "dashboard" or service.get("unit") == "apache2":
         for directory in ("conf-enabled", "sites-enabled"):
             yield from _named_in(node, _APACHE, *_listed(node, f"/etc/apache2/{directory}", (".conf",)))
-    elif project := getattr(service.agent, "project", ""):
-        yield from ((path, False) for path in _listed(node, f"/etc/{project}/ssl/public", (".crt",)))
-        yield from _named_in(node, _UWSGI, f"/etc/default/{service.get('unit')}")
+    elif isinstance(agent := service.agent, OsloService):
+        yield from ((path, False) for path in _listed(node, f"/etc/{agent.project}/ssl/public", (".crt",)))
+        yield from _named_in(node, _UWSGI, f"/etc/default/{agent.default_file or agent.default_unit}")
         yield from _named_in(node, _OSLO, *_listed(node, f"{service.get('config')}.d", (".conf",)))
 
 
