@@ -11,6 +11,7 @@ import argparse
 import signal
 import sys
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents import registry
@@ -41,6 +42,8 @@ POLL_INTERVAL = 0.5
 RETRY_TIMEOUT = 20.0
 # Seconds for moving the data, which copies it if the target is on another file system.
 MOVE_TIMEOUT = 86400.0
+# Seconds for one question to the agent.
+QUERY_TIMEOUT = 60.0
 DESCRIPTIONS = {
     Condition.NOT_READ: "online, but no start has read its data (standby, banned or failed)",
     Condition.EMPTY: "no data, or an incomplete copy",
@@ -140,7 +143,8 @@ class Situation:
         if not excluded:
             raise Refused(
                 "Every node has reported its data. If Pacemaker no longer starts one, add --without NODE. "
-                f"After a split brain, choose the side to give up and {self.rebuild_hint()}"
+                "If crm_mon reports a split brain and you have only edited safe_to_bootstrap, set it to 0 again. "
+                f"Otherwise choose the side to give up, and for each of its nodes {self.rebuild_hint()}"
             )
         names, data = ", ".join(excluded), self.data(source)
         shared = [timelines.branch_point(self.reports[node].timeline, self._timeline) for node in self._survey.diverged]
@@ -157,8 +161,18 @@ class Situation:
         return excluded, data, warning
 
     def rebuild_hint(self, node: str = "NODE") -> str:
-        options = "" if rebuild.is_majority(len(self.running), len(self.peers)) else " --without-majority"
-        return f"run on {node}: {rebuild.rebuild_command(self.resource, node)}{options}"
+        return f"run on {node}: {rebuild.rebuild_command(self.resource, node)}"
+
+    def advise_running_cluster(self) -> str:
+        """Return what to do about the stopped nodes. Only a running majority is presumed to have the right data."""
+        stopped, running = self.with_data(), ", ".join(self.running)
+        if rebuild.is_majority(len(self.running), len(self.peers)) or not stopped:
+            hints = (f"If {node} cannot join, {self.rebuild_hint(node)}" for node in stopped)
+            return "\n".join(["The cluster is running.", *hints])
+        return (
+            f"The cluster is running only on {running}, which may lack transactions that {', '.join(stopped)} have.\n"
+            f"If they cannot join, decide whose data to keep. For each node of the other side, {self.rebuild_hint()}"
+        )
 
 
 def running_nodes(host: Host, resource: str) -> dict[str, str]:
@@ -232,9 +246,7 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
             raise Refused(f"'{node}' is not a node of {resource} ({', '.join(situation.peers)})")
     print(situation.table(), end="\n\n", flush=True)
     if situation.running:
-        print("The cluster is running.")
-        for node in situation.with_data():
-            print(f"If {node} cannot join, {situation.rebuild_hint(node)}")
+        print(situation.advise_running_cluster())
         return
     nodes, data, warning = situation.plan_start()
     print(warning, flush=True)
@@ -272,6 +284,7 @@ def local_agent(host: Host, resource: str, node: str) -> Clustered:
 
 def _sources(agent: Clustered, *, without_majority: bool) -> list[str]:
     """Return the peers that would supply the new copy. Raises Refused if they are too few to have every write."""
+    _renew_deadline(agent)
     serving, total = agent.serving_peers(), len(agent.peers())
     if total < 2:
         raise Refused("The service has no other node to copy the data from")
@@ -287,6 +300,7 @@ def _sources(agent: Clustered, *, without_majority: bool) -> list[str]:
 
 
 def _replica(agent: Clustered) -> rebuild.Replica:
+    _renew_deadline(agent)
     if (replica := agent.replica()) is None:
         raise Refused(f"The agent {agent.name} has no data that its peers could replace")
     return replica
@@ -295,6 +309,7 @@ def _replica(agent: Clustered) -> rebuild.Replica:
 def _stop_server(agent: Clustered, timeout: int) -> None:
     """Have Pacemaker stop the local server, and wait until it is gone. The caller's lock prevents the next start."""
     host, resource, node = agent.host, agent.context.instance, agent.node()
+    _renew_deadline(agent)
     if agent.main_process() or agent.data_users():
         if unmanaged := host.attributes.unmanaged_reason(resource, node):
             raise Refused(f"The server is running, and Pacemaker cannot stop it ({unmanaged}). Stop it first")
@@ -305,6 +320,43 @@ def _stop_server(agent: Clustered, timeout: int) -> None:
         if deadline.passed():
             raise Refused(f"A server still uses the data after {timeout} s. Stop it first. The data was not changed")
         host.clock.sleep(POLL_INTERVAL)
+
+
+def _remove_data(agent: Clustered, target: str) -> None:
+    """Move the data to *target*, or delete it if that is "". No start succeeds between the first change and the end."""
+    host, resource, replica = agent.host, agent.context.instance, _replica(agent)
+    block_starts = partial(rebuild.block_starts, host, resource, target)
+    if target:
+        rebuild.set_aside(host, replica, target, MOVE_TIMEOUT, block_starts)
+    else:
+        block_starts()
+        rebuild.delete(host, replica, MOVE_TIMEOUT)
+    _renew_deadline(agent)
+    agent.forget_data()
+    rebuild.allow_starts(host, resource)
+
+
+def _renew_deadline(agent: Clustered) -> None:
+    """An agent's methods share the deadline of one action, which a question or a copy outlasts."""
+    agent.deadline = Deadline(agent.host.clock, QUERY_TIMEOUT)
+
+
+def _describe_rebuild(agent: Clustered, serving: list[str], target: str, caveat: str) -> str:
+    resource, node = agent.context.instance, agent.node()
+    lines = [
+        f"The data of {resource} on {node} will be replaced by a copy from {', '.join(serving) or 'another node'}.",
+        f"The old data is kept in {target}." if target else f"WILL BE LOST: everything that only {node} has.",
+        *(
+            f"An interrupted run has left old data in {each}."
+            for each in rebuild.interrupted_targets(agent.host, resource)
+        ),
+        caveat,
+    ]
+    if not rebuild.is_majority(len(serving), len(agent.peers())):
+        lines.append(f"NO MAJORITY IS RUNNING: {node} may have acknowledged writes that the cluster will then lack.")
+    if not serving and agent.main_process():
+        lines.append(f"{node} runs the only server, which will be stopped.")
+    return "\n".join(filter(None, lines))
 
 
 def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
@@ -318,10 +370,7 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
             rebuild.require_room(host, replica, target)
     except OcfError as error:
         raise Refused(f"{error.reason}. Free some space, or add --copy-to DIRECTORY or --no-copy") from None
-    print(f"The data of {resource} on {node} will be replaced by a copy from {', '.join(serving) or 'another node'}.")
-    print(f"The old data is kept in {target}." if target else f"WILL BE LOST: everything that only {node} has.")
-    if replica.caveat:
-        print(replica.caveat)
+    print(_describe_rebuild(agent, serving, target, replica.caveat), flush=True)
     if options.dry_run:
         return
     if not options.yes:
@@ -330,12 +379,7 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
         _stop_server(agent, options.timeout)
         # The confirmation and the stop may have taken long.
         serving = _sources(agent, without_majority=options.without_majority)
-        with rebuild.rebuilding(host, resource):
-            if target:
-                rebuild.set_aside(host, _replica(agent), target, MOVE_TIMEOUT)
-            else:
-                rebuild.delete(host, _replica(agent), MOVE_TIMEOUT)
-            agent.forget_data()
+        _remove_data(agent, target)
         # No start can be at work now, so the cleanup cancels nothing. It ends a retry delay and a ban by fail count.
         _crm_resource(host, "--cleanup", resource, node)
     if not serving or host.attributes.unmanaged_reason(resource, node):

@@ -101,13 +101,20 @@ def starting(host: Host, resource: str, node: Callable[[], str]) -> Iterator[Non
         yield
 
 
-@contextmanager
-def rebuilding(host: Host, resource: str) -> Iterator[None]:
-    """Block all starts until the body has once run to its end. The caller must hold :func:`data_lock`."""
+def block_starts(host: Host, resource: str, target: str) -> None:
+    """Record that the data is about to be moved to *target*. The caller must hold :func:`data_lock`."""
     host.files.make_dir(STATE_DIR, 0o755)
-    host.files.write(_marker(resource), b"")
-    yield
+    host.files.write(_marker(resource), "\n".join([*interrupted_targets(host, resource), target]).encode())
+
+
+def allow_starts(host: Host, resource: str) -> None:
     host.files.remove(_marker(resource))
+
+
+def interrupted_targets(host: Host, resource: str) -> list[str]:
+    """Return the directories in which unfinished rebuilds have left all or part of the old data."""
+    path = _marker(resource)
+    return list(filter(None, host.files.read(path).decode().splitlines())) if host.files.exists(path) else []
 
 
 def _marker(resource: str) -> str:
@@ -140,21 +147,25 @@ def require_room(host: Host, replica: Replica, target: str) -> None:
         )
 
 
-def set_aside(host: Host, replica: Replica, target: str, timeout: float) -> None:
+def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_removal: Callable[[], None]) -> None:
     """Move the data into the new directory *target*, durably. Each step may take *timeout* seconds.
 
-    Across file systems, nothing is removed until the whole copy is on disk. Raises OcfError or OSError.
+    The data is unchanged until *before_removal* is called. Across file systems, the whole copy is on disk by then.
+    Raises OcfError or OSError.
     """
     if not replica.paths:
         return
     host.files.make_dir(target, 0o700, replica.user)
+    _require(host, replica, ["sync", "--", target], timeout)
     sources = sorted({path.rpartition("/")[0] or "/" for path in replica.paths})
     if len({host.file_id(path).rpartition(":")[0] for path in (target, *sources)}) == 1:
+        before_removal()
         _require(host, replica, ["mv", "-n", "-t", target, "--", *replica.paths], timeout)
         _require(host, replica, ["sync", "--", target, *sources], timeout)
     else:
         _require(host, replica, ["cp", "-a", "-t", target, "--", *replica.paths], timeout)
         _require(host, replica, ["sync", "--file-system", "--", target], timeout)
+        before_removal()
         delete(host, replica, timeout)
 
 

@@ -285,6 +285,8 @@ class Galera(Clustered):
         from quorate.agents.galera.layout import engine_files, server_options
 
         datadir, options = self.datadir(), server_options(self.host, self.params, self.deadline)
+        if not options:
+            raise OcfError(ERR_GENERIC, "'mariadbd --print-defaults' does not show where the data is: correct my.cnf")
         paths = dict.fromkeys([*datadir.entries(), *engine_files(self.host, options, datadir.path)])
         return Replica(self.params.text("user"), list(paths), datadir.path)
 

@@ -53,6 +53,11 @@ class Datadir:
         safe = fields.get("safe_to_bootstrap")
         return Grastate(*position, safe == "1") if position and safe in ("0", "1") else None
 
+    @property
+    def has_grastate(self) -> bool:
+        """Whether ``grastate.dat`` exists, even if it is damaged."""
+        return self._files.exists(f"{self.path}/grastate.dat")
+
     def _write_grastate(self, grastate: Grastate) -> None:
         text = (
             f"# GALERA saved state\nversion: 2.1\nuuid:    {grastate.uuid}\nseqno:   {grastate.seqno}\n"
@@ -235,7 +240,7 @@ class Datadir:
         return parse_position(*fields[:2]) if len(fields) == 3 and fields[2] == self._digest() else None
 
     def restore_position(self, uuid: str, seqno: int) -> None:
-        """Write the :meth:`untouched_position` to ``grastate.dat`` again, after InnoDB has confirmed it."""
+        """Write a position that InnoDB has reported to ``grastate.dat``, which has lost it."""
         self._write_grastate(Grastate(uuid, seqno))
 
     def _digest(self) -> str:

@@ -50,9 +50,15 @@ def engine_files(host: Host, options: dict[str, str], datadir: str) -> list[str]
 
 def require_state_in_datadir(options: dict[str, str], datadir: str) -> None:
     """Raise OcfError(ERR_GENERIC) if Galera would not find its position in *datadir*, and so would request an SST."""
-    directory = os.path.join(datadir, options.get("wsrep_data_home_dir", ""))
-    if os.path.realpath(directory) != os.path.realpath(datadir):
-        raise OcfError(ERR_GENERIC, f"Remove wsrep_data_home_dir: the agent needs grastate.dat in {datadir}")
+    for name, value in (options | _provider_options(options)).items():
+        moves_state = name in ("wsrep_data_home_dir", "base_dir")
+        if moves_state and os.path.realpath(os.path.join(datadir, value)) != os.path.realpath(datadir):
+            raise OcfError(ERR_GENERIC, f"Remove the option {name}: the agent needs grastate.dat in {datadir}")
+
+
+def _provider_options(options: dict[str, str]) -> dict[str, str]:
+    pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
+    return {name.strip(): value.strip() for name, _, value in pairs}
 
 
 def client_address(options: dict[str, str]) -> str:
@@ -66,8 +72,7 @@ def require_reachable(options: dict[str, str], address: str, port: int) -> None:
     Peers connect there to verify that this node is running, and before they bootstrap. Galera listens only on IPv4 by
     default (https://mariadb.com/kb/en/wsrep_provider_options/#gmcastlisten_addr).
     """
-    pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
-    provider = {name.strip(): value.strip() for name, _, value in pairs}
+    provider = _provider_options(options)
     url = options.get("wsrep_provider_gmcast_listen_addr") or provider.get("gmcast.listen_addr", addresses.ANY_IPV4)
     listener = url.rpartition("://")[2].partition("?")[0]
     if options and addresses.excludes(listener, address, port):

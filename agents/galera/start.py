@@ -147,6 +147,9 @@ class Start:
             states = self._store.node_states()
             running = [name for name, state in states.items() if name != self._me and state.phase == RUN]
             self._primary_exists = bool(running)
+            if running and not self._datadir.was_alone(own.uuid, own.seqno):
+                # A flag that is left from a bootstrap that never ran must not count in a later election.
+                self._datadir.clear_safe_to_bootstrap()
             if self._me in states and states[self._me].encode() != own.encode():
                 # What an earlier start published must not decide whether this data may be overwritten.
                 del states[self._me]
@@ -412,7 +415,11 @@ class Start:
         self._publish(NodeState(JOIN, own.uuid))
         self._recovery.publish()
         # Without a start position the server requests an SST, as an operator who deletes grastate.dat expects.
-        start_position = () if own.condition in (INTERRUPTED_DDL, RECOVERED) else _start_position_option(own)
+        # A damaged file is no such request. It is written again, with the position that InnoDB has reported.
+        if own.condition == RECOVERED and self._datadir.has_grastate:
+            self._datadir.restore_position(own.uuid, own.seqno)
+        needs_sst = own.condition == INTERRUPTED_DDL or not self._datadir.has_grastate
+        start_position = () if needs_sst else _start_position_option(own)
         # rsync overwrites files in place, so their names would not show that it has begun.
         replaces_files = "rsync" not in settings.get("wsrep_sst_method", "rsync")
         self._datadir.begin_join(cluster, own.seqno if start_position and replaces_files else -1)

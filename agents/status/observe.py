@@ -106,7 +106,8 @@ def check(agent: Daemon, node: Node) -> Check:
 def _check_instance(agent: Daemon, node: Node) -> Check:
     process = None
     try:
-        process = agent.main_process()
+        # During maintenance, no monitor adopts a server that was restarted by hand.
+        process = agent.main_process() or next(iter(agent.servers_on_data()), None)
         if isinstance(agent, Clustered):
             agent.require_not_diverged()
         if process is None:

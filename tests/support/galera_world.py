@@ -93,6 +93,8 @@ class Server(GaleraNode):
         self.host.commands.update({"mv": self._move, "sync": Result(0, "", "")})
 
     def _recover(self, argv: Sequence[str]) -> Result:
+        if "--print-defaults" in argv:
+            return Result(0, "mariadbd --wsrep_sst_method=mariabackup", "")
         return Result(0, "", f"Recovered position: {U}:{len(self.history)}" if "--wsrep-recover" in argv else "")
 
     def _move(self, argv: Sequence[str]) -> Result:

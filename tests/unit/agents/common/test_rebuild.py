@@ -38,7 +38,7 @@ def directory(request: pytest.FixtureRequest) -> Iterator[str]:
 
 def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, directory: str) -> None:
     target = rebuild.destination(RealHost(), replica, directory)
-    rebuild.set_aside(RealHost(), replica, target, 30)
+    rebuild.set_aside(RealHost(), replica, target, 30, lambda: None)
     assert os.listdir(replica.prefix) == []
     assert [Path(target, name).read_text() for name in ("shop/orders", "-log")] == ["rows", "redo"]
     assert rebuild.destination(RealHost(), replica, directory) != target
@@ -46,7 +46,9 @@ def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, dir
 
 def test_a_failed_copy_removes_nothing(replica: rebuild.Replica) -> None:
     with tempfile.TemporaryDirectory(dir="/dev/shm") as other, pytest.raises(OcfError, match="cp failed"):
-        rebuild.set_aside(RealHost(), replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30)
+        rebuild.set_aside(
+            RealHost(), replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30, pytest.fail
+        )
     assert Path(replica.prefix, "shop/orders").read_text() == "rows"
 
 
@@ -100,6 +102,26 @@ def test_an_interrupted_rebuild_blocks_starts_until_it_is_repeated(stopped: Serv
     stopped.host.commands["mv"] = move
     run_rebuild(stopped)
     assert stopped.act("monitor") == (SUCCESS, "")
+
+
+def test_a_slow_answer_does_not_cost_the_files_outside_the_datadir(
+    stopped: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    host, run = stopped.host, stopped.host.run
+    host.files.put("/srv/redo/ib_logfile0")
+
+    def slow_server(argv: list[str], *, timeout: float, **options: str) -> Result:
+        if "--print-defaults" not in argv:
+            return run(argv, timeout=timeout, **options)
+        return Result(0, "mariadbd --innodb_log_group_home_dir=/srv/redo", "") if timeout > 1 else Result(124, "", "")
+
+    monkeypatch.setattr(host, "run", slow_server)
+    monkeypatch.setattr("builtins.input", lambda prompt: host.clock.sleep(600) or "yes")
+    agent = Galera(context(host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
+    options = recover_command.argument_parser().parse_args(["galera", "--rebuild", "n3", "--timeout", "1"])
+    with pytest.raises(recover_command.Refused, match="has not joined"):
+        recover_command.rebuild_node(agent, options)
+    assert [path for path in host.files.content if path.endswith("ib_logfile0") and rebuild.SET_ASIDE in path]
 
 
 ALL = Membership("", ["a", "b", "c"])

@@ -23,7 +23,7 @@ from quorate.agents.galera.divergence import Guard
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, SUCCESS
 from tests.support.calling import context
-from tests.support.galera_node import PEERS
+from tests.support.galera_node import PEERS, U
 from tests.support.galera_world import ADDRESSES, World
 
 ALL = tuple(ADDRESSES)
@@ -250,3 +250,32 @@ def test_a_split_brain_that_no_monitor_saw_is_not_decided_by_seqno(
     assert outage().running() == []
     monkeypatch.setattr(election, "rival_claims", lambda *arguments: ())
     assert outage().world.overwritten
+
+
+def test_the_operator_can_give_up_a_manual_bootstrap() -> None:
+    machine = Histories()
+    manual_bootstrap_of_an_outdated_node(machine)
+    machine.start(ALL)
+    kept, server = list(machine.servers["n2"].history), machine.servers["n1"]
+    assert "--without-majority" not in recover_command.Situation(server.host, "galera").advise_running_cluster()
+    machine.stop(["n1"])
+    agent = Galera(context(server.host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
+    argv = ["galera", "--rebuild", "n1", "--yes", "--without-majority"]
+    recover_command.rebuild_node(agent, recover_command.argument_parser().parse_args(argv))
+    machine.start(ALL)
+    assert (machine.running(), server.history[: len(kept)]) == (list(ALL), kept)
+
+
+def test_the_flag_of_a_bootstrap_that_never_ran_is_no_split_brain() -> None:
+    machine = Histories()
+    machine.crash(ALL)
+    first = machine.servers["n1"]
+    Datadir(first.host.files, "/var/lib/mysql", "mysql").prepare_bootstrap(U, len(first.history))
+    first.host.files.free_bytes = 0
+    machine.start(ALL)
+    machine.start(ALL)
+    assert machine.running() == ["n2", "n3"]
+    machine.stop(ALL)
+    first.host.files.free_bytes = 10**9
+    machine.start(ALL)
+    assert machine.running() == list(ALL)

@@ -6,11 +6,14 @@ from signal import SIGKILL
 
 import pytest
 
+from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.state import NO_UUID, RUN, WAIT, NodeState
+from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
+from tests.support.calling import context
 from tests.support.fake_host import FakeCluster, FakeProcess
-from tests.support.galera_node import GaleraNode, U, others_wait_at
+from tests.support.galera_node import PEERS, GaleraNode, U, others_wait_at
 
 VIEW = f"my_uuid: {U}\n#vwbeg\nview_id: 3 {U} 29\nbootstrap: 0\nmember: {U} 0\n#vwend\n"
 
@@ -200,7 +203,12 @@ def test_retry_is_not_delayed_during_an_election(peers: NodeState, delayed: bool
     for name in ("n2", "n3"):
         node.host.cluster.write(name, "quorate-galera", peers.encode())
     assert [node.act("start")[0] for _ in range(2)] == [ERR_GENERIC] * 2
-    assert any(argv[0] == "attrd_updater" for argv in node.host.ran) == delayed
+    assert (
+        Galera(
+            context(node.host, "start", instance="galera", node="n1"), Params(Galera.parameters, PEERS)
+        ).may_delay_start()
+        == delayed
+    )
 
 
 @pytest.mark.parametrize("sst_began", [False, True])
@@ -260,3 +268,14 @@ def test_a_failing_sst_is_explained_and_its_retry_delayed() -> None:
     assert node.act("start") == (ERR_GENERIC, expected)
     node.host.clock.sleep(61)
     assert node.act("start") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize(("content", "by_ist"), [("", True), ("\0" * 100, True), (None, False)])
+def test_only_a_deleted_grastate_file_requests_an_sst(content: str | None, by_ist: bool) -> None:
+    node = joining("Primary")
+    node.host.files.remove("/var/lib/mysql/grastate.dat")
+    if content is not None:
+        node.host.files.put("/var/lib/mysql/grastate.dat", content)
+    node.host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"Recovered position: {U}:12")
+    assert node.act("start") == (SUCCESS, "")
+    assert (f"--wsrep-start-position={U}:12" in node.host.spawned[0]) == by_ist
