@@ -90,9 +90,8 @@ def _explain(cib: CibView, path: list[etree._Element], orders: Mapping[frozenset
         reason = f"it waits for a cycle of actions of {', '.join(filter(None, members))}"
     else:
         task = _COMPLETIONS.get(last.get("operation", ""), last.get("operation", ""))
-        where = f" on {last.get('on_node')}" if last.get("on_node") else ""
-        subject = f" of {_resource(last)}" if _resource(last) else ""
-        reason = f"it waits for the {_TASKS.get(task, f'action {task}')}{subject}{where}, which cannot run"
+        subject = " on ".join(filter(None, (_resource(last), last.get("on_node")))) or "the cluster"
+        reason = f"it waits for the {_TASKS.get(task, f'action {task}')} of {subject}, which cannot run"
     if constraints:
         reason += f" (order{'s' if len(constraints) > 1 else ''} {', '.join(constraints)})"
     return Stall(_TASKS[first.get("operation", "")], _resource(first), first.get("on_node", ""), reason, constraints)

@@ -64,9 +64,9 @@ def fencing_node_unreachable(context: Context) -> Iterator[Violation]:
 
 @rule(
     "fencing-device-for-nobody",
-    ERROR,
+    WARNING,
     "a fencing device has no valid target",
-    why="None of the names in its host list is a cluster node, so the device is never used.",
+    why="None of the names in its host list is a cluster node, so the device is not used until such a node joins.",
     fix="list the node names (uname -n) in pcmk_host_list or pcmk_host_map",
 )
 def fencing_device_for_nobody(context: Context) -> Iterator[Violation]:

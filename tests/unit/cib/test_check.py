@@ -83,6 +83,11 @@ def test_an_order_that_the_topology_states_is_refused_and_not_omitted(command: s
     assert (code, output.count("\n"), "--allow order-cycle" in output) == (2, 1, True), output
 
 
+def test_a_fencing_device_can_be_added_before_its_node_joins() -> None:
+    (warning,) = check("", FENCE.replace("primitive f", "primitive g").replace("n1 n2 n3", "n4"))
+    assert "fencing-device-for-nobody" in warning
+
+
 def test_a_new_cluster_that_cannot_start_is_not_generated(write: Write, tmp_path: Path) -> None:
     banned = "resources: {job: {agent: 'systemd:job', with: [galera], prefers: {n1: -INFINITY, n2: -INFINITY}}}"
     topology = write(LAB.replace("galera: {}", "galera: {prefers: {n3: -INFINITY}}") + banned)
