@@ -54,7 +54,7 @@ def decide(
         if state.phase == WAIT and state.gci != UNREADABLE and node not in ineligible
     }
     if me not in present:
-        cause = "data has diverged or was erased" if me in ineligible else "system files cannot be read"
+        cause = "data has diverged or was erased" if me in ineligible else "files are damaged or unreadable"
         return Decision(Step.WAIT, f"Cannot start: this node's {cause}", unproven=True)
     if split := find_split_brain(present):
         return Decision(Step.REFUSE, f"Split brain: {split[0]} and {split[1]} each ran without the other")
@@ -102,11 +102,8 @@ def _start_if_loss_accepted(
 def check_join(me: str, own: NodeState, running: dict[str, NodeState]) -> Decision | None:
     """Return why node *me* with the data *own* may not join the *running* nodes, or None if it may.
 
-    Invariant: a node restart overwrites no checkpoint that the cluster lacks. NDB does not check this, and it
-    reinitialises a file system whose system files it cannot read.
+    Invariant: a node restart overwrites no checkpoint that the cluster lacks. NDB does not check this.
     """
-    if own.gci == UNREADABLE:
-        return Decision(Step.REFUSE, "Cannot read the system file DBDIH/P0.sysfile")
     if cause := divergence(me, own, running):
         return Decision(Step.REFUSE, cause)
     if all(_missed_last_checkpoint(node, own) and me not in state.shared for node, state in running.items()):
@@ -120,9 +117,9 @@ def divergence(me: str, own: NodeState, running: dict[str, NodeState]) -> str:
     A running node that missed our last checkpoint has started since. It then published the last checkpoint that it
     shares with us, which is our last one unless it belongs to another cluster.
     """
-    shared = [state.shared.get(me, own.gci) for node, state in running.items() if _missed_last_checkpoint(node, own)]
-    if own.gci > min(shared, default=own.gci) + GCI_TOLERANCE:
-        return f"Data diverged from the cluster after position {min(shared)}"
+    for node, state in running.items():
+        if _missed_last_checkpoint(node, own) and own.gci > state.shared.get(me, own.gci) + GCI_TOLERANCE:
+            return f"Data diverged from the cluster after position {own.down[node]}"
     return ""
 
 

@@ -9,7 +9,7 @@ from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.rebuild import advise_rebuild
 from quorate.agents.common.recovery import Condition, DataState, read_reports
 from quorate.agents.common.timeline import Survey
-from quorate.agents.ndb import config, sysfile
+from quorate.agents.ndb import checkpoint, config, sysfile
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementClient, ManagementUnavailable, NodeStatus
 from quorate.agents.ndb.election import check_join, decide, launch_is_obsolete, peer_needs_recovery, peers_not_starting
 from quorate.agents.ndb.monitor import current_config_digest
@@ -74,6 +74,8 @@ class Start:
         self._peers = tuple(store.peers())
         self._names = config.names_by_id(config.FIRST_DATA_ID, self._peers)
         self._own = NodeState(WAIT)
+        # Why its position is UNREADABLE.
+        self._unreadable = ""
         self._started_at = context.host.clock.monotonic()
         # The management nodes' last report, by node id. Empty if none responded.
         self._statuses: dict[int, NodeStatus] = {}
@@ -131,8 +133,11 @@ class Start:
         attempt = round(self._host.clock.time() * 1000)
         try:
             self._own = self._store.position(attempt)
+            if self._own.gci > EMPTY:
+                checkpoint.require_control_files(self._host.files, f"{directory}/ndb_{own_id}_fs")
         except (ValueError, OSError) as error:
-            self._log.warning(f"start: cannot determine this node's last global checkpoint: {error}")
+            self._log.warning(f"start: cannot use this node's files: {error}")
+            self._unreadable = str(error).replace(f"{directory}/", "")
             self._own = NodeState(WAIT, UNREADABLE, attempt=attempt)
         else:
             suffix = f", completed without {', '.join(sorted(self._own.down))}" if self._own.down else ""
@@ -178,11 +183,13 @@ class Start:
             self._store.forget_restart()
             self._require_no_lost_volume(states)
             return None
+        if self._own.gci == UNREADABLE:
+            # NDB would reinitialise the directory or start without its rows. The files may only have the wrong owner.
+            raise advise_rebuild(self._unreadable, self._resource, self._me)
         running = {node: state for node, state in states.items() if node != self._me and state.phase == RUN}
         objection = check_join(self._me, self._own, running)
         if objection and objection.action is Step.REFUSE:
-            # Unreadable files may only have the wrong owner.
-            raise advise_rebuild(objection.reason, self._resource, self._me, certain=self._own.gci != UNREADABLE)
+            raise advise_rebuild(objection.reason, self._resource, self._me, certain=True)
         self._report_failed_restart()
         return objection
 

@@ -15,7 +15,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.ndb.config import DATA_DIR
+from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus
+from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
 from quorate.agents.status.observe import Observation
 from quorate.agents.status.report import Verdict, build_report
 from quorate.cib.generate.xml import render_cib
@@ -27,6 +28,8 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import engine
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images.mysql_cluster import PREFIX
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost
 from tests.support.lab.bind import install
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
@@ -41,7 +44,6 @@ services:
   ndb-mgmd: {{parameters: {{data_memory: 64M, redo_files: "4", heartbeat_interval: 5s}}}}
   ndb-data: {{}}
   ndb-sql: {{parameters: {{options: --plugin-dir={prefix}/plugin --performance-schema=OFF}}}}
-  sentinel: {{}}
 """
 FILES = f"{DATA_DIR}/ndb_13_fs"
 REBUILD = "quorate-recover ndb-data --rebuild n3"
@@ -90,12 +92,17 @@ class Cluster:
         report = build_report([Observation.decode(name, text, text) for name, text in zip(NODES, outputs, strict=True)])
         return report.verdict, report.as_text()
 
-    def data_nodes(self) -> str:
-        """Return what the first management node says about the data nodes."""
-        return self.n1.run(f"{PREFIX}/bin/ndb_mgm", "-c", self.addresses[0], "-e", "ALL STATUS").output
+    def data_nodes(self) -> dict[int, NodeStatus]:
+        """Return the statuses by node id, or nothing while the management nodes restart."""
+        host = RealHost()
+        client = ManagementClient(host, [(address, MANAGEMENT_PORT) for address in self.addresses], "")
+        try:
+            return client.data_node_statuses(Deadline(host.clock, 5))
+        except ManagementUnavailable:
+            return {}
 
     def all_started(self) -> bool:
-        return self.data_nodes().count(": started") == len(NODES)
+        return [node.status for node in self.data_nodes().values()] == [STARTED] * len(NODES)
 
     def wait_healthy(self) -> None:
         self.wait(lambda: self.all_started() and self.status()[0] is Verdict.OK)
@@ -111,9 +118,6 @@ class Cluster:
         self.wait(lambda: not self.all_started())
         self.wait(lambda: self.exit_reason() or self.all_started())
         return self.exit_reason()
-
-    def set(self, resource: str, name: str, value: str) -> None:
-        self.n1.sh(f"crm_resource -r {resource} " + (f"-p {name} -v '{value}'" if value else f"-d {name}"))
 
     def copies(self) -> list[str]:
         return self.n3.sh(f"find {DATA_DIR} -maxdepth 1 -name 'ndb_13_fs.*'").split()
@@ -133,14 +137,16 @@ class Cluster:
     @contextmanager
     def checked(self) -> Iterator[None]:
         """Begin with a healthy cluster. Afterwards, it must become healthy by itself and have all rows."""
-        self.wait_healthy()
+        self.wait(self.all_started)
         self.n3.sh(f"runuser -u mysql touch {FILES}/D1/canary")
         if "Failed Resource Actions" in self.n1.sh("crm_mon -1"):
-            self.n1.sh("crm_resource --cleanup; crm_resource --wait")
+            self.n1.sh("crm_resource --cleanup -r ndb-data; crm_resource --wait")
         began = time.monotonic()
         yield
         self.wait_healthy()
-        assert self.sql(self.n3, "SELECT COUNT(*) FROM kept.t") == str(ROWS)
+        # A query may read any replica, so count the rows of each.
+        replicas = "SELECT SUM(fixed_elem_count) FROM ndbinfo.memory_per_fragment WHERE fq_name = 'kept/def/t'"
+        assert self.sql(self.n1, f"{replicas} GROUP BY node_id").split() == [str(ROWS)] * len(NODES)
         print(f"Healthy again after {time.monotonic() - began:.0f} s")
 
 
@@ -203,7 +209,7 @@ def test_mistake_leaves_the_files_and_the_node_returns_after_its_correction(clus
         print(f"{name}: {cluster.wait_for_outcome() or 'started'}")
     finally:
         cluster.n3.sh(correction)
-    cluster.wait_healthy()
+    cluster.wait(cluster.all_started)
     assert cluster.copies() == []
     cluster.n3.sh(f"test -e {FILES}/D1/canary")
 
@@ -228,9 +234,9 @@ def test_stop_of_a_restarting_node_does_not_harm_its_only_donor(cluster: Cluster
         cluster.n1.sh("for node in n2 n3; do crm_resource --ban -r ndb-data-clone -N $node; crm_resource --wait; done")
         cluster.n3.sh(f"rm -r {FILES}; iptables -I {slow[0]}; iptables -I {slow[1]}")
         cluster.n1.sh("crm_resource --clear -r ndb-data-clone -N n3; crm_resource --wait")
-        cluster.wait(lambda: "Node 13: starting (Last completed phase 4)" in cluster.data_nodes())
+        cluster.wait(lambda: cluster.data_nodes()[13].phase > 1)
         time.sleep(10)
-        assert "Node 13: starting" in cluster.data_nodes()
+        assert cluster.data_nodes()[13].status == STARTING
         began = time.monotonic()
         cluster.n1.sh("crm_resource --ban -r ndb-data-clone -N n3; crm_resource --wait")
         print(f"The stop took {time.monotonic() - began:.0f} s")
@@ -243,17 +249,16 @@ def test_stop_of_a_restarting_node_does_not_harm_its_only_donor(cluster: Cluster
 
 
 def test_node_restart_that_fails_after_its_start_has_returned_shows_the_cause(cluster: Cluster) -> None:
-    cluster.set("ndb-data", "transfer_wait", "0")
+    crash = "while sleep 0.5; do ! test -e /run/quorate/ndb-data.restarting || pkill -SEGV -x ndbmtd; done"
+    cluster.n3.sh("crm_resource -r ndb-data -p transfer_wait -v 0; crm_resource --wait")
     try:
-        cluster.n1.sh("crm_resource --wait")
-        cluster.n3.sh(next(each.cause for each in DAMAGED_FILES if each.name == "zero-ndb-data-redo-log"))
+        cluster.n3.sh(f"systemd-run --unit crash sh -c '{crash}'; pkill -KILL -x ndbmtd")
         assert cluster.wait_for_outcome().startswith("Node restart failed")
         reports = {cluster.status()[1] for _ in range(10)}
         print(*reports, sep="\n")
         assert not any("wait until it has joined" in text for text in reports)
-        cluster.rebuild()
     finally:
-        cluster.set("ndb-data", "transfer_wait", "")
+        cluster.n3.sh("systemctl stop crash; crm_resource -r ndb-data -d transfer_wait")
 
 
 def test_second_cluster_is_stopped_and_keeps_its_data(cluster: Cluster) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.common.clustered import Diverged, Joining
+from quorate.agents.common.membership import Membership
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
@@ -589,6 +590,38 @@ def test_tables_without_a_readable_system_file_are_not_handed_to_ndb(
     assert host.spawned == []
 
 
+CONTROL_FILE = b"NDBBCKUP".ljust(4096, b"\0")
+
+
+@pytest.mark.parametrize(
+    ("changes", "starts"),
+    [
+        ({}, True),
+        ({"0/T13F0.ctl": CONTROL_FILE[:2048]}, False),
+        ({"0/T13F0.ctl": bytes(4096)}, False),
+        ({"0/T13F0.ctl": None}, False),
+        ({"0/T13F0.ctl": b"", "0/T2F0.ctl": b""}, False),
+        ({"0/T13F0.ctl": None, "0/T2F0.ctl": None, "0/T13F0.Data": None}, False),
+        # What a power loss or a dropped table can leave.
+        ({"1/T13F0.ctl": bytes(4096)}, True),
+        ({"0/T13F0.ctl": b""}, True),
+        ({"1/T99F0.Data": b"rows"}, True),
+    ],
+)
+def test_node_without_its_checkpoint_is_not_started_with_empty_tables(
+    site: Site, monkeypatch: pytest.MonkeyPatch, changes: dict[str, bytes | None], starts: bool
+) -> None:
+    host = joins_running_peers(site, monkeypatch)
+    for table in (2, 13, 14):
+        host.files.put(f"{DATA}/ndb_11_fs/D1/DBDIH/S{table}.FragList")
+    intact = {"0/T2F0.ctl": CONTROL_FILE, "0/T13F0.ctl": CONTROL_FILE, "0/T13F0.Data": b"rows"}
+    for name, content in {**intact, **changes}.items():
+        if content is not None:
+            host.files.content[f"{DATA}/ndb_11_fs/LCP/{name}"] = content
+    reason = site.act(NdbData, "start")[1]
+    assert (bool(host.spawned), reason.endswith(REBUILD)) == (starts, not starts)
+
+
 def test_node_restart_that_fails_after_its_start_is_reported(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     host = joins_running_peers(site, monkeypatch)
     assert site.act(NdbData, "start") == (SUCCESS, "")
@@ -638,7 +671,7 @@ def test_smaller_cluster_is_stopped_at_once_and_keeps_its_data(site: Site) -> No
     host = running_node(site)
     site.write_sysfile("n1", 200, n2=90, n3=90)
     site.publish("n2", "run:1:n1=50,n2=50,n3=50")
-    assert site.data_node().membership() == ("", ["n1"])
+    assert site.data_node().membership() == Membership("", ["n1"])
     with pytest.raises(Diverged):
         site.data_node().inspect()
     assert site.act(NdbData, "monitor")[0] == ERR_GENERIC
