@@ -1,6 +1,6 @@
 """The rendered files of ``tls: all``, with the agents and real services on one node.
 
-The smoke scenarios on ``lab/topologies/tls.yaml`` cover a cluster.
+For a cluster, run ``quorate chaos run smoke --topology lab/topologies/tls.yaml``.
 """
 
 from __future__ import annotations
