@@ -203,6 +203,9 @@ class Daemon(Supervised):
             announce = True
         process = process or self._adopt_external_server() or self._find_unrecorded_main(self.pid_record())
         if process is None:
+            # A cleanup causes a probe. It would not remove the delay, which crm_failcount shows even after its end.
+            if self.context.probe and self.host.files.exists(self._marker("start-failed")):
+                self._remove_delay()
             return NOT_RUNNING
         self._take_over()
         _require_not_suspended(process)
@@ -262,7 +265,7 @@ class Daemon(Supervised):
             if self.context.node_id:
                 remove_delay(self.context)
         except OcfError as error:
-            self.log.info(f"start: an expired retry delay stays in the CIB: {error}")
+            self.log.info(f"{self.context.action}: a retry delay, which expires by itself, stays in the CIB: {error}")
 
     def _start(self) -> None:
         self._unregister()
