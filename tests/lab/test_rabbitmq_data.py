@@ -38,9 +38,11 @@ rm -f /etc/rabbitmq/{{advanced.config,enabled_plugins}} {CONF}
 echo -n cookie | install -o rabbitmq -m 400 /dev/stdin {HOME}/.erlang.cookie
 printf '%s="+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"\\n' SERVER_ADDITIONAL_ERL_ARGS CTL_ERL_ARGS >{ENV}
 """
+# After OCF_ERR_ARGS, Pacemaker retries only when the failure expires.
 RESOURCE = """
 property stonith-enabled=false start-failure-is-fatal=false load-threshold=9000%
-primitive rabbitmq ocf:quorate:rabbitmq params peers="n1={0} n2={1} n3={2}" meta migration-threshold=1000 \\
+primitive rabbitmq ocf:quorate:rabbitmq params peers="n1={0} n2={1} n3={2}" \\
+    meta migration-threshold=1000 failure-timeout=60s \\
     op start timeout=240 op stop timeout=120 op monitor interval=5 timeout=60
 clone rabbitmq-clone rabbitmq
 """
