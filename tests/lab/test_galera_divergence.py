@@ -93,14 +93,17 @@ def test_replication_switched_off_for_a_moment(lab: Lab, password: str) -> None:
 
 
 def test_manual_bootstrap_of_an_outdated_node_overwrites_no_newer_one(lab: Lab, password: str) -> None:
-    ban = "crm_resource --resource galera-clone --wait --ban --node"
-    shell(lab, "n1", f"{ban} n1; {ban} n2")
+    def ban(node: str) -> None:
+        shell(lab, "n1", f"crm_resource --resource galera-clone --ban --node {node}")
+        wait_until("the server is stopped", lambda: lab.exec(node, ["pgrep", "-x", "mariadbd"], check=False).rc)
+
+    ban("n1")
+    ban("n2")
     write(lab, "n3", password, 5)
-    shell(lab, "n1", f"{ban} n3")
+    ban("n3")
     with maintenance(lab, "n1"):
         shell(lab, "n1", f"{BOOTSTRAP} crm_resource --resource galera-clone --clear --node n1")
         write(lab, "n1", password, 12)
-        shell(lab, "n1", "crm_resource --refresh --resource galera --node n1 --wait")
     shell(lab, "n1", "crm_resource --resource galera-clone --clear")
     wait_for_exit_reason(lab, "Data diverged from the cluster")
     # n2 has the seqno at which n1 left, and one more for that change of the membership.
