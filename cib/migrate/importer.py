@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import product
 from typing import Any
 
 import yaml
@@ -15,6 +17,7 @@ from quorate.agents import registry
 from quorate.cib import options, secret
 from quorate.cib.agent_equivalents import Translation, translate
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
+from quorate.cib.lint.graph import reachable
 from quorate.cib.plan.update_resources import CLONE_STRUCTURE
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.fencing import Device
@@ -205,8 +208,7 @@ class _Importer:
             yield "its permanent location constraints and clone-max allow no instance on a cluster node"
         names = cib.constraint_names(resource.id)
         orders = [each for each in start_orders(cib) if each.then in names and each.score]
-        colocations = [each for each in all_colocations(cib) if each.dependent in names and each.score >= INFINITY]
-        for other in (part for each in colocations for part in cib.primitives_of(each.primary)):
+        for other in self._companions(resource):
             if _STORAGE_AGENTS.fullmatch(other.type) and (not cib.clone_of(other.id) or cib.is_promotable(other.id)):
                 yield f"its storage {other.id} moves between nodes"
         if resource.has_data:
@@ -216,6 +218,19 @@ class _Importer:
             parts = cib.primitive_ids(order.first) if is_paired(cib, order) else ()
             if any(set(nodes) - set(self._cold_start.where(part)) for part in parts):
                 yield f"as an interleaved clone it would run only beside {order.first}; make {order.id} optional"
+
+    def _companions(self, resource: Primitive) -> list[Primitive]:
+        """Return what must run on the node of *resource*, through any chain of groups and mandatory colocations."""
+        cib = self.cib
+        beside: dict[str, set[str]] = defaultdict(set)
+        for each in (each for each in all_colocations(cib) if each.score >= INFINITY):
+            for dependent, primary in product(cib.primitive_ids(each.dependent), cib.primitive_ids(each.primary)):
+                beside[dependent].add(primary)
+                # What follows a single instance is always beside it. A clone also runs without its dependents.
+                if not cib.clone_of(primary):
+                    beside[primary].add(dependent)
+        found = reachable(beside, resource.id)
+        return [each for each in cib.primitives if each.id in found]
 
     def _member_obstacles(
         self, resource: Primitive, result: Translation, nodes: list[str], instances: int

@@ -24,6 +24,11 @@ def check_addresses(topology: Topology, items: Mapping[str, Entry]) -> None:
         other = owners.get(host, owner) if section == "fencing" else owners.setdefault(host, owner)
         if fault or other != owner:
             raise items[section].place.problem(f"{owner} cannot be at {text}, which {fault or f'belongs to {other}'}")
+    # A power switch or hypervisor may be at the address of another node, but not of one that it must switch off.
+    for device in () if local else topology.fencing:
+        for text in (text for name, text in device.parameters if name in ("ip", "ipaddr")):
+            if (owner := owners.get(canonical_host(text), "")) in {f"node {name}" for name in device.nodes}:
+                raise items["fencing"].place.problem(f"{device.name} cannot be at {text}, because it fences {owner}")
 
 
 def _addresses(topology: Topology, items: Mapping[str, Entry]) -> Iterator[tuple[str, str, str]]:

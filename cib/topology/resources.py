@@ -8,6 +8,7 @@ from collections.abc import Collection
 from quorate.cib import duration, options
 from quorate.cib.agent_metadata import Metadata, query_metadata
 from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.query.values import boolean
 from quorate.cib.topology import keys, order
 from quorate.cib.topology.model import SENTINEL, Resource
 from quorate.cib.topology.names import identifier
@@ -136,7 +137,7 @@ def with_address_defaults(agent: str, parameters: Pairs) -> Pairs:
     deprecated address is avoided (RFC 6724, rule 3). See https://bugs.launchpad.net/bugs/1686357.
     """
     given = dict(parameters)
-    if agent == ADDRESS_AGENT and ":" in given.get("ip", "") and "lvs_ipv6_addrlabel" not in given:
+    if agent == ADDRESS_AGENT and ":" in given.get("ip", "") and not boolean(given.get("lvs_ipv6_addrlabel")):
         given.setdefault("preferred_lft", "0")
     return tuple(sorted(given.items()))
 

@@ -193,7 +193,8 @@ def monitor_lost_behind_others(context: Context) -> Iterator[Violation]:
     WARNING,
     "a timeout is shorter than the agent advises",
     why="The action can time out although it would have succeeded. A stop timeout causes the node to be fenced. "
-    "This is a note except for databases, brokers and ocf:quorate agents: other advice is often generous.",
+    "Advice is often generous, so this is a note except for ocf:quorate agents, and for a database or broker that "
+    "gets at most Pacemaker's default of 20s to start, stop or change its role.",
     fix="set at least the timeout advised in the agent's metadata",
 )
 def timeout_below_advice(context: Context) -> Iterator[Violation]:
@@ -217,7 +218,8 @@ def timeout_below_advice(context: Context) -> Iterator[Violation]:
 
 def _short_timeout(element: etree._Element, primitive: Primitive, action: str, timeout: int, advised: int) -> Violation:
     text = f"{primitive.id}: {action} timeout is {canonical(timeout)}, {primitive.agent} advises {canonical(advised)}"
-    return Violation(element, text, advisory=not primitive.has_data and primitive.provider != QUORATE_PROVIDER)
+    hasty = primitive.has_data and timeout <= DEFAULT_TIMEOUT and action not in ("monitor", "notify")
+    return Violation(element, text, advisory=not hasty and primitive.provider != QUORATE_PROVIDER)
 
 
 @rule(

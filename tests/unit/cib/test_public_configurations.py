@@ -23,6 +23,7 @@ from tests.support.cib.topologies import changed
 from tests.unit.cib.conftest import Write
 
 IPMI = "  - {name: ipmi, template: ipmi, hosts: {n1: 192.0.2.111, n2: 192.0.2.112}, parameters: {username: fence}}\n"
+PGSQL = "primitive db ocf:heartbeat:pgsql op monitor interval=10s"
 WATCHDOG = "  - {name: watchdog, template: watchdog}\n"
 
 
@@ -60,6 +61,8 @@ def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
         (case("good-hana.crm", "clone hana-clone hana meta promotable=true", "ms hana-clone hana meta"), []),
         (case("good-hana.crm", " op monitor interval=60s timeout=60s"), []),
         (case("good-hana.crm", "=5000", "=1 failure-timeout=60"), []),
+        (case("good-hana.crm", "op_defaults timeout=600", f"op_defaults timeout=60\n{PGSQL}"), []),
+        (case("good-gfs2.crm", "op_defaults timeout=100s", PGSQL), ["timeout-below-advice"] * 2),
         (case("good-gfs2.crm"), []),
         (case("good-gfs2.crm", "op_defaults timeout=100s\n"), []),
         (case("why-require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'), []),
@@ -103,6 +106,20 @@ def test_a_bmc_at_the_nodes_own_address_is_an_error() -> None:
 def test_an_address_that_cannot_be_right_is_rejected(old: str, new: str, message: str) -> None:
     with pytest.raises(Problem, match=message):
         parse_topology(case("site-d-ipv6.yaml", old, new))
+
+
+def test_a_power_switch_at_the_address_of_its_target_is_rejected() -> None:
+    switch = "  - {name: pdu, agent: fence_apc, parameters: {ip: 192.0.2.12}}\n"
+    with pytest.raises(Problem, match=r"pdu cannot be at 192\.0\.2\.12, because it fences node n2"):
+        parse_topology(case("site-b-two-nodes-watchdog.yaml", WATCHDOG, switch))
+    parse_topology(case("site-b-two-nodes-watchdog.yaml", WATCHDOG, switch.replace("}}", "}, nodes: [n1]}") + WATCHDOG))
+
+
+@pytest.mark.parametrize(("label", "lifetime"), [("false", "0"), ("true", None)])
+def test_only_an_enabled_address_label_replaces_the_deprecation(label: str, lifetime: str | None) -> None:
+    text = case("site-d-ipv6.yaml", "eth1}", f"eth1, parameters: {{lvs_ipv6_addrlabel: {label}}}}}")
+    (address,) = (each for each in parse_topology(text).resources if each.name == "vip-public")
+    assert dict(address.primitives[0].parameters).get("preferred_lft") == lifetime
 
 
 def test_further_parameters_of_an_address() -> None:

@@ -108,6 +108,8 @@ OTHER = "primitive d Dummy\nclone dc d\nlocation l dc -inf: n3\n"
         (f"{API}clone c p\nprimitive hv ocf:pacemaker:remote", "remote node hv"),
         (f"{API}clone c p\n{OTHER}order o dc c", "only beside dc"),
         (f"{API}primitive fs Filesystem\ncolocation k inf: p fs", "storage fs moves"),
+        (f"{API}primitive fs Filesystem\ncolocation k inf: fs p", "storage fs moves"),
+        (f"{API}primitive fs Filesystem\nprimitive v IPaddr2\ngroup g fs v\ncolocation k inf: p v", "storage fs moves"),
         (f"{API}primitive vip IPaddr2\ngroup g vip p", "group g"),
         ("primitive p systemd:rabbitmq-server", "single server"),
         (f"{MQ} meta clone-max=2", "runs 2 server(s)"),
@@ -131,6 +133,10 @@ def test_a_service_that_would_get_other_nodes_instances_or_storage_is_refused(cl
 def test_a_resource_that_is_not_cloned_keeps_its_one_instance(agent: str) -> None:
     (service,) = topology(f"primitive p {agent}")["services"].values()
     assert service["meta"] == {"clone-max": "1"}
+
+
+def test_storage_that_only_follows_a_clone_is_not_its_storage() -> None:
+    assert topology(f"{API}clone c p\nprimitive fs Filesystem\ncolocation k inf: fs c")["services"]
 
 
 def test_a_connectivity_rule_does_not_restrict_a_service() -> None:
