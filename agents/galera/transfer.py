@@ -54,7 +54,13 @@ def end_helpers(host: Host, server: Process, find: Callable[[], list[Process]], 
 def find_failure(log: list[str]) -> tuple[str, str] | None:
     """Return the donor ("" if unknown) and the cause, if the joiner's last run in *log* shows a failed transfer."""
     begin = max((index for index, line in enumerate(log) if "Starting MariaDB" in line), default=0)
-    causes = [match[1] or match[2] for line in log[begin:] if (match := _FAILURE.search(line))]
+    matches = ((index, _FAILURE.search(log[index])) for index in range(begin, len(log)))
+    # If a command of the script fails, only the line before the script's cleanup says why.
+    causes = [
+        log[index - 1] if index and "Cleanup after exit" in match[0] else match[1] or match[2]
+        for index, match in matches
+        if match
+    ]
     donors = [match[1] for line in log[begin:] if (match := _DONOR.search(line))]
     if not causes:
         return None

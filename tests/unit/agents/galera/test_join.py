@@ -8,6 +8,7 @@ import pytest
 
 from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.state import NO_UUID, RUN, WAIT, NodeState
+from quorate.agents.galera.transfer import find_failure
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
@@ -279,3 +280,11 @@ def test_only_a_deleted_grastate_file_requests_an_sst(content: str | None, by_is
     node.host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"Recovered position: {U}:12")
     assert node.act("start") == (SUCCESS, "")
     assert (f"--wsrep-start-position={U}:12" in node.host.spawned[0]) == by_ist
+
+
+def test_the_command_that_failed_in_the_sst_script_is_quoted() -> None:
+    log = [
+        "mkdir: cannot create directory",
+        "WSREP_SST: [ERROR] Cleanup after exit with status: 1 (20261226 21:28:48.045)",
+    ]
+    assert find_failure(log) == ("", log[0])
