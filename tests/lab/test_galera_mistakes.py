@@ -20,11 +20,11 @@ MISTAKES = {
     "innodb_bufer_pool_size = 1G": "innodb_bufer_pool_size",
     "binlog_format = rows": "rows",
     "innodb_buffer_pool_size = 9000G": "memory",
-    "innodb_page_size = 4k": "InnoDB",
-    "innodb_log_group_home_dir = /srv/not-mounted": "InnoDB",
-    "innodb_data_file_path = ibdata1:1G": "ibdata1",
+    "innodb_page_size = 4k": "page size",
+    "innodb_log_group_home_dir = /srv/not-mounted": "ib_logfile0",
+    "innodb_data_file_path = ibdata1:1G": "different size",
     "aria_log_dir_path = /srv/not-mounted": "/srv/not-mounted",
-    "log_bin = /srv/not-mounted/binlog": "/srv/not-mounted",
+    "log_bin = /srv/not-mounted/binlog": "binlog.index",
     "bind_address = no-such-host": "Can't",
     "wsrep_on = OFF": "wsrep_on",
     "wsrep_provider = /usr/lib/galera/missing.so": "missing.so",
@@ -62,14 +62,13 @@ def test_the_node_keeps_its_data_and_returns_once_corrected(lab: Lab, password: 
             kill(lab, "n3")
         else:
             lab.exec("n3", ["crm_resource", "--fail", "--resource", "galera", "--node", "n3"])
-        wait_until("the start has failed", lambda: failed_start(lab, "n3"), 90)
-        print(reason := failed_start(lab, "n3"))
+        wait_until("an exit reason names the mistake", lambda: MISTAKES[mistake] in failed_start(lab, "n3"), 90)
+        print(failed_start(lab, "n3"))
         write(lab, "n1", password, 5)
     finally:
         lab.exec("n3", ["rm", OPTION_FILE])
     health.wait_serving(lab)
     assert (rows(lab, "n3", password), sql(lab, "n3", "SELECT COUNT(*) FROM legacy")) == (5, "1")
-    assert MISTAKES[mistake] in reason
 
 
 def ban(lab: Lab, node: str) -> float:
