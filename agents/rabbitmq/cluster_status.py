@@ -140,8 +140,8 @@ def exists_only_on(row: Row, broker: str) -> bool:
     """Return whether the stopped *broker* has the only copy of a queue, given a ``list_queues`` row of another one."""
     if members := string_list(row.get("members")):
         return members == [broker]
-    # A classic queue keeps the pid of its stopped leader unless a mirror has taken over.
-    return str(row.get("pid")).startswith(f"<{broker}.")
+    # A classic queue is down unless a mirror has taken over. JSON output does not name its node, so it may be another.
+    return row.get("state") == "down"
 
 
 def summarise(problems: Iterable[tuple[str, str]]) -> list[str]:

@@ -55,7 +55,7 @@ def queues_only_here(broker: Broker, peer: str) -> list[str]:
     return [
         str(row.get("name"))
         for vhost in control.rows("list_vhosts", "name", *via_peer)
-        for row in control.rows("list_queues", "--vhost", str(vhost.get("name")), "name", "pid", "members", *via_peer)
+        for row in control.rows("list_queues", "--vhost", str(vhost.get("name")), "name", "state", "members", *via_peer)
         if exists_only_on(row, broker.name())
     ]
 

@@ -87,7 +87,8 @@ def test_stopping_a_joiner_leaves_its_donor_primary(lab: Lab, password: str) -> 
     try:
         lab.exec("n1", ["crm_resource", "--clear", "--resource", "galera-clone", "--node", "n2"])
         wait_until("the SST runs", lambda: "Waiting for SST streaming" in lab.exec("n2", ["cat", LOG]).out)
-        lab.exec("n1", ["crm_resource", "--wait"], timeout=120)
+        query = ["attrd_updater", "--query", "--name", "quorate-galera"]
+        wait_until("the start has returned", lambda: "transfer:" in lab.exec("n2", query, check=False).out)
         print(f"the stop took {ban(lab, 'n2'):.0f} s")
     finally:
         lab.exec("n2", ["sh", "-c", f"iptables -D {throttle}"])

@@ -108,10 +108,10 @@ def after_first_run(directory: str = "") -> RabbitNode:
 @pytest.mark.parametrize(
     ("row", "joins"),
     [
-        ({"pid": "<rabbit@n1.1.2.3>", "members": ""}, False),
-        ({"pid": "", "members": ["rabbit@n1"]}, False),
-        ({"pid": "<rabbit@n10.1.2.3>", "members": ""}, True),
-        ({"pid": "<rabbit@n1.1.2.3>", "members": ["rabbit@n1", "rabbit@n2", "rabbit@n3"]}, True),
+        ({"state": "down", "members": ""}, False),
+        ({"state": "down", "members": ["rabbit@n1"]}, False),
+        ({"state": "running", "members": ""}, True),
+        ({"state": "down", "members": ["rabbit@n1", "rabbit@n2", "rabbit@n3"]}, True),
     ],
 )
 def test_unmounted_volume_does_not_give_up_its_queues(row: dict[str, object], joins: bool) -> None:
