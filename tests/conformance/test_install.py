@@ -364,7 +364,11 @@ def mysql(peer: socket.socket) -> None:
     peer.recv(4096)
     peer.sendall(packet(2, b"\x00\x00\x00\x02\x00\x00\x00"))
     request = peer.recv(4096)
-    rows: tuple[tuple[bytes, bytes], ...] = ((b"wsrep_cluster_status", b"Primary"), (b"wsrep_ready", b"ON"))
+    rows: tuple[tuple[bytes, bytes], ...] = (
+        (b"wsrep_cluster_status", b"Primary"),
+        (b"wsrep_ready", b"ON"),
+        (b"wsrep_local_state_comment", b"Synced"),
+    )
     if b"Ndb_" in request:
         rows = ((b"Ndb_number_of_ready_data_nodes", b"3"),)
     parts = [b"\x02", b"\x03def" + b"\0" * 20, b"\x03def" + b"\0" * 20, b"\xfe\0\0\2\0"]
