@@ -47,7 +47,7 @@ def delay_next_start(context: Context) -> None:
 
 
 def remove_delay(context: Context) -> None:
-    """Delete a delay that is over, so that it confuses nobody who reads the CIB. Raises OcfError."""
+    """Delete the delay, which crm_failcount shows as INFINITY even after it has expired. Raises OcfError."""
     _update_status(context, "--delete", Element("instance_attributes", id=_set_id(context)))
 
 
