@@ -37,7 +37,7 @@ export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
 .NOTPARALLEL:
-INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.agents.installer
+INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.admin.installer
 
 .PHONY: help
 help: ## List the targets
@@ -104,8 +104,8 @@ check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and buil
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
-	$(BIN)/vermin --target=3.9- --violations --no-tips agents lib
-	$(BIN)/python -I tests/support/python39.py agents lib
+	$(BIN)/vermin --target=3.9- --violations --no-tips admin agents lib
+	$(BIN)/python -I tests/support/python39.py admin agents lib
 
 .PHONY: docs
 docs: $(VENV)/.installed ## Build the documentation in build/docs and check its links

@@ -1,1 +1,1 @@
-"""Operator tools for RabbitMQ and NDB schemas. Agents never import them."""
+"""What a person runs against a cluster. Most of it is also installed on the nodes (see ``commands``)."""

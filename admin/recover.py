@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.admin.doctor.node import Node, Request
 from quorate.agents import registry
 from quorate.agents.common import rebuild
 from quorate.agents.common import timeline as timelines
@@ -27,7 +28,6 @@ from quorate.agents.common.recovery import (
     approval_attribute,
     read_reports,
 )
-from quorate.lib.admin.doctor.node import Node, Request
 from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT

@@ -1,4 +1,4 @@
-"""The list of agents, and of the commands that are installed with them.
+"""The list of agents.
 
 Importing this module imports no agent, so an OCF action pays only for the one that it loads. ``AGENTS`` (every class),
 ``SERVICE_AGENTS`` (those of a topology's ``services``, in start order) and ``BY_NAME`` import them when accessed.
@@ -31,7 +31,7 @@ SERVICE_CLASSES = {
     "ceilometer-central": ("quorate.agents.openstack.ceilometer_central", "CeilometerCentral"),
     "ceilometer-notification": ("quorate.agents.openstack.ceilometer_notification", "CeilometerNotification"),
     "dashboard": ("quorate.agents.openstack.dashboard", "Dashboard"),
-    "sentinel": ("quorate.agents.sentinel", "Sentinel"),
+    "sentinel": ("quorate.agents.sentinel.agent", "Sentinel"),
 }
 # All agents. The additional ones are configured by other keys of a topology.
 CLASSES = {
@@ -42,19 +42,8 @@ CLASSES = {
     "sriov-vfs": ("quorate.agents.compute.sriov_vfs", "SriovVfs"),
 }
 
-# Command in /usr/sbin -> (module, summary for the manual page).
-COMMANDS = {
-    "quorate-doctor": ("quorate.agents.doctor.command", "check cluster nodes for configuration faults"),
-    "quorate-rabbitmq-forget": ("quorate.lib.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
-    "quorate-recover": ("quorate.agents.recover_command", "start a Galera or NDB cluster without its absent nodes"),
-    "quorate-sentinel": ("quorate.agents.sentinel_command", "detect service failures between Pacemaker's monitors"),
-    "quorate-status": ("quorate.agents.status.command", "show whether each service of the cluster is usable"),
-}
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from types import ModuleType
-
     from quorate.lib.ocf.agent import Agent
 
     AGENTS: tuple[type[Agent], ...]
@@ -77,8 +66,3 @@ def load(name: str) -> type[Agent]:
     module, class_name = CLASSES[name]
     agent: type[Agent] = getattr(__import__(module, fromlist=["*"]), class_name)
     return agent
-
-
-def load_command(name: str) -> ModuleType:
-    """Import the module of command *name*, which has ``main()`` and ``argument_parser()``. Raises KeyError."""
-    return __import__(COMMANDS[name][0], fromlist=["*"])

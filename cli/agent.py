@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from quorate import __version__
-from quorate.agents.installer import contents, deb, operations
+from quorate.admin.installer import contents, deb, operations
 from quorate.agents.registry import AGENTS, BY_NAME
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.agent import Agent

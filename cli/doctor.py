@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
-from quorate.agents.doctor.command import CHECK_NAMES, DEFAULT_TIMEOUT, examine, host_of, parse_targets
+from quorate.admin.doctor.command import CHECK_NAMES, DEFAULT_TIMEOUT, examine, host_of, parse_targets
+from quorate.admin.doctor.model import EXIT_CODES
+from quorate.admin.doctor.node import Request
+from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.reader import read_topology
-from quorate.lib.admin.doctor.model import EXIT_CODES
-from quorate.lib.admin.doctor.node import Request
-from quorate.lib.admin.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.lib.errors import Problem
 
 

@@ -7,15 +7,15 @@ import shlex
 
 import click
 
+from quorate.admin.rabbitmq import oslo
+from quorate.admin.rabbitmq.collect import read_broker
+from quorate.admin.rabbitmq.ctl import Ctl, Run, local
+from quorate.admin.rabbitmq.forget_command import forget_member
+from quorate.admin.rabbitmq.plan import STRATEGIES, plan
+from quorate.admin.rabbitmq.render import render
 from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import open_lab
 from quorate.lab.docker import engine
-from quorate.lib.admin.rabbitmq import oslo
-from quorate.lib.admin.rabbitmq.collect import read_broker
-from quorate.lib.admin.rabbitmq.ctl import Ctl, Run, local
-from quorate.lib.admin.rabbitmq.forget_command import forget_member
-from quorate.lib.admin.rabbitmq.plan import STRATEGIES, plan
-from quorate.lib.admin.rabbitmq.render import render
 from quorate.lib.errors import Problem
 
 LAB = click.option("--lab", "lab_name", metavar="NAME", help="Use the brokers of lab NAME.")

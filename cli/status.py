@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from quorate.agents.status.command import DEFAULT_TIMEOUT, collect, show
-from quorate.agents.status.report import Verdict
+from quorate.admin.status.command import DEFAULT_TIMEOUT, collect, show
+from quorate.admin.status.report import Verdict
 
 WATCH = click.option(
     "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."

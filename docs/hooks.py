@@ -16,12 +16,13 @@ from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
-from quorate.agents.registry import AGENTS, COMMANDS, load_command
+from quorate.admin.commands import COMMANDS, load_command
+from quorate.admin.ndb_schema import rules as ndb_rules
+from quorate.admin.ndb_schema.behaviour import DIFFERENCES
+from quorate.agents.registry import AGENTS
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import THEMES
 from quorate.cli.main import quorate_command
-from quorate.lib.admin.ndb_schema import rules as ndb_rules
-from quorate.lib.admin.ndb_schema.behaviour import DIFFERENCES
 from quorate.lib.ocf.declare import Parameter
 
 ROOT = Path(__file__).resolve().parents[1]

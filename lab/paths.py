@@ -9,7 +9,7 @@ PROJECT = Path(__file__).resolve().parents[1]
 """The checkout, or the package directory of an installed wheel."""
 
 LAB = Path(__file__).resolve().parent
-IMAGE = LAB / "image"
+IMAGE = LAB / "images" / "dockerfiles"
 DEFAULT_TOPOLOGY = LAB / "topology.yaml"
 QUORUM_TOPOLOGY = LAB / "topologies" / "quorum.yaml"
 POLLING_TOPOLOGY = LAB / "topologies" / "polling.yaml"

@@ -1,1 +1,1 @@
-"""The framework and the general checks of ``quorate doctor``. :mod:`quorate.agents.doctor.checks` lists all checks."""
+"""The framework and the general checks of ``quorate doctor``. :mod:`quorate.admin.doctor.checks` lists all checks."""

@@ -8,10 +8,10 @@ import time
 from collections.abc import Iterator
 from datetime import datetime, timezone
 
+from quorate.admin.doctor.model import ERROR, WARNING, Check, Finding
+from quorate.admin.doctor.node import Node, Service
 from quorate.agents.galera.layout import server_options
 from quorate.agents.openstack.oslo_service import OsloService
-from quorate.lib.admin.doctor.model import ERROR, WARNING, Check, Finding
-from quorate.lib.admin.doctor.node import Node, Service
 
 WARNING_DAYS = 60
 _DAY = 86400

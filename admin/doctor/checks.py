@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.doctor import certificates, galera, keys, sriov
-from quorate.lib.admin.doctor import client, clock, network, packages, units
+from quorate.admin.doctor import certificates, client, clock, galera, keys, network, packages, sriov, units
 
 CHECKS = (
     packages.PACKAGES,

@@ -9,8 +9,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from quorate.lib.admin.doctor.model import UNKNOWN, Check, Finding
-from quorate.lib.admin.doctor.node import TIMEOUT, Node
+from quorate.admin.doctor.model import UNKNOWN, Check, Finding
+from quorate.admin.doctor.node import TIMEOUT, Node
 from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.system.systemd import ENVIRONMENT
 

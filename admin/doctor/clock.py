@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from quorate.lib.admin.doctor.model import UNKNOWN, WARNING, Check, Finding
-from quorate.lib.admin.doctor.node import Node
+from quorate.admin.doctor.model import UNKNOWN, WARNING, Check, Finding
+from quorate.admin.doctor.node import Node
 from quorate.lib.system.ownership import all_processes
 
 MAX_SKEW = 1.0

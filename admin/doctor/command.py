@@ -12,12 +12,12 @@ import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from quorate.admin.doctor import ssh
+from quorate.admin.doctor.checks import CHECKS
+from quorate.admin.doctor.model import EXIT_CODES, UNKNOWN, Check, Finding, Inspection, Report, inspect
+from quorate.admin.doctor.node import Node, Request
 from quorate.agents import registry
-from quorate.agents.doctor.checks import CHECKS
-from quorate.lib.admin.doctor import ssh
-from quorate.lib.admin.doctor.model import EXIT_CODES, UNKNOWN, Check, Finding, Inspection, Report, inspect
-from quorate.lib.admin.doctor.node import Node, Request
-from quorate.lib.admin.doctor.parallel import call_each
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.host import RealHost
 
@@ -61,7 +61,7 @@ def examine(
         if os.geteuid():
             raise Unavailable("checking this node needs root, to read keys and processes; or name hosts to use ssh")
         return Report({os.uname().nodename: inspect_here(Request(checks=checks, salt=salt))}, _selected(checks))
-    from quorate.agents.installer.contents import code
+    from quorate.admin.installer.contents import code
 
     argv = ssh_command(command, timeout)
     sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items() if path.endswith(".py")}

@@ -9,12 +9,12 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
+from quorate.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
+from quorate.admin.doctor.node import Node, Service
+from quorate.admin.doctor.packages import missing
 from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.agents.galera.client import GaleraClient
 from quorate.agents.galera.layout import require_reachable, server_options
-from quorate.lib.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
-from quorate.lib.admin.doctor.node import Node, Service
-from quorate.lib.admin.doctor.packages import missing
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact

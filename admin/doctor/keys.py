@@ -8,10 +8,10 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
+from quorate.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
+from quorate.admin.doctor.node import COROSYNC_CONF, HORIZON, Node
+from quorate.admin.doctor.resources import REMOTE
 from quorate.agents.openstack import horizon_settings, oslo_config
-from quorate.lib.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
-from quorate.lib.admin.doctor.node import COROSYNC_CONF, HORIZON, Node
-from quorate.lib.admin.doctor.resources import REMOTE
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files

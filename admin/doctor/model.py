@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from quorate.lib.admin.doctor.node import Node
+from quorate.admin.doctor.node import Node
 from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact

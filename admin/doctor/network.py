@@ -7,9 +7,9 @@ import ipaddress
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from quorate.lib.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding
-from quorate.lib.admin.doctor.node import TIMEOUT, Node, Service
-from quorate.lib.admin.doctor.parallel import call_each
+from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding
+from quorate.admin.doctor.node import TIMEOUT, Node, Service
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
 from quorate.lib.system.ownership import all_processes, open_files, read_proc
 from quorate.lib.system.process import Process, user_ids

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from quorate.lib.admin.doctor.resources import QUORATE, Resource, members, read_cib, resources_on
+from quorate.admin.doctor.resources import QUORATE, Resource, members, read_cib, resources_on
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params

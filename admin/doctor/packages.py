@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.lib.admin.doctor.model import WARNING, Check, Finding
-from quorate.lib.admin.doctor.node import Node
-from quorate.lib.admin.doctor.resources import QUORATE
+from quorate.admin.doctor.model import WARNING, Check, Finding
+from quorate.admin.doctor.node import Node
+from quorate.admin.doctor.resources import QUORATE
 
 OCF_AGENTS = "/usr/lib/ocf/resource.d"
 PYTHON = "/usr/bin/python3"

@@ -5,12 +5,12 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
+from quorate.admin.doctor.model import ERROR, WARNING, Check, Finding
+from quorate.admin.doctor.node import Node
+from quorate.admin.doctor.resources import QUORATE, Resource
 from quorate.agents.compute.setting import TIMER_SCRIPT
 from quorate.agents.compute.sriov_vfs import SriovVfs
 from quorate.agents.compute.values import pci_address
-from quorate.lib.admin.doctor.model import ERROR, WARNING, Check, Finding
-from quorate.lib.admin.doctor.node import Node
-from quorate.lib.admin.doctor.resources import QUORATE, Resource
 from quorate.lib.ocf.dispatch import PREFIX
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError

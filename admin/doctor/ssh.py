@@ -22,9 +22,9 @@ from contextlib import suppress
 from dataclasses import asdict
 from typing import IO, Any
 
-from quorate.lib.admin.doctor.model import UNKNOWN, Finding, Inspection
-from quorate.lib.admin.doctor.node import Request
-from quorate.lib.admin.doctor.resources import Resource
+from quorate.admin.doctor.model import UNKNOWN, Finding, Inspection
+from quorate.admin.doctor.node import Request
+from quorate.admin.doctor.resources import Resource
 
 READY = "quorate-doctor ready"
 CLOCK_SAMPLES = 5

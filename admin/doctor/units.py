@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from quorate.lib.admin.doctor.model import ERROR, WARNING, Check, Finding
-from quorate.lib.admin.doctor.node import Node
-from quorate.lib.admin.doctor.resources import QUORATE
+from quorate.admin.doctor.model import ERROR, WARNING, Check, Finding
+from quorate.admin.doctor.node import Node
+from quorate.admin.doctor.resources import QUORATE
 from quorate.lib.system.limits import OPEN_FILES
 from quorate.lib.system.ownership import read_proc, running_programs
 

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.agents.installer import deb, operations
+from quorate.admin.installer import deb, operations
 from quorate.lib.errors import Problem
 
 OPERATIONS: dict[str, Callable[[Path], object]] = {
@@ -22,7 +22,7 @@ OPERATIONS: dict[str, Callable[[Path], object]] = {
 
 def main() -> int:
     """Run the operation that the command line names, and return the exit code."""
-    parser = argparse.ArgumentParser(prog="quorate.agents.installer")
+    parser = argparse.ArgumentParser(prog="quorate.admin.installer")
     parser.add_argument("operation", choices=OPERATIONS)
     parser.add_argument("directory", type=Path, help="the root of the installation, or where to write the package")
     options = parser.parse_args()

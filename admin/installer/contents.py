@@ -7,10 +7,11 @@ import subprocess
 from pathlib import Path
 
 import quorate
-from quorate.agents.installer import manpages
-from quorate.agents.installer.snapshots import PYTHON
-from quorate.agents.installer.tree import Files, below, read_tree
-from quorate.agents.registry import CLASSES, COMMANDS
+from quorate.admin.commands import COMMANDS
+from quorate.admin.installer import manpages
+from quorate.admin.installer.snapshots import PYTHON
+from quorate.admin.installer.tree import Files, below, read_tree
+from quorate.agents.registry import CLASSES
 from quorate.lib.errors import Unavailable
 
 SOURCE = Path(quorate.__file__).parent
@@ -28,14 +29,14 @@ quorate_ndb_durable = quorate_ndb:DurableNdbPlugin
 def sources() -> Files:
     """Return every file from which :func:`code` and :func:`system_files` derive, relative to ``SOURCE``."""
     files = {"__init__.py": ((SOURCE / "__init__.py").read_bytes(), 0o644)}
-    for package in ("agents", "lib"):
+    for package in ("admin", "agents", "lib"):
         files |= below(package, read_tree(SOURCE / package))
     return files
 
 
 def code() -> Files:
     """Return the part of the ``quorate`` package that runs on nodes."""
-    excluded = ("lib/admin/ndb_schema/", "agents/launcher", "agents/node-command", "agents/installer/logrotate.conf")
+    excluded = ("admin/ndb_schema/", "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
     return {
         path: (content, 0o644)
         for path, (content, _) in sources().items()
@@ -48,11 +49,11 @@ def system_files() -> Files:
     source = {path: content for path, (content, _) in sources().items()}
     site = site_directory()
     programs = {f"{PROVIDER}/{name}": source["agents/launcher"] for name in CLASSES}
-    programs |= {f"usr/sbin/{name}": source["agents/node-command"] for name in COMMANDS}
+    programs |= {f"usr/sbin/{name}": source["admin/node-command"] for name in COMMANDS}
     data = {
-        LOGROTATE: source["agents/installer/logrotate.conf"],
+        LOGROTATE: source["admin/installer/logrotate.conf"],
         # The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb-schemas.md).
-        f"{site}/quorate_ndb.py": source["lib/admin/ndb_schema/plugin.py"],
+        f"{site}/quorate_ndb.py": source["admin/ndb_schema/plugin.py"],
         f"{site}/quorate_ndb-1.dist-info/METADATA": _PLUGIN_METADATA,
         f"{site}/quorate_ndb-1.dist-info/entry_points.txt": _PLUGIN_ENTRY_POINTS,
     }

@@ -8,9 +8,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from quorate.agents.installer import contents
-from quorate.agents.installer.operations import PACKAGE
-from quorate.agents.installer.tree import Files, below, read_tree, write_tree
+from quorate.admin.installer import contents
+from quorate.admin.installer.operations import PACKAGE
+from quorate.admin.installer.tree import Files, below, read_tree, write_tree
 from quorate.lib.errors import Failed, Unavailable
 
 

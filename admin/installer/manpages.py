@@ -6,7 +6,8 @@ import argparse
 from collections.abc import Iterator
 
 from quorate import __version__
-from quorate.agents.registry import CLASSES, COMMANDS, load, load_command
+from quorate.admin.commands import COMMANDS, load_command
+from quorate.agents.registry import CLASSES, load
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Parameter
 

@@ -13,9 +13,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from quorate.agents.installer import contents, snapshots
-from quorate.agents.installer.active_resources import active_resources
-from quorate.agents.installer.tree import below, write_tree
+from quorate.admin.installer import contents, snapshots
+from quorate.admin.installer.active_resources import active_resources
+from quorate.admin.installer.tree import below, write_tree
 from quorate.lib.errors import Failed, Unavailable
 
 PACKAGE = "quorate-agents"

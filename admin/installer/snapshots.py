@@ -17,7 +17,7 @@ import tempfile
 from pathlib import Path
 
 from quorate import __version__
-from quorate.agents.installer.tree import Files, flush, read_tree, write_tree
+from quorate.admin.installer.tree import Files, flush, read_tree, write_tree
 from quorate.lib.errors import Failed
 
 PYTHON = "/usr/bin/python3"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lib.admin.ndb_schema.columns import read_default
-from quorate.lib.admin.ndb_schema.cursor import Cursor
-from quorate.lib.admin.ndb_schema.elements import add_element, place_column, read_column, require_column, validate_keys
-from quorate.lib.admin.ndb_schema.options import known_charset, read_options
-from quorate.lib.admin.ndb_schema.schema import Column, Table
-from quorate.lib.admin.ndb_schema.sizes import BLOB_CAPACITY, BYTES_PER_CHARACTER, STRING_TYPES, TEXTS, smallest_blob
-from quorate.lib.admin.ndb_schema.state import State
+from quorate.admin.ndb_schema.columns import read_default
+from quorate.admin.ndb_schema.cursor import Cursor
+from quorate.admin.ndb_schema.elements import add_element, place_column, read_column, require_column, validate_keys
+from quorate.admin.ndb_schema.options import known_charset, read_options
+from quorate.admin.ndb_schema.schema import Column, Table
+from quorate.admin.ndb_schema.sizes import BLOB_CAPACITY, BYTES_PER_CHARACTER, STRING_TYPES, TEXTS, smallest_blob
+from quorate.admin.ndb_schema.state import State
 
 _NO_EFFECT = ("DISABLE KEYS", "ENABLE KEYS", "FORCE", "WITH VALIDATION", "WITHOUT VALIDATION")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorate.lib.admin.ndb_schema.rules import Evidence
+from quorate.admin.ndb_schema.rules import Evidence
 
 _MEASURED, _MANUAL = Evidence.MEASURED, Evidence.MANUAL
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.collations import closest_collation, unsupported_collations
-from quorate.lib.admin.ndb_schema.edits import Edit
-from quorate.lib.admin.ndb_schema.engines import NDB, has_special_engine, is_excluded, is_ndb
-from quorate.lib.admin.ndb_schema.rules import Finding, Rule
-from quorate.lib.admin.ndb_schema.schema import Column, ForeignKey, Generated, Key, KeyKind, KeyPart, Schema, Table
-from quorate.lib.admin.ndb_schema.sizes import (
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.collations import closest_collation, unsupported_collations
+from quorate.admin.ndb_schema.edits import Edit
+from quorate.admin.ndb_schema.engines import NDB, has_special_engine, is_excluded, is_ndb
+from quorate.admin.ndb_schema.rules import Finding, Rule
+from quorate.admin.ndb_schema.schema import Column, ForeignKey, Generated, Key, KeyKind, KeyPart, Schema, Table
+from quorate.admin.ndb_schema.sizes import (
     BLOB_TYPES,
     FIXED_LIMIT,
     KEY_LIMIT,
@@ -23,7 +23,7 @@ from quorate.lib.admin.ndb_schema.sizes import (
     key_size,
     row_size,
 )
-from quorate.lib.admin.ndb_schema.source import span
+from quorate.admin.ndb_schema.source import span
 
 MAX_COLUMNS = 512
 MAX_KEYS = 64

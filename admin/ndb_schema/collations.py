@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.lib.admin.ndb_schema.source import Statement, Token
+from quorate.admin.ndb_schema.source import Statement, Token
 
 _COLLATION_KEYWORDS = ("COLLATE", "COLLATION_CONNECTION")
 _MARIADB_ONLY = ("uca1400", "nopad")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lib.admin.ndb_schema.cursor import Cursor
-from quorate.lib.admin.ndb_schema.options import known_charset
-from quorate.lib.admin.ndb_schema.schema import Column, Generated
-from quorate.lib.admin.ndb_schema.sizes import BYTES_PER_CHARACTER, KINDS, STRING_TYPES, smallest_blob
-from quorate.lib.admin.ndb_schema.source import Span
-from quorate.lib.admin.ndb_schema.state import State
+from quorate.admin.ndb_schema.cursor import Cursor
+from quorate.admin.ndb_schema.options import known_charset
+from quorate.admin.ndb_schema.schema import Column, Generated
+from quorate.admin.ndb_schema.sizes import BYTES_PER_CHARACTER, KINDS, STRING_TYPES, smallest_blob
+from quorate.admin.ndb_schema.source import Span
+from quorate.admin.ndb_schema.state import State
 
 _SYNONYMS = {
     "VARCHAR": (

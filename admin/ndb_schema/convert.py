@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from operator import attrgetter
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.check import check
-from quorate.lib.admin.ndb_schema.edits import Change, Edit, apply_edits
-from quorate.lib.admin.ndb_schema.engines import is_excluded
-from quorate.lib.admin.ndb_schema.fixes import Fixes, Refusal, fix, refusal_reason
-from quorate.lib.admin.ndb_schema.hashed import hash_only
-from quorate.lib.admin.ndb_schema.narrowing import Narrowing, check_rows, narrowed_columns
-from quorate.lib.admin.ndb_schema.partitions import one_partition
-from quorate.lib.admin.ndb_schema.reading import read_schema
-from quorate.lib.admin.ndb_schema.rules import Finding, Severity
-from quorate.lib.admin.ndb_schema.schema import Schema, Table
-from quorate.lib.admin.ndb_schema.source import read_source
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.check import check
+from quorate.admin.ndb_schema.edits import Change, Edit, apply_edits
+from quorate.admin.ndb_schema.engines import is_excluded
+from quorate.admin.ndb_schema.fixes import Fixes, Refusal, fix, refusal_reason
+from quorate.admin.ndb_schema.hashed import hash_only
+from quorate.admin.ndb_schema.narrowing import Narrowing, check_rows, narrowed_columns
+from quorate.admin.ndb_schema.partitions import one_partition
+from quorate.admin.ndb_schema.reading import read_schema
+from quorate.admin.ndb_schema.rules import Finding, Severity
+from quorate.admin.ndb_schema.schema import Schema, Table
+from quorate.admin.ndb_schema.source import read_source
 
 _REMAINS = "this error remains after the automatic fixes"
 _SUPERSEDED = "convert the output of mysqldump --no-data instead"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NoReturn
 
-from quorate.lib.admin.ndb_schema.source import Span, Statement, Token
+from quorate.admin.ndb_schema.source import Span, Statement, Token
 
 
 class Unreadable(Exception):

@@ -6,7 +6,7 @@ import difflib
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from quorate.lib.admin.ndb_schema.source import Span
+from quorate.admin.ndb_schema.source import Span
 
 
 @dataclass(frozen=True)

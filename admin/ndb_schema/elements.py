@@ -8,11 +8,11 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import chain, count
 
-from quorate.lib.admin.ndb_schema.columns import read_attribute, read_type, resolve_length
-from quorate.lib.admin.ndb_schema.cursor import Cursor
-from quorate.lib.admin.ndb_schema.schema import Check, Column, Element, ForeignKey, Key, KeyKind, KeyPart, Table
-from quorate.lib.admin.ndb_schema.source import Span, span
-from quorate.lib.admin.ndb_schema.state import State
+from quorate.admin.ndb_schema.columns import read_attribute, read_type, resolve_length
+from quorate.admin.ndb_schema.cursor import Cursor
+from quorate.admin.ndb_schema.schema import Check, Column, Element, ForeignKey, Key, KeyKind, KeyPart, Table
+from quorate.admin.ndb_schema.source import Span, span
+from quorate.admin.ndb_schema.state import State
 
 KEY_KINDS = {
     "PRIMARY": KeyKind.PRIMARY,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.admin.ndb_schema.schema import Table
+from quorate.admin.ndb_schema.schema import Table
 
 NDB = "NDB"
 _NDB_NAMES = ("NDB", "NDBCLUSTER")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from quorate.lib.admin.ndb_schema import rewriting, rules
-from quorate.lib.admin.ndb_schema.check import blob_columns, mismatched_columns
-from quorate.lib.admin.ndb_schema.edits import Change, Edit
-from quorate.lib.admin.ndb_schema.engines import NDB, has_special_engine, is_ndb
-from quorate.lib.admin.ndb_schema.rules import Finding, Rule
-from quorate.lib.admin.ndb_schema.schema import Column, Generated, Key, KeyKind, KeyPart, Schema, Table
-from quorate.lib.admin.ndb_schema.sizes import (
+from quorate.admin.ndb_schema import rewriting, rules
+from quorate.admin.ndb_schema.check import blob_columns, mismatched_columns
+from quorate.admin.ndb_schema.edits import Change, Edit
+from quorate.admin.ndb_schema.engines import NDB, has_special_engine, is_ndb
+from quorate.admin.ndb_schema.rules import Finding, Rule
+from quorate.admin.ndb_schema.schema import Column, Generated, Key, KeyKind, KeyPart, Schema, Table
+from quorate.admin.ndb_schema.sizes import (
     BLOB_TYPES,
     BYTES_PER_CHARACTER,
     KEY_LIMIT,
@@ -21,8 +21,8 @@ from quorate.lib.admin.ndb_schema.sizes import (
     key_size,
     row_size,
 )
-from quorate.lib.admin.ndb_schema.source import Span
-from quorate.lib.admin.ndb_schema.state import covers_columns
+from quorate.admin.ndb_schema.source import Span
+from quorate.admin.ndb_schema.state import covers_columns
 
 ROW_RESERVE = 2048
 """Bytes to keep free in a row when converting TEXT to VARCHAR, so that a migration can add two VARCHAR(255)."""

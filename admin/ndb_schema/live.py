@@ -6,14 +6,14 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from quorate.lib.admin.ndb_schema import partitions, rules
-from quorate.lib.admin.ndb_schema.convert import Conversion
-from quorate.lib.admin.ndb_schema.edits import Change, Edit, apply_edits
-from quorate.lib.admin.ndb_schema.fixes import Fixes
-from quorate.lib.admin.ndb_schema.narrowing import Narrowing
-from quorate.lib.admin.ndb_schema.rewriting import STRICT, quoted, quoted_table
-from quorate.lib.admin.ndb_schema.schema import ForeignKey, Key, Schema, Table
-from quorate.lib.admin.ndb_schema.source import Span
+from quorate.admin.ndb_schema import partitions, rules
+from quorate.admin.ndb_schema.convert import Conversion
+from quorate.admin.ndb_schema.edits import Change, Edit, apply_edits
+from quorate.admin.ndb_schema.fixes import Fixes
+from quorate.admin.ndb_schema.narrowing import Narrowing
+from quorate.admin.ndb_schema.rewriting import STRICT, quoted, quoted_table
+from quorate.admin.ndb_schema.schema import ForeignKey, Key, Schema, Table
+from quorate.admin.ndb_schema.source import Span
 from quorate.lib.errors import Failed
 
 

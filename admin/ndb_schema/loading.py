@@ -6,9 +6,9 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 
-from quorate.lib.admin.ndb_schema.convert import Conversion
-from quorate.lib.admin.ndb_schema.reading import read_schema
-from quorate.lib.admin.ndb_schema.source import read_source
+from quorate.admin.ndb_schema.convert import Conversion
+from quorate.admin.ndb_schema.reading import read_schema
+from quorate.admin.ndb_schema.source import read_source
 from quorate.lib.compat import zip_strict
 
 _DATABASE = re.compile(r"^(?=USE |--\r?\n-- Current Database: )", re.MULTILINE)

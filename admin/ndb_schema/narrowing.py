@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.cursor import Cursor, Unreadable
-from quorate.lib.admin.ndb_schema.fixes import Refusal
-from quorate.lib.admin.ndb_schema.rewriting import quoted, quoted_table
-from quorate.lib.admin.ndb_schema.rules import Finding
-from quorate.lib.admin.ndb_schema.schema import Column, Schema, Table, Write
-from quorate.lib.admin.ndb_schema.source import Token
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.cursor import Cursor, Unreadable
+from quorate.admin.ndb_schema.fixes import Refusal
+from quorate.admin.ndb_schema.rewriting import quoted, quoted_table
+from quorate.admin.ndb_schema.rules import Finding
+from quorate.admin.ndb_schema.schema import Column, Schema, Table, Write
+from quorate.admin.ndb_schema.source import Token
 from quorate.lib.compat import zip_strict
 
 _ESCAPE = r"\\[^%_]|{0}{0}"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lib.admin.ndb_schema.cursor import Cursor
-from quorate.lib.admin.ndb_schema.schema import Table
-from quorate.lib.admin.ndb_schema.sizes import BYTES_PER_CHARACTER
-from quorate.lib.admin.ndb_schema.source import span
-from quorate.lib.admin.ndb_schema.state import State
+from quorate.admin.ndb_schema.cursor import Cursor
+from quorate.admin.ndb_schema.schema import Table
+from quorate.admin.ndb_schema.sizes import BYTES_PER_CHARACTER
+from quorate.admin.ndb_schema.source import span
+from quorate.admin.ndb_schema.state import State
 
 CHARSET_OPTIONS = ("CHARACTER SET", "CHAR SET", "CHARSET", "COLLATE")
 _OTHER_OPTIONS = (

@@ -6,10 +6,10 @@ local checkpoint. A restarting data node restores all of them and then waits for
 
 from __future__ import annotations
 
-from quorate.lib.admin.ndb_schema.edits import Change, Edit
-from quorate.lib.admin.ndb_schema.engines import is_excluded
-from quorate.lib.admin.ndb_schema.schema import Table
-from quorate.lib.admin.ndb_schema.source import Span
+from quorate.admin.ndb_schema.edits import Change, Edit
+from quorate.admin.ndb_schema.engines import is_excluded
+from quorate.admin.ndb_schema.schema import Table
+from quorate.admin.ndb_schema.source import Span
 
 CHANGE_KIND = "one-partition"
 _EMPTY = "''"

@@ -11,16 +11,16 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.altering import alter_table, rename_table
-from quorate.lib.admin.ndb_schema.cursor import Cursor, Unreadable
-from quorate.lib.admin.ndb_schema.edits import Edit
-from quorate.lib.admin.ndb_schema.elements import KEY_KINDS, add_element, add_key, validate_keys
-from quorate.lib.admin.ndb_schema.options import CHARSET_OPTIONS, known_charset, read_options
-from quorate.lib.admin.ndb_schema.rules import Finding
-from quorate.lib.admin.ndb_schema.schema import Key, Schema, Table, Write
-from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
-from quorate.lib.admin.ndb_schema.state import State
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.altering import alter_table, rename_table
+from quorate.admin.ndb_schema.cursor import Cursor, Unreadable
+from quorate.admin.ndb_schema.edits import Edit
+from quorate.admin.ndb_schema.elements import KEY_KINDS, add_element, add_key, validate_keys
+from quorate.admin.ndb_schema.options import CHARSET_OPTIONS, known_charset, read_options
+from quorate.admin.ndb_schema.rules import Finding
+from quorate.admin.ndb_schema.schema import Key, Schema, Table, Write
+from quorate.admin.ndb_schema.source import Source, Span, Statement
+from quorate.admin.ndb_schema.state import State
 
 _WRITES = ("INSERT", "REPLACE", "LOAD")
 _WRITE_MODIFIERS = ("LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE", "INTO")

@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 
-from quorate.lib.admin.ndb_schema.behaviour import DIFFERENCES
-from quorate.lib.admin.ndb_schema.convert import Conversion
-from quorate.lib.admin.ndb_schema.edits import Change
-from quorate.lib.admin.ndb_schema.fixes import Refusal
-from quorate.lib.admin.ndb_schema.rules import RULES, Finding, Severity
-from quorate.lib.admin.ndb_schema.schema import Schema
+from quorate.admin.ndb_schema.behaviour import DIFFERENCES
+from quorate.admin.ndb_schema.convert import Conversion
+from quorate.admin.ndb_schema.edits import Change
+from quorate.admin.ndb_schema.fixes import Refusal
+from quorate.admin.ndb_schema.rules import RULES, Finding, Severity
+from quorate.admin.ndb_schema.schema import Schema
 
 Json = dict[str, object]
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from quorate.lib.admin.ndb_schema.edits import Edit
-from quorate.lib.admin.ndb_schema.schema import Column, Table
-from quorate.lib.admin.ndb_schema.source import Span
+from quorate.admin.ndb_schema.edits import Edit
+from quorate.admin.ndb_schema.schema import Column, Table
+from quorate.admin.ndb_schema.source import Span
 
 STRICT = "SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@SESSION.sql_mode, ''), 'STRICT_ALL_TABLES');"
 

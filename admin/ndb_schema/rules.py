@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorate.lib.admin.ndb_schema.edits import Edit
+from quorate.admin.ndb_schema.edits import Edit
 from quorate.lib.compat import StrEnum
 
 

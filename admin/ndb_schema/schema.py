@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorate.lib.admin.ndb_schema.rules import Finding
-from quorate.lib.admin.ndb_schema.source import Source, Span, Statement
+from quorate.admin.ndb_schema.rules import Finding
+from quorate.admin.ndb_schema.source import Source, Span, Statement
 from quorate.lib.compat import StrEnum
 
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.lib.admin.ndb_schema.schema import Column, Generated, Key, Table
+from quorate.admin.ndb_schema.schema import Column, Generated, Key, Table
 
 ROW_LIMIT = 30_000
 KEY_LIMIT = 3072

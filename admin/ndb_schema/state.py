@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.cursor import Cursor
-from quorate.lib.admin.ndb_schema.edits import Edit
-from quorate.lib.admin.ndb_schema.rules import Finding
-from quorate.lib.admin.ndb_schema.schema import EarlierTable, ForeignKey, Key, Table, Write
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.cursor import Cursor
+from quorate.admin.ndb_schema.edits import Edit
+from quorate.admin.ndb_schema.rules import Finding
+from quorate.admin.ndb_schema.schema import EarlierTable, ForeignKey, Key, Table, Write
 
 
 @dataclass

@@ -6,8 +6,8 @@ import json
 from collections import Counter
 from collections.abc import Mapping
 
-from quorate.lib.admin.rabbitmq.ctl import Ctl
-from quorate.lib.admin.rabbitmq.state import (
+from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.admin.rabbitmq.state import (
     Binding,
     Broker,
     Channel,

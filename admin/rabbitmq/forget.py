@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.lib.admin.rabbitmq import pacemaker, shell
-from quorate.lib.admin.rabbitmq.collect import Row, members, text
-from quorate.lib.admin.rabbitmq.ctl import Ctl, Run
-from quorate.lib.admin.rabbitmq.pacemaker import PacemakerStatus
-from quorate.lib.admin.rabbitmq.state import Members
+from quorate.admin.rabbitmq import pacemaker, shell
+from quorate.admin.rabbitmq.collect import Row, members, text
+from quorate.admin.rabbitmq.ctl import Ctl, Run
+from quorate.admin.rabbitmq.pacemaker import PacemakerStatus
+from quorate.admin.rabbitmq.state import Members
 from quorate.lib.errors import Failed, Problem
 
 COLUMNS = ("name", "type", "durable", "state", "pid", "members", "online")

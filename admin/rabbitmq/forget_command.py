@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 import sys
 
-from quorate.lib.admin.rabbitmq.ctl import Run, local
-from quorate.lib.admin.rabbitmq.forget import check_removal, remove_member
+from quorate.admin.rabbitmq.ctl import Run, local
+from quorate.admin.rabbitmq.forget import check_removal, remove_member
 from quorate.lib.errors import Failed, Problem
 
 

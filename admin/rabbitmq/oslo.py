@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from quorate.lib.admin.rabbitmq.state import Queue
+from quorate.admin.rabbitmq.state import Queue
 from quorate.lib.errors import Problem
 from quorate.lib.version import version_tuple
 

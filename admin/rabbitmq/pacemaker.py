@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from xml.etree import ElementTree
 
-from quorate.lib.admin.rabbitmq.ctl import Run
+from quorate.admin.rabbitmq.ctl import Run
 from quorate.lib.errors import Failed, Unavailable
 
 COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")

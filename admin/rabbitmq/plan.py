@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 
-from quorate.lib.admin.rabbitmq import oslo
-from quorate.lib.admin.rabbitmq.preflight import BLOCK, Finding, findings, queues_to_migrate
-from quorate.lib.admin.rabbitmq.state import Broker, Queue
-from quorate.lib.admin.rabbitmq.steps import Options, Step
-from quorate.lib.admin.rabbitmq.strategies import new_vhost, stop
+from quorate.admin.rabbitmq import oslo
+from quorate.admin.rabbitmq.preflight import BLOCK, Finding, findings, queues_to_migrate
+from quorate.admin.rabbitmq.state import Broker, Queue
+from quorate.admin.rabbitmq.steps import Options, Step
+from quorate.admin.rabbitmq.strategies import new_vhost, stop
 from quorate.lib.errors import Problem
 
 STRATEGIES: dict[str, Callable[[Broker, tuple[str, ...], Options], tuple[Step, ...]]] = {

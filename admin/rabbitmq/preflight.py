@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from quorate.lib.admin.rabbitmq import oslo, shell
-from quorate.lib.admin.rabbitmq.state import Broker, Policy, Queue
+from quorate.admin.rabbitmq import oslo, shell
+from quorate.admin.rabbitmq.state import Broker, Policy, Queue
 
 BLOCK, WARN, NOTE = "block", "warn", "note"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.lib.admin.rabbitmq.state import Broker
+from quorate.admin.rabbitmq.state import Broker
 
 UNITS = {
     "keystone": "keystone*",

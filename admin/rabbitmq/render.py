@@ -5,9 +5,9 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator
 
-from quorate.lib.admin.rabbitmq.plan import Plan
-from quorate.lib.admin.rabbitmq.preflight import BLOCK
-from quorate.lib.admin.rabbitmq.steps import Step
+from quorate.admin.rabbitmq.plan import Plan
+from quorate.admin.rabbitmq.preflight import BLOCK
+from quorate.admin.rabbitmq.steps import Step
 
 WIDTH = 110
 

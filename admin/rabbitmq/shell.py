@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 
-from quorate.lib.admin.rabbitmq.state import Permission, Policy, TopicPermission
+from quorate.admin.rabbitmq.state import Permission, Policy, TopicPermission
 
 
 def ctl(*args: str) -> str:

@@ -6,15 +6,15 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from quorate.lib.admin.rabbitmq import oslo, shell
-from quorate.lib.admin.rabbitmq.preflight import (
+from quorate.admin.rabbitmq import oslo, shell
+from quorate.admin.rabbitmq.preflight import (
     COMPATIBLE_ARGUMENTS,
     IGNORED_POLICY_KEYS,
     MIRRORING_REMOVED_IN,
     REQUIRED_FLAGS,
     queues_to_migrate,
 )
-from quorate.lib.admin.rabbitmq.state import Broker, Policy
+from quorate.admin.rabbitmq.state import Broker, Policy
 
 BACKUP_FILE = "/var/lib/rabbitmq/before-quorum-queues.json"
 """Debian's rabbitmqctl runs as the user rabbitmq, which can write to this directory."""

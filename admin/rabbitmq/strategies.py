@@ -5,9 +5,9 @@ from __future__ import annotations
 import shlex
 from urllib.parse import quote
 
-from quorate.lib.admin.rabbitmq import oslo, projects, shell, steps
-from quorate.lib.admin.rabbitmq.state import Broker
-from quorate.lib.admin.rabbitmq.steps import Options, Step
+from quorate.admin.rabbitmq import oslo, projects, shell, steps
+from quorate.admin.rabbitmq.state import Broker
+from quorate.admin.rabbitmq.steps import Options, Step
 
 DEFAULT_NEW_VHOST = "openstack"
 # Records which units were stopped, so that the same ones are started again.

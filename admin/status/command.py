@@ -9,11 +9,11 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
-from quorate.agents.doctor.command import host_of, parse_targets, ssh_command
-from quorate.agents.status.observe import Observation, observe
-from quorate.agents.status.report import Report, Verdict, build_report, cluster_view
-from quorate.lib.admin.doctor import ssh
-from quorate.lib.admin.doctor.parallel import call_each
+from quorate.admin.doctor import ssh
+from quorate.admin.doctor.command import host_of, parse_targets, ssh_command
+from quorate.admin.status.observe import Observation, observe
+from quorate.admin.status.report import Report, Verdict, build_report, cluster_view
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem, Unavailable
 
 DEFAULT_TIMEOUT = 120

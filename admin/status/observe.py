@@ -6,10 +6,10 @@ import json
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 
+from quorate.admin.doctor.node import Node, Request
 from quorate.agents import registry
 from quorate.agents.common.clustered import Clustered, Diverged, Joining
-from quorate.lib.admin import crm_mon
-from quorate.lib.admin.doctor.node import Node, Request
+from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.probes.mysql import LoginRefused, SqlError

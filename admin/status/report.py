@@ -10,13 +10,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from enum import IntEnum
 
+from quorate.admin.doctor.resources import QUORATE
+from quorate.admin.status.observe import Check, Observation
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
-from quorate.agents.status.observe import Check, Observation
-from quorate.lib.admin import crm_mon
-from quorate.lib.admin.crm_mon import ClusterStatus, Instance, NodeState
-from quorate.lib.admin.doctor.resources import QUORATE
+from quorate.lib.cluster import crm_mon
+from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
 

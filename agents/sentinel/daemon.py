@@ -13,22 +13,22 @@ import signal
 import sys
 from collections import deque
 
+from quorate.agents.sentinel import health_lease, reporter, server, status
+from quorate.agents.sentinel.check_scheduler import CheckScheduler
+from quorate.agents.sentinel.health_checks import HealthChecker
+from quorate.agents.sentinel.health_lease import HealthLeases
+from quorate.agents.sentinel.isolation import Isolation
+from quorate.agents.sentinel.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.pid_watch import POLL_INTERVAL, PidWatcher
+from quorate.agents.sentinel.pidfiles import main_process
+from quorate.agents.sentinel.reporter import Outcome, Reporter
+from quorate.agents.sentinel.server import Server, SocketInUseError
+from quorate.agents.sentinel.state_machine import ALIVE, StateMachine
+from quorate.agents.sentinel.status import ReportEntry
 from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import InvalidRecordError, WatchRecord, is_valid_name
-from quorate.lib.sentinel import health_lease, reporter, server, status
-from quorate.lib.sentinel.check_scheduler import CheckScheduler
-from quorate.lib.sentinel.health_checks import HealthChecker
-from quorate.lib.sentinel.health_lease import HealthLeases
-from quorate.lib.sentinel.isolation import Isolation
-from quorate.lib.sentinel.lost_nodes import LostNodeHandler
-from quorate.lib.sentinel.pacemaker import Cluster
-from quorate.lib.sentinel.pid_watch import POLL_INTERVAL, PidWatcher
-from quorate.lib.sentinel.pidfiles import main_process
-from quorate.lib.sentinel.reporter import Outcome, Reporter
-from quorate.lib.sentinel.server import Server, SocketInUseError
-from quorate.lib.sentinel.state_machine import ALIVE, StateMachine
-from quorate.lib.sentinel.status import ReportEntry
 from quorate.lib.system.addresses import numeric
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
@@ -39,9 +39,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, TypedDict
 
+    from quorate.agents.sentinel.health_checks import CheckResult
+    from quorate.agents.sentinel.state_machine import Incident, Key
     from quorate.lib.ocf.agent import Agent
-    from quorate.lib.sentinel.health_checks import CheckResult
-    from quorate.lib.sentinel.state_machine import Incident, Key
     from quorate.lib.system.host import Host
 
     class Options(TypedDict):

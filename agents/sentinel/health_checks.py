@@ -13,10 +13,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Protocol
 
+    from quorate.agents.sentinel.state_machine import Key
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.ocf.log import Log
     from quorate.lib.ocf.watch_records import WatchRecord
-    from quorate.lib.sentinel.state_machine import Key
     from quorate.lib.system.host import Host
 
     class CheckableAgent(Protocol):

@@ -20,8 +20,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from quorate.agents.sentinel.pacemaker import Cluster
     from quorate.lib.ocf.log import Log
-    from quorate.lib.sentinel.pacemaker import Cluster
     from quorate.lib.system.host import Result
 
 COMMAND_TIMEOUT = 3.0

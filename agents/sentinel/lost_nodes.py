@@ -10,8 +10,8 @@ import threading
 import time
 from xml.etree import ElementTree
 
-from quorate.lib.sentinel.isolation import RULE_LIFETIME
-from quorate.lib.sentinel.pacemaker import node_names, unclean_nodes
+from quorate.agents.sentinel.isolation import RULE_LIFETIME
+from quorate.agents.sentinel.pacemaker import node_names, unclean_nodes
 from quorate.lib.system.addresses import bracketed, lookup
 from quorate.lib.system.cib import unmanaged_reason
 
@@ -19,10 +19,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
+    from quorate.agents.sentinel.isolation import Isolation
+    from quorate.agents.sentinel.membership import View
+    from quorate.agents.sentinel.pacemaker import Cluster
     from quorate.lib.ocf.log import Log
-    from quorate.lib.sentinel.isolation import Isolation
-    from quorate.lib.sentinel.membership import View
-    from quorate.lib.sentinel.pacemaker import Cluster
 
 COMMAND_TIMEOUT = 5.0
 # Seconds to wait before closing connections, so that all other nodes have also blocked the lost node.
@@ -73,7 +73,7 @@ class LostNodeHandler:
 
     def _run(self) -> None:
         # Load ctypes and libquorum only if peers are configured.
-        from quorate.lib.sentinel.membership import views
+        from quorate.agents.sentinel.membership import views
 
         while True:
             self.follow(views)

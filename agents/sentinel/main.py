@@ -6,7 +6,7 @@ import sys
 
 from quorate import __version__
 from quorate.agents.registry import load
-from quorate.lib.sentinel import daemon
+from quorate.agents.sentinel import daemon
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

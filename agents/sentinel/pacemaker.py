@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.sentinel.command import RunningCommand, run
+from quorate.agents.sentinel.command import RunningCommand, run
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.cib import fencing_enabled, primitive_and_parents, unmanaged_reason
 

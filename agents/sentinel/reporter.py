@@ -10,16 +10,16 @@ import traceback
 from queue import Empty, SimpleQueue
 from xml.etree import ElementTree
 
-from quorate.lib.sentinel.pacemaker import report_veto
+from quorate.agents.sentinel.pacemaker import report_veto
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from quorate.agents.sentinel.command import RunningCommand
+    from quorate.agents.sentinel.pacemaker import Cluster
+    from quorate.agents.sentinel.state_machine import Incident
     from quorate.lib.ocf.log import Log
-    from quorate.lib.sentinel.command import RunningCommand
-    from quorate.lib.sentinel.pacemaker import Cluster
-    from quorate.lib.sentinel.state_machine import Incident
     from quorate.lib.system.host import Clock
 
 REPORTED, SUPPRESSED, FAILED, CANCELLED = "reported", "suppressed", "failed", "cancelled"

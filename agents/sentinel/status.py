@@ -7,7 +7,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
-    from quorate.lib.sentinel.state_machine import Incident, StateMachine
+    from quorate.agents.sentinel.state_machine import Incident, StateMachine
 
 VERSION = 1
 # Number of recent reports in the status.

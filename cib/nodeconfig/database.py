@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib.nodeconfig import tls
+from quorate.cib.nodeconfig import durable, tls
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.mysql_check import CHECK_CONNECTIONS, CHECK_USER
@@ -15,7 +15,6 @@ from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
-from quorate.lib.admin.ndb_schema import durable
 from quorate.lib.system.addresses import bracketed, split_port
 
 ACCOUNTS = "/etc/quorate/accounts.sql"

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from quorate.agents.compute.setting import HostSetting
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.agents.sentinel import Sentinel
+from quorate.agents.sentinel.agent import Sentinel
 from quorate.cib.duration import milliseconds
 from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
 from quorate.cib.quorum import two_node

@@ -9,8 +9,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
-from quorate.agents.status.command import show
-from quorate.cli.lazy import LazyGroup
+from quorate.admin.status.command import show
 from quorate.cli.status import WATCH, MonitoringPlugin
 from quorate.lab import layout, paths
 from quorate.lab.cluster import bringup, catalog, cloud, state
@@ -49,10 +48,9 @@ SUBNET = click.option("--subnet", default=None, metavar="CIDR", help="Move the n
 RELEASE = click.option(
     "--release", default=apt.DEFAULT_RELEASE, show_default=True, help="The Debian release of the nodes."
 )
-COMMANDS = {"bench": "lab.bench:bench"}
 
 
-@click.group(cls=LazyGroup, lazy_commands=COMMANDS)
+@click.group()
 def lab() -> None:
     """Run a real cluster in Docker: three nodes, real services, real fencing.
 

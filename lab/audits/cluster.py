@@ -10,7 +10,7 @@ from lxml import etree
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.audits.evidence import RUNNING, Assessment, Audit, Evidence, Query, Response
 from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon
-from quorate.lib.admin.crm_mon import ACTIVE_ROLES, PROMOTED
+from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, PROMOTED
 from quorate.lib.errors import Failed
 
 CRM_MON = Query("crm_mon", ("crm_mon", "-1", "--inactive", "--fence-history=2", "--output-as=xml"))

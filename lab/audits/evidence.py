@@ -13,7 +13,7 @@ import requests.exceptions
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.docker import containers
 from quorate.lab.docker.engine import NODE_LABEL, ROLE_LABEL
-from quorate.lab.docker.exec import ExecTimeout
+from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -167,7 +167,7 @@ def _run_on_node(lab: Lab, machines: Mapping[str, Machine], query: Query, node: 
         return Response(node, error=f"unreachable, the container is {machine.power if machine else 'missing'}")
     try:
         result = lab.exec(node, query.argv, timeout=query.timeout, check=False, stdin=query.stdin or None)
-    except ExecTimeout as error:
+    except TimedOut as error:
         # The node is up, so a timeout counts as a failed command and not as unknown.
         return Response(node, TIMED_OUT, err=str(error)[:300])
     except Failed as failure:

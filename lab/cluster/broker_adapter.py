@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from quorate.lib.admin.rabbitmq.ctl import Run
+from quorate.admin.rabbitmq.ctl import Run
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 

@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.services import SERVICES
-from quorate.lib.admin.crm_mon import PROMOTED, ClusterStatus, NodeState, parse
+from quorate.lib.cluster.crm_mon import PROMOTED, ClusterStatus, NodeState, parse
 
 _ACTIVE_PASSIVE = frozenset(service.clone for service in SERVICES if service.active_passive)
 
@@ -107,5 +107,5 @@ def _promoted_max(clone: etree._Element) -> int:
 
 
 def parse_crm_mon(text: str) -> Health:
-    """Parse the output of :data:`quorate.lib.admin.crm_mon.COMMAND`. Raises Failed if it is not XML."""
+    """Parse the output of :data:`quorate.lib.cluster.crm_mon.COMMAND`. Raises Failed if it is not XML."""
     return Health(**vars(parse(text)))

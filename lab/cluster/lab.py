@@ -27,11 +27,12 @@ from quorate.lab.cluster.secrets import CA_FILE, Secrets, load_or_generate
 from quorate.lab.docker import archive, containers, engine
 from quorate.lab.docker import exec as remote
 from quorate.lab.docker.archive import File
-from quorate.lab.docker.exec import ExecResult
+from quorate.lab.docker.remote import DockerRemote
 from quorate.lab.layout import Layout, layout_of, read_topology, state_dir
 from quorate.lab.profiles import profile_of
-from quorate.lib.admin import crm_mon
+from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
@@ -53,6 +54,7 @@ class Lab:
         self.client = client
         self.layout: Layout = layout_of(name, topology)
         self.folder: Path = state_dir(name)
+        self.remote = DockerRemote(client, {node: self.layout.container(node) for node in self.nodes})
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 
@@ -117,10 +119,10 @@ class Lab:
         stdin: str | bytes | None = None,
         env: Mapping[str, str] | None = None,
         user: str = "root",
-    ) -> ExecResult:
+    ) -> Result:
         """Run *argv* on *node*.
 
-        Raises ExecTimeout after *timeout* seconds, even if the node is paused. With *check*, a non-zero exit code
+        Raises TimedOut after *timeout* seconds, even if the node is paused. With *check*, a non-zero exit code
         raises Failed with the end of the command's output.
         """
         self.address(node)

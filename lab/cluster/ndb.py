@@ -1,7 +1,7 @@
 """Create the OpenStack schemas in NDB Cluster, and check its SQL nodes.
 
 The services' migrations do not run on NDB. They are run on a temporary InnoDB server instead, and the result is dumped,
-converted by :mod:`quorate.lib.admin.ndb_schema` and loaded into NDB.
+converted by :mod:`quorate.admin.ndb_schema` and loaded into NDB.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from quorate.lab.cluster.config import DATABASE_PORT
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
+    from quorate.admin.ndb_schema.convert import Conversion
     from quorate.lab.cluster.lab import Lab
-    from quorate.lib.admin.ndb_schema.convert import Conversion
 
 SOCKET = "/run/mysqld/mysqld.sock"
 _DATADIR = "/var/lib/quorate-plain"
@@ -78,9 +78,9 @@ def temporary_server(lab: Lab, node: str) -> Iterator[Callable[[str], None]]:
 
 def read(lab: Lab, node: str, database: str) -> Tables:
     """Dump *database* from the temporary server and convert it. Raises Failed if it cannot be converted."""
-    from quorate.lib.admin.ndb_schema.convert import convert
-    from quorate.lib.admin.ndb_schema.reading import read_schema
-    from quorate.lib.admin.ndb_schema.source import read_source
+    from quorate.admin.ndb_schema.convert import convert
+    from quorate.admin.ndb_schema.reading import read_schema
+    from quorate.admin.ndb_schema.source import read_source
 
     dump = ["mariadb-dump", f"--socket={_SOCKET}", "--skip-lock-tables", "--skip-comments"]
     definitions = lab.exec(node, [*dump, "--no-data", database], timeout=120).out
@@ -93,7 +93,7 @@ def read(lab: Lab, node: str, database: str) -> Tables:
 
 def load(lab: Lab, node: str, tables: Mapping[str, Tables]) -> None:
     """Create and fill *tables* through the SQL node on *node*. The databases must exist and be empty."""
-    from quorate.lib.admin.ndb_schema.loading import loadable, portable
+    from quorate.admin.ndb_schema.loading import loadable, portable
 
     for database, dump in tables.items():
         # The dump's header disables strict mode. Keep it on, so that no value is silently truncated.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
-from quorate.agents.status.command import DEFAULT_TIMEOUT, OBSERVE
-from quorate.agents.status.observe import Observation
-from quorate.agents.status.report import Report, build_report
+from quorate.admin.status.command import DEFAULT_TIMEOUT, OBSERVE
+from quorate.admin.status.observe import Observation
+from quorate.admin.status.report import Report, build_report
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
 

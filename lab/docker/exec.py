@@ -11,7 +11,6 @@ import os
 import socket
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from http import HTTPStatus
 from urllib.parse import urlsplit
 
@@ -20,25 +19,14 @@ import docker.errors
 import requests.exceptions
 
 from quorate.lab.docker.engine import DEFAULT_HOST
-from quorate.lib.errors import Failed, Unavailable
+from quorate.lib.cluster.remote import TimedOut, Unreachable
+from quorate.lib.errors import Unavailable
+from quorate.lib.system.host import Result
 
 _HEADER_SIZE = 8
 _STDOUT, _STDERR = 1, 2
 _KILL_GRACE_PERIOD = 2.0
 """Extra seconds for timeout(1) in the container to kill the command before the connection is dropped."""
-
-
-@dataclass(frozen=True)
-class ExecResult:
-    """A command's exit code (137 after SIGKILL), standard output and standard error."""
-
-    rc: int
-    out: str
-    err: str
-
-
-class ExecTimeout(Failed):
-    """The command timed out."""
 
 
 def run(
@@ -50,10 +38,10 @@ def run(
     stdin: bytes | None = None,
     env: Mapping[str, str] | None = None,
     user: str = "root",
-) -> ExecResult:
-    """Run *argv* in *container*. After *timeout* seconds, kill it and raise :class:`ExecTimeout`.
+) -> Result:
+    """Run *argv* in *container*. After *timeout* seconds, kill it and raise :class:`TimedOut`.
 
-    Raises Failed if the container is missing, stopped or paused.
+    Raises Unreachable if the container is missing, stopped or paused.
     """
     started = time.monotonic()
     # Closing the connection does not end the command, so run it under timeout(1).
@@ -65,15 +53,15 @@ def run(
         out, err = attach(created["Id"], stdin, started + timeout + _KILL_GRACE_PERIOD)
         rc = client.api.exec_inspect(created["Id"])["ExitCode"]
     except TimeoutError:
-        raise ExecTimeout(_timeout_message(container, argv, timeout)) from None
+        raise TimedOut(_timeout_message(container, argv, timeout)) from None
     except docker.errors.APIError as error:
         cause = "it is powered off or paused" if error.status_code == HTTPStatus.CONFLICT else error.explanation
-        raise Failed(f"{container}: cannot run {argv[0]}: {cause or error}") from error
+        raise Unreachable(f"{container}: cannot run {argv[0]}: {cause or error}") from error
     except (OSError, requests.exceptions.RequestException) as error:
-        raise Failed(f"{container}: lost the connection to Docker while running {argv[0]}: {error}") from error
+        raise Unreachable(f"{container}: lost the connection to Docker while running {argv[0]}: {error}") from error
     if rc == 137 and time.monotonic() - started >= timeout:
-        raise ExecTimeout(f"{_timeout_message(container, argv, timeout)}{_output_tail(out, err)}")
-    return ExecResult(-1 if rc is None else rc, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
+        raise TimedOut(f"{_timeout_message(container, argv, timeout)}{_output_tail(out, err)}")
+    return Result(-1 if rc is None else rc, out.decode("utf-8", "replace"), err.decode("utf-8", "replace"))
 
 
 def _timeout_message(container: str, argv: Sequence[str], timeout: float) -> str:

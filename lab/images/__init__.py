@@ -1,1 +1,1 @@
-"""Build the lab's Docker images from the files in lab/image."""
+"""Build the lab's Docker images from the files in lab/images/dockerfiles."""

@@ -16,8 +16,8 @@ from typing import Any
 import docker
 import docker.errors
 
-from quorate.agents.installer import deb
-from quorate.agents.installer.tree import Files, digest, read_tree
+from quorate.admin.installer import deb
+from quorate.admin.installer.tree import Files, digest, read_tree
 from quorate.lab import paths
 from quorate.lab.docker.archive import get_file
 from quorate.lab.docker.engine import IMAGE_LABEL
@@ -29,7 +29,7 @@ from quorate.lib.errors import Failed
 
 RELEASE_LABEL = "quorate.release"
 LAYERS = ("base", "stack", "data", "control", "dashboard", "system", "config", "node")
-"""Layer names in build order. Each is built from ``lab/image/<layer>/Dockerfile`` on top of the previous one."""
+"""Layer names in build order. Each is built from ``dockerfiles/<layer>/Dockerfile`` on top of the previous one."""
 
 PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay")}
 """The layers that each lab profile inserts after ``system``."""

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
+from quorate.cib.nodeconfig import durable
 from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import Endpoint, Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
-from quorate.lib.admin.ndb_schema import durable
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.lab import Lab

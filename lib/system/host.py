@@ -171,6 +171,19 @@ class Result:
         self.out = out
         self.err = err
 
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Result) and (self.rc, self.out, self.err) == (other.rc, other.out, other.err)
+
+    def __hash__(self) -> int:
+        return hash((self.rc, self.out, self.err))
+
+    def __repr__(self) -> str:
+        return f"Result({self.rc}, {self.out!r}, {self.err!r})"
+
+    def summary(self) -> str:
+        """Return the last 600 characters of stderr, or else of stdout, on one line, for use in an error message."""
+        return " ".join((self.err.strip() or self.out.strip()).split())[-600:] or f"exit code {self.rc} and no message"
+
     def last_line(self) -> str:
         """Return the last line of stderr, or else of stdout, for use in an error message."""
         lines = [line for line in (self.err or self.out).splitlines() if line.strip()]

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import yaml
 
-from quorate.lab.bench.results import Table
 from quorate.lib.errors import Failed
+from tests.bench.results import Table
 
 NODES = 1300
 CONTROLLERS = 3

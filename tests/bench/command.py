@@ -16,7 +16,13 @@ from rich.console import Console
 
 from quorate.cli.lab.cluster import NAME
 from quorate.lab import workloads
-from quorate.lab.bench import (
+from quorate.lab.cluster import sentinels
+from quorate.lab.cluster.lab import Lab, open_lab
+from quorate.lab.docker import engine
+from quorate.lab.progress import ConsoleProgress
+from quorate.lab.services import service
+from quorate.lib.errors import Problem
+from tests.bench import (
     agent_cpu,
     cib_scale,
     detection_time,
@@ -25,15 +31,9 @@ from quorate.lab.bench import (
     recorder_overhead,
     recovery_time,
 )
-from quorate.lab.bench.amqp_scale import run as amqp_run
-from quorate.lab.bench.amqp_scale import settings as amqp_settings
-from quorate.lab.bench.results import Table, as_markdown
-from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
-from quorate.lab.progress import ConsoleProgress
-from quorate.lab.services import service
-from quorate.lib.errors import Problem
+from tests.bench.amqp_scale import run as amqp_run
+from tests.bench.amqp_scale import settings as amqp_settings
+from tests.bench.results import Table, as_markdown
 
 _FILE = click.Path(dir_okay=False, path_type=Path)
 _SENTINEL = click.option(

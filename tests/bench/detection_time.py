@@ -17,8 +17,6 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.lab.bench.availability import Availability, poll_service
-from quorate.lab.bench.results import Stats, Table
 from quorate.lab.cluster import health, sentinels
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults import helpers
@@ -29,6 +27,8 @@ from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.progress import Progress
 from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
+from tests.bench.availability import Availability, poll_service
+from tests.bench.results import Stats, Table
 
 DETECTION_TIMEOUT = 180.0
 """Seconds for Pacemaker to begin recovery."""

@@ -20,7 +20,6 @@ from functools import partial
 from pathlib import Path
 
 from quorate.cib.safe_xml import parse_xml
-from quorate.lab.bench.results import Table
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health, sentinels
 from quorate.lab.cluster.lab import Lab
@@ -33,6 +32,7 @@ from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lib.errors import Failed
+from tests.bench.results import Table
 
 CLIENT_TIMEOUT = 60.0
 MIN_SUCCESSES = 3

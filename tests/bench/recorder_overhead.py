@@ -12,12 +12,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from quorate.lab.bench.results import Table
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.history import HistoryLog
 from quorate.lab.workloads.base import Endpoint, Workload
 from quorate.lib.errors import Failed
+from tests.bench.results import Table
 
 MAX_THROUGHPUT_LOSS = 0.05
 _SLICE = 0.1

@@ -16,8 +16,6 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import paths
-from quorate.lab.bench.availability import poll_service
-from quorate.lab.bench.results import Stats, Table
 from quorate.lab.chaos.restore import reset_brokers
 from quorate.lab.cluster import health, ndb, sentinels
 from quorate.lab.cluster.bringup import remove_clones
@@ -31,6 +29,8 @@ from quorate.lab.logs import actions
 from quorate.lab.progress import Progress
 from quorate.lab.services import Service
 from quorate.lib.errors import Failed, Problem
+from tests.bench.availability import poll_service
+from tests.bench.results import Stats, Table
 
 START, KILL, RESTART, POWER_OFF, OUTAGE = "first-start", "kill", "restart", "power-off", "total-outage"
 CASES = (START, KILL, RESTART, POWER_OFF, OUTAGE)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lib.sentinel.status import metrics
+from quorate.agents.sentinel.status import metrics
 
 FOLDER = Path(__file__).parents[2] / "examples" / "prometheus"
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from quorate import __version__
-from quorate.agents.installer import deb
-from quorate.agents.installer.tree import read_tree
+from quorate.admin.installer import deb
+from quorate.admin.installer.tree import read_tree
 from quorate.agents.registry import AGENTS
 
 ROOT = Path(__file__).parents[2]
@@ -56,7 +56,7 @@ def test_a_wheel_built_from_the_sdist_works_without_the_checkout(tmp_path: Path)
     run(venv / "bin/pip", "install", "--no-compile", "--constraint", ROOT / "constraints.txt", *tmp_path.glob("*.whl"))
 
     (installed,) = venv.glob("lib/*/site-packages/quorate")
-    for package in ("agents", "cib", "cli", "lab", "lib"):
+    for package in ("admin", "agents", "cib", "cli", "lab", "lib"):
         assert read_tree(installed / package) == read_tree(ROOT / package)
     assert run(venv / "bin/python", "-c", IMAGE_TAG) == run(sys.executable, "-c", IMAGE_TAG, cwd=ROOT / ".src")
 

@@ -20,11 +20,12 @@ from pathlib import Path
 import pytest
 
 from quorate import __version__
+from quorate.admin.commands import COMMANDS
 from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.rpc import RpcService
-from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, COMMANDS, SERVICE_CLASSES, load
+from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, SERVICE_CLASSES, load
+from quorate.agents.sentinel.health_lease import LEASE_DIR, HealthLeases
 from quorate.lib.ocf.watch_records import SOCKET, read
-from quorate.lib.sentinel.health_lease import LEASE_DIR, HealthLeases
 from quorate.lib.system.host import RealHost
 
 ROOT = Path(__file__).parents[2]
@@ -482,7 +483,7 @@ def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
     assert "_socket" in loaded
     assert "quorate.lib.ocf.sentinel_client" not in loaded
     assert ("quorate.lib.ocf.watch_records" in loaded) == (name == "sentinel")
-    assert "quorate.lib.sentinel" not in loaded
+    assert "quorate.agents.sentinel" not in loaded
 
 
 def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
@@ -583,7 +584,7 @@ def test_sentinel_command_imports_no_agent(tree: Path) -> None:
         [PYTHON, "-I", "-S", "-c", program], env={}, capture_output=True, text=True, cwd="/", check=False, timeout=60
     )
     loaded = set(result.stdout.split())
-    assert {"quorate.agents.registry", "quorate.lib.sentinel.daemon"} <= loaded
+    assert {"quorate.agents.registry", "quorate.agents.sentinel.daemon"} <= loaded
     assert not {CLASSES[n][0] for n in NAMES} & loaded
 
 

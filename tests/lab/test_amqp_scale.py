@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.lab.bench.amqp_scale import run
-from quorate.lab.bench.amqp_scale.settings import Settings
+from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.lab.cluster import health
 from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import Lab
-from quorate.lib.admin.rabbitmq.ctl import Ctl
+from tests.bench.amqp_scale import run
+from tests.bench.amqp_scale.settings import Settings
 
 SMALL = Settings(
     hypervisors=30, kill="n2", interval=2.0, rpc_timeout=12.0, before=3.0, after=3.0, recovery_timeout=60.0

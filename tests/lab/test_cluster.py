@@ -21,10 +21,10 @@ from quorate.lab.cluster import bringup, config, state
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import containers, engine
 from quorate.lab.docker.archive import File
-from quorate.lab.docker.exec import ExecTimeout
 from quorate.lab.images import layers
 from quorate.lab.layout import state_dir
 from quorate.lab.logs import collect
+from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
@@ -118,7 +118,7 @@ def test_large_output_is_not_truncated(lab: Lab) -> None:
 
 def test_exec_timeout_kills_the_remote_command(lab: Lab) -> None:
     started_at = time.monotonic()
-    with pytest.raises(ExecTimeout, match="timed out after 1 s"):
+    with pytest.raises(TimedOut, match="timed out after 1 s"):
         lab.exec("n1", ["sleep", "4321"], timeout=1.0)
     assert time.monotonic() - started_at < 10
     assert lab.exec("n1", ["pgrep", "-f", "^sleep 4321"], check=False).out == ""

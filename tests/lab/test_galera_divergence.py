@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from quorate.agents.status.report import Verdict
+from quorate.admin.status.report import Verdict
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.status import status

@@ -17,7 +17,7 @@ import pika
 import pika.exceptions
 import pytest
 
-from quorate.agents.status.report import Report, Row, Verdict
+from quorate.admin.status.report import Report, Row, Verdict
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.cluster import health

@@ -11,7 +11,14 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.ndb_schema.convert import Conversion, convert
+from quorate.admin.ndb_schema.live import alters
+from quorate.admin.ndb_schema.loading import portable
+from quorate.admin.ndb_schema.reading import read_schema
+from quorate.admin.ndb_schema.schema import Table
+from quorate.admin.ndb_schema.source import read_source
 from quorate.agents.ndb import config
+from quorate.cib.nodeconfig import durable
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
@@ -22,13 +29,6 @@ from quorate.lab.docker.archive import File
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service
-from quorate.lib.admin.ndb_schema import durable
-from quorate.lib.admin.ndb_schema.convert import Conversion, convert
-from quorate.lib.admin.ndb_schema.live import alters
-from quorate.lib.admin.ndb_schema.loading import portable
-from quorate.lib.admin.ndb_schema.reading import read_schema
-from quorate.lib.admin.ndb_schema.schema import Table
-from quorate.lib.admin.ndb_schema.source import read_source
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.damage import assert_rejoins

@@ -15,10 +15,10 @@ from xml.etree import ElementTree
 
 import pytest
 
+from quorate.admin.status.observe import Observation
+from quorate.admin.status.report import Verdict, build_report
 from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus
 from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
-from quorate.agents.status.observe import Observation
-from quorate.agents.status.report import Verdict, build_report
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.render import render

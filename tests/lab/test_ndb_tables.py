@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.admin.ndb_schema.check import check
+from quorate.admin.ndb_schema.convert import Conversion, convert
+from quorate.admin.ndb_schema.live import alters
+from quorate.admin.ndb_schema.reading import read_schema
+from quorate.admin.ndb_schema.rules import COLLATION, Severity
+from quorate.admin.ndb_schema.schema import Column, Schema
+from quorate.admin.ndb_schema.source import read_source
 from quorate.lab.cluster.lab import Lab
-from quorate.lib.admin.ndb_schema.check import check
-from quorate.lib.admin.ndb_schema.convert import Conversion, convert
-from quorate.lib.admin.ndb_schema.live import alters
-from quorate.lib.admin.ndb_schema.reading import read_schema
-from quorate.lib.admin.ndb_schema.rules import COLLATION, Severity
-from quorate.lib.admin.ndb_schema.schema import Column, Schema
-from quorate.lib.admin.ndb_schema.source import read_source
 
 EXPECTED_ERRORS = {
     "keystone": [

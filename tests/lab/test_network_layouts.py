@@ -40,9 +40,9 @@ UNSUPPORTED_BROKERS = (
 LOST_NODE = f"""
 import socket, sys
 sys.path.insert(0, "/usr/lib/ocf/lib")
-from quorate.lib.sentinel.isolation import Isolation
-from quorate.lib.sentinel.lost_nodes import LostNodeHandler
-from quorate.lib.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.isolation import Isolation
+from quorate.agents.sentinel.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.pacemaker import Cluster
 import logging as log
 peer = "{IPV6[1]}", 9100
 reachable = lambda: socket.socket(socket.AF_INET6).connect_ex(peer) == 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate import __version__
-from quorate.agents.installer import deb
+from quorate.admin.installer import deb
 from quorate.lab.docker import archive
 from quorate.lab.images.layers import PACKAGE_FILE
 from tests.support.lab.pacemaker_shell import start_pacemaker

@@ -11,9 +11,9 @@ from click.testing import CliRunner
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cli.main import quorate_command
-from quorate.lab.bench import recovery_time
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.services import service
+from tests.bench import recovery_time
 from tests.support.lab.queues import (
     assert_one_broker_cluster,
     await_leader,

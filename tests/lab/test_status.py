@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.status.report import Verdict
+from quorate.admin.status.report import Verdict
 from quorate.lab.cluster.lab import Lab
 
 _SET_UP = """

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.installer import deb
-from quorate.agents.installer.tree import write_tree
+from quorate.admin.installer import deb
+from quorate.admin.installer.tree import write_tree
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorate.lib.admin.rabbitmq.state import Binding, Broker, Exchange, Members, Permission, Policy, Queue
+from quorate.admin.rabbitmq.state import Binding, Broker, Exchange, Members, Permission, Policy, Queue
 from quorate.lib.system.host import Result
 
 NODES = ("rabbit@n1", "rabbit@n2", "rabbit@n3")

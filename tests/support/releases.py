@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate import __version__
-from quorate.agents.installer import deb
-from quorate.agents.installer.tree import Files
+from quorate.admin.installer import deb
+from quorate.admin.installer.tree import Files
 
 NEXT_VERSION = f"{__version__}.1"
 

@@ -164,7 +164,7 @@ class Node:
     def start(self, *options: str, wait: bool = True) -> subprocess.Popen[bytes]:
         code = (
             f"import sys; sys.path[:0] = [{str(ROOT / '.src')!r}, {str(ROOT)!r}]\n"
-            "from quorate.lib.sentinel.daemon import main\n"
+            "from quorate.agents.sentinel.daemon import main\n"
             "def load(name):\n"
             "    from tests.support.sentinel_node import load\n"
             "    return load(name)\n"

@@ -11,7 +11,7 @@ import pika
 import pika.exceptions
 from pika.adapters.asyncio_connection import AsyncioConnection
 
-from quorate.lab.bench.amqp_scale.settings import Exchange, Queue
+from tests.bench.amqp_scale.settings import Exchange, Queue
 
 PORT = 5672
 TIMEOUT_MARGIN = 2.0

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from quorate.lab.bench.results import Stats
+from tests.bench.results import Stats
 
 OK, TIMEOUT = "ok", "timeout"
 TO_CONDUCTOR, TO_HYPERVISOR = "to-conductor", "to-hypervisor"

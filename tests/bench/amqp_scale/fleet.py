@@ -8,12 +8,12 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 
-from quorate.lab.bench.amqp_scale.connection import ConnectionLost, Login
-from quorate.lab.bench.amqp_scale.counters import OK, TO_CONDUCTOR, TO_HYPERVISOR, EventLog, all_connected_at
-from quorate.lab.bench.amqp_scale.service import Context, Service
-from quorate.lab.bench.amqp_scale.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
+from tests.bench.amqp_scale.connection import ConnectionLost, Login
+from tests.bench.amqp_scale.counters import OK, TO_CONDUCTOR, TO_HYPERVISOR, EventLog, all_connected_at
+from tests.bench.amqp_scale.service import Context, Service
+from tests.bench.amqp_scale.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
 
 CONDUCTOR_CALL_EVERY = 3
 """A hypervisor receives one call from a conductor for this many calls of its own."""

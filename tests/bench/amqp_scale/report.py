@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import asdict, dataclass
 
-from quorate.lab.bench.amqp_scale.counters import Latency, Recovery
-from quorate.lab.bench.amqp_scale.settings import Settings
-from quorate.lab.bench.amqp_scale.usage import Usage
-from quorate.lab.bench.results import MIB, Table
+from tests.bench.amqp_scale.counters import Latency, Recovery
+from tests.bench.amqp_scale.settings import Settings
+from tests.bench.amqp_scale.usage import Usage
+from tests.bench.results import MIB, Table
 
 _MAX_ERROR_ROWS = 8
 

@@ -10,21 +10,21 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from quorate.admin.rabbitmq.collect import policy, read_members, text
+from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.bench.amqp_scale import usage
-from quorate.lab.bench.amqp_scale.connection import Login
-from quorate.lab.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
-from quorate.lab.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
-from quorate.lab.bench.amqp_scale.report import Report
-from quorate.lab.bench.amqp_scale.settings import Settings
-from quorate.lab.bench.amqp_scale.usage import Sample
 from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
-from quorate.lib.admin.rabbitmq.collect import policy, read_members, text
-from quorate.lib.admin.rabbitmq.ctl import Ctl
+from tests.bench.amqp_scale import usage
+from tests.bench.amqp_scale.connection import Login
+from tests.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
+from tests.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
+from tests.bench.amqp_scale.report import Report
+from tests.bench.amqp_scale.settings import Settings
+from tests.bench.amqp_scale.usage import Sample
 
 VHOST = "amqp-scale"
 _SAMPLE_INTERVAL = 5.0

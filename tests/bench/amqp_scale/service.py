@@ -12,9 +12,9 @@ from typing import Any
 
 import pika
 
-from quorate.lab.bench.amqp_scale.connection import Connection, ConnectionLost, Login, connect
-from quorate.lab.bench.amqp_scale.counters import OK, TIMEOUT, Call, ConnectionEvent, EventLog
-from quorate.lab.bench.amqp_scale.settings import EXCHANGE, REPLY, ROLES, SEND, SERVER, Queue, Settings, reply_queue
+from tests.bench.amqp_scale.connection import Connection, ConnectionLost, Login, connect
+from tests.bench.amqp_scale.counters import OK, TIMEOUT, Call, ConnectionEvent, EventLog
+from tests.bench.amqp_scale.settings import EXCHANGE, REPLY, ROLES, SEND, SERVER, Queue, Settings, reply_queue
 
 FANOUT_TYPE = "fanout"
 """The AMQP message type that marks a fanout cast, which gets no reply."""

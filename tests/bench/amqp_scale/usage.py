@@ -6,9 +6,9 @@ import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.lab.bench import processes
 from quorate.lab.cluster.lab import Lab
 from quorate.lib.errors import Failed
+from tests.bench import processes
 
 _SAMPLE_TIMEOUT = 10.0
 

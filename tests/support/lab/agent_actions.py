@@ -10,8 +10,8 @@ from quorate.agents.registry import BY_NAME
 from quorate.lab.cluster import health
 from quorate.lab.cluster.crm_mon import pending_operations
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.docker.exec import ExecResult
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import Result
 
 NODE = "n3"
 
@@ -68,7 +68,7 @@ def run_action(
     depth: int | None = None,
     params: Mapping[str, str] | None = None,
     node: str = NODE,
-) -> ExecResult:
+) -> Result:
     """Run one agent action on *node* with the environment that Pacemaker would set, plus the parameters *params*."""
     env = {
         "OCF_ROOT": "/usr/lib/ocf",
@@ -88,7 +88,7 @@ def pid_of(lab: Lab, name: str, node: str = NODE) -> str:
     return lab.exec(node, ["cut", "-d ", "-f1", f"/run/quorate/{name}.pid"], check=False).out.strip()
 
 
-def exit_reason(result: ExecResult) -> str:
+def exit_reason(result: Result) -> str:
     """Return the last exit reason that the agent printed, or an empty string."""
     lines = [line for line in result.err.splitlines() if line.startswith("ocf-exit-reason:")]
     return lines[-1].removeprefix("ocf-exit-reason:") if lines else ""

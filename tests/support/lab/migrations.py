@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from docker.models.containers import Container
 
+from quorate.admin.ndb_schema.convert import Conversion, convert
+from quorate.admin.ndb_schema.reading import read_schema
+from quorate.admin.ndb_schema.source import read_source
 from quorate.lab.docker import engine
-from quorate.lib.admin.ndb_schema.convert import Conversion, convert
-from quorate.lib.admin.ndb_schema.reading import read_schema
-from quorate.lib.admin.ndb_schema.source import read_source
 
 SOCKET = "/run/mysqld/mysqld.sock"
 

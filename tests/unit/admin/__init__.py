@@ -1,1 +1,1 @@
-"""Unit tests for ``quorate.lib.admin``."""
+"""Unit tests for ``quorate.admin``."""

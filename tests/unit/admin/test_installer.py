@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.installer import contents, operations, snapshots
-from quorate.agents.installer.tree import Files, read_tree, write_tree
+from quorate.admin.installer import contents, operations, snapshots
+from quorate.admin.installer.tree import Files, read_tree, write_tree
 from quorate.lib.errors import Failed
 
 

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from quorate.lab import paths
-from quorate.lab.bench import agent_cpu
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
+from tests.bench import agent_cpu
 
 
 def fake_lab(command: str) -> Any:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab.bench.cib_scale import Timing, measure, problems
+from tests.bench.cib_scale import Timing, measure, problems
 
 
 @pytest.mark.slow

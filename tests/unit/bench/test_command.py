@@ -12,12 +12,12 @@ import pytest
 from click.testing import CliRunner, Result
 
 from quorate.cli import sentinel as commands
-from quorate.cli.lab import bench
 from quorate.cli.main import quorate_command
-from quorate.lab.bench import detection_time, false_positives, idle_cpu, recorder_overhead, recovery_time
-from quorate.lab.bench.detection_time import Detection, Run
 from quorate.lab.cluster import sentinels
 from quorate.lib.errors import Failed, Problem
+from tests.bench import command as bench
+from tests.bench import detection_time, false_positives, idle_cpu, recorder_overhead, recovery_time
+from tests.bench.detection_time import Detection, Run
 
 DETECTIONS = [Detection("keystone", "n1", 0.03, 0.09, 3.5), Detection("galera", "n2", None, 7.0, 20.0)]
 STATUS = sentinels.Status(

@@ -13,8 +13,6 @@ from typing import Any
 import pytest
 
 from quorate.lab import markdown
-from quorate.lab.bench import detection_time
-from quorate.lab.bench.detection_time import Detection, Run, Settings, Target
 from quorate.lab.cluster import sentinels
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.logs import actions
@@ -22,6 +20,8 @@ from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.logs.events import Event
 from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
+from tests.bench import detection_time
+from tests.bench.detection_time import Detection, Run, Settings, Target
 
 DETECTIONS = (
     Detection("keystone", "n1", 0.03, 0.09, 3.5),

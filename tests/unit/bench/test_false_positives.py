@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.bench import false_positives
-from quorate.lab.bench.false_positives import PHASES, Result, Settings
 from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.crm_mon import Health
-from quorate.lab.docker.exec import ExecResult
 from quorate.lab.logs.events import Event
-from quorate.lib.admin.crm_mon import Instance
+from quorate.lib.cluster.crm_mon import Instance
 from quorate.lib.errors import Failed
+from quorate.lib.system import host
+from tests.bench import false_positives
+from tests.bench.false_positives import PHASES, Result, Settings
 
 FULL = Settings()
 RESULT = Result("planned", "200 planned stops and starts", 1999.6, (), 0, ("x",), (), 5000, 12)
@@ -170,7 +170,7 @@ class FakeLab:
     def clones(self) -> dict[str, int]:
         return {"galera-clone": 0, "haproxy-clone": 0, "sentinel-clone": 0}
 
-    def exec(self, node: str, argv: list[str], *, timeout: float) -> ExecResult:
+    def exec(self, node: str, argv: list[str], *, timeout: float) -> Result:
         assert (argv[0], argv[2], argv[4]) == ("crm_resource", "--resource", "--node")
         instance = (argv[3], argv[5])
         if argv[1] == "--ban":
@@ -179,7 +179,7 @@ class FakeLab:
         else:
             assert argv[1] == "--clear"
             self.banned.discard(instance)
-        return ExecResult(0, "", "")
+        return host.Result(0, "", "")
 
     def health(self) -> Health:
         instances = [

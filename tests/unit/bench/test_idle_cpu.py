@@ -9,9 +9,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorate.lab.bench import idle_cpu, processes
-from quorate.lab.bench.processes import Process, Sample
 from quorate.lib.errors import Failed
+from tests.bench import idle_cpu, processes
+from tests.bench.processes import Process, Sample
 
 EXECUTOR = Process(40, 100, "pacemaker-execd", ("/usr/lib/pacemaker/pacemaker-execd",), 1.0, 50.0, 9 << 20)
 FENCER = Process(41, 100, "pacemaker-fence", ("/usr/lib/pacemaker/pacemaker-fenced",), 1.0, 2.0, 9 << 20)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab import paths
-from quorate.lab.bench import recovery_time
-from quorate.lab.bench.availability import Availability
-from quorate.lab.bench.recovery_time import KILL, OUTAGE, Recovery
 from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.sentinels import CLONE
 from quorate.lab.layout import make_layout, read_topology
 from quorate.lab.services import service
 from quorate.lib.errors import Problem
+from tests.bench import recovery_time
+from tests.bench.availability import Availability
+from tests.bench.recovery_time import KILL, OUTAGE, Recovery
 
 
 class FakeLab:

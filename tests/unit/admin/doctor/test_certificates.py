@@ -12,10 +12,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from quorate.agents.doctor.certificates import CERTIFICATES, expiry_times
-from quorate.lib.admin.doctor.model import ERROR, WARNING
-from quorate.lib.admin.doctor.resources import Resource
-from tests.unit.lib.admin.doctor.test_doctor import node_with
+from quorate.admin.doctor.certificates import CERTIFICATES, expiry_times
+from quorate.admin.doctor.model import ERROR, WARNING
+from quorate.admin.doctor.resources import Resource
+from tests.unit.admin.doctor.test_doctor import node_with
 
 
 def certificate(days: int) -> bytes:

@@ -9,17 +9,16 @@ from xml.etree import ElementTree
 
 import pytest
 
+from quorate.admin.doctor import clock, command, galera, keys, units
+from quorate.admin.doctor.checks import CHECKS
+from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding, Inspection, Report, inspect
+from quorate.admin.doctor.node import Node, Request
+from quorate.admin.doctor.resources import Resource, resources_on
 from quorate.agents import registry
-from quorate.agents.doctor import command, galera, keys
-from quorate.agents.doctor.checks import CHECKS
 from quorate.cib.topology.reader import read_topology
 from quorate.cli import main
 from quorate.cli.doctor import topology_requests
 from quorate.lab import paths
-from quorate.lib.admin.doctor import clock, units
-from quorate.lib.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding, Inspection, Report, inspect
-from quorate.lib.admin.doctor.node import Node, Request
-from quorate.lib.admin.doctor.resources import Resource, resources_on
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeHost
 

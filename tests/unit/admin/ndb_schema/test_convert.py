@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema.edits import diff
-from quorate.lib.admin.ndb_schema.live import alters
-from quorate.lib.admin.ndb_schema.rewriting import STRICT
+from quorate.admin.ndb_schema.edits import diff
+from quorate.admin.ndb_schema.live import alters
+from quorate.admin.ndb_schema.rewriting import STRICT
 from tests.support.schemas import conversion, converted, error_ids, refusal_reasons, rule_ids
 
 PARENT = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDB;"

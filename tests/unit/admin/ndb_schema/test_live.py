@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema.live import alters
+from quorate.admin.ndb_schema.live import alters
 from quorate.lib.errors import Failed
 from tests.support.schemas import conversion
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema.loading import loadable, parents_first, portable
+from quorate.admin.ndb_schema.loading import loadable, parents_first, portable
 from tests.support.schemas import conversion
 
 HEAD = "/*!40014 SET FOREIGN_KEY_CHECKS=0 */;\n"

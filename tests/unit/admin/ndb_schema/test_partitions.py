@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema.convert import convert
-from quorate.lib.admin.ndb_schema.live import alters
+from quorate.admin.ndb_schema.convert import convert
+from quorate.admin.ndb_schema.live import alters
 from tests.support.schemas import schema
 
 OPTION = "NDB_TABLE=PARTITION_BALANCE=FOR_RA_BY_NODE"

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate.lib.admin.ndb_schema.live import alters
-from quorate.lib.admin.ndb_schema.rewriting import STRICT
-from quorate.lib.admin.ndb_schema.schema import Table
+from quorate.admin.ndb_schema.live import alters
+from quorate.admin.ndb_schema.rewriting import STRICT
+from quorate.admin.ndb_schema.schema import Table
 from tests.support.schemas import conversion, converted, error_ids, schema
 
 LENGTHS = st.sampled_from((1, 20, 255, 600, 900, 4000, 7000))

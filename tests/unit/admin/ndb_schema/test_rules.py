@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.rules import RULES, Severity
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.rules import RULES, Severity
 from tests.support.schemas import error_ids, findings, rule_ids
 
 PARENT = "CREATE TABLE p (id int PRIMARY KEY, u int, v int, w int, UNIQUE (u), KEY (v), UNIQUE (u, w));"

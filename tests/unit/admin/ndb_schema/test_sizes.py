@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema.sizes import KINDS, ROW_LIMIT, column_size, fixed_offset, key_size, row_size, width
+from quorate.admin.ndb_schema.sizes import KINDS, ROW_LIMIT, column_size, fixed_offset, key_size, row_size, width
 from tests.support.schemas import rule_ids, table
 
 

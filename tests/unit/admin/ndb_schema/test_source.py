@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.admin.ndb_schema import rules
-from quorate.lib.admin.ndb_schema.schema import Generated, KeyKind
-from quorate.lib.admin.ndb_schema.source import read_source
+from quorate.admin.ndb_schema import rules
+from quorate.admin.ndb_schema.schema import Generated, KeyKind
+from quorate.admin.ndb_schema.source import read_source
 from quorate.lib.errors import Problem
 from tests.support.schemas import SQL_FILES, schema, table
 

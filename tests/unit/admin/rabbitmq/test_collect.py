@@ -7,9 +7,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from quorate.lib.admin.rabbitmq.collect import QUEUE_COLUMNS, members, parse_table, queue, read_broker
-from quorate.lib.admin.rabbitmq.ctl import Ctl
-from quorate.lib.admin.rabbitmq.state import (
+from quorate.admin.rabbitmq.collect import QUEUE_COLUMNS, members, parse_table, queue, read_broker
+from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.admin.rabbitmq.state import (
     Binding,
     Channel,
     Exchange,

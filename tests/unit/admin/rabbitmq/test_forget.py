@@ -12,12 +12,12 @@ from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorate.admin.rabbitmq import forget
+from quorate.admin.rabbitmq.forget import QueueReplicas, decide, find_member, parse_replicas
+from quorate.admin.rabbitmq.pacemaker import PacemakerStatus, parse, read_status
+from quorate.admin.rabbitmq.state import Members
 from quorate.cli import rabbitmq as command
 from quorate.cli.main import main, quorate_command
-from quorate.lib.admin.rabbitmq import forget
-from quorate.lib.admin.rabbitmq.forget import QueueReplicas, decide, find_member, parse_replicas
-from quorate.lib.admin.rabbitmq.pacemaker import PacemakerStatus, parse, read_status
-from quorate.lib.admin.rabbitmq.state import Members
 from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.system.host import Result
 from tests.support.brokers import NODES, Ctl, answering, status

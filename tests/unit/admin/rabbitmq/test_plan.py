@@ -9,14 +9,14 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
+from quorate.admin.rabbitmq import oslo
+from quorate.admin.rabbitmq.plan import Plan, plan
+from quorate.admin.rabbitmq.preflight import findings
+from quorate.admin.rabbitmq.render import WIDTH, render
+from quorate.admin.rabbitmq.state import Broker, Channel, Members, Parameter, Policy
+from quorate.admin.rabbitmq.steps import NO_IMPACT, translate
 from quorate.cli import rabbitmq as command
 from quorate.cli.main import main, quorate_command
-from quorate.lib.admin.rabbitmq import oslo
-from quorate.lib.admin.rabbitmq.plan import Plan, plan
-from quorate.lib.admin.rabbitmq.preflight import findings
-from quorate.lib.admin.rabbitmq.render import WIDTH, render
-from quorate.lib.admin.rabbitmq.state import Broker, Channel, Members, Parameter, Policy
-from quorate.lib.admin.rabbitmq.steps import NO_IMPACT, translate
 from quorate.lib.errors import Problem
 from tests.support.brokers import CLASSIC, FLAGS, MIRROR, NODES, answering, queue, with_members, with_queue
 

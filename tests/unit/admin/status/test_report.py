@@ -7,9 +7,9 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from quorate.agents.status.command import collect, show
-from quorate.agents.status.observe import Check, Observation
-from quorate.agents.status.report import Report, Verdict, build_report
+from quorate.admin.status.command import collect, show
+from quorate.admin.status.observe import Check, Observation
+from quorate.admin.status.report import Report, Verdict, build_report
 from quorate.cli.main import quorate_command
 
 NODES = ("n1", "n2", "n3")

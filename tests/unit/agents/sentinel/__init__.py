@@ -1,1 +1,1 @@
-"""Unit tests for ``quorate.lib.sentinel``."""
+"""Unit tests for ``quorate.agents.sentinel``."""

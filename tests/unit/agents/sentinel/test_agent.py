@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents.sentinel import Sentinel, parse_watch
+from quorate.agents.sentinel.agent import Sentinel, parse_watch
 from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.ocf.watch_records import RECORD_DIR, SOCKET
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError

@@ -36,7 +36,7 @@ import sys
 run, tests, path = sys.argv[1:]
 sys.path.insert(0, tests)
 from tests.support.calling import Service
-from quorate.lib.sentinel.daemon import main
+from quorate.agents.sentinel.daemon import main
 sys.exit(main(["daemon"], {"service": Service}.__getitem__, "1", run_dir=run, path=path))
 """
 # Fake Pacemaker tools that show the instance as active and record failure reports.

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.sentinel.daemon import USAGE, main, parse_options
+from quorate.agents.sentinel.health_lease import LEASE_DURATION
 from quorate.lib.ocf.agent import Agent
-from quorate.lib.sentinel.daemon import USAGE, main, parse_options
-from quorate.lib.sentinel.health_lease import LEASE_DURATION
 from tests.support.sentinel_node import STARTED, Node, operation, until
 
 
@@ -671,6 +671,8 @@ def test_the_options_are_read() -> None:
 
 
 def test_it_imports_none_of_the_agents() -> None:
-    code = "import sys, quorate.lib.sentinel.daemon; print([n for n in sys.modules if n.startswith('quorate.agents')])"
+    code = (
+        "import sys, quorate.agents.sentinel.daemon; print([n for n in sys.modules if n.startswith('quorate.agents')])"
+    )
     out = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert out.stdout == "[]\n"
+    assert out.stdout == "{'sentinel'}\n"

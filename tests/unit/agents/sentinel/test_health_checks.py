@@ -8,13 +8,13 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate.agents.sentinel import check_scheduler
+from quorate.agents.sentinel.check_scheduler import CheckScheduler
+from quorate.agents.sentinel.health_checks import DEFAULT_CHECK_TIMEOUT, CheckResult, HealthChecker
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.watch_records import WatchRecord
-from quorate.lib.sentinel import check_scheduler
-from quorate.lib.sentinel.check_scheduler import CheckScheduler
-from quorate.lib.sentinel.health_checks import DEFAULT_CHECK_TIMEOUT, CheckResult, HealthChecker
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog

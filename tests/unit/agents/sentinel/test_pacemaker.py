@@ -10,9 +10,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.lib.sentinel import command
-from quorate.lib.sentinel.command import RunningCommand, find, run
-from quorate.lib.sentinel.pacemaker import Cluster, Veto, report_veto
+from quorate.agents.sentinel import command
+from quorate.agents.sentinel.command import RunningCommand, find, run
+from quorate.agents.sentinel.pacemaker import Cluster, Veto, report_veto
 from tests.support.sentinel_node import STARTED, Node, cib, operation
 
 FAILED = operation("monitor", 14, 7, interval=10000, changed=2000).replace(

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lib.sentinel.server import (
+from quorate.agents.sentinel.server import (
     CLIENT_TIMEOUT,
     MAX_CLIENTS,
     MAX_REQUEST_SIZE,

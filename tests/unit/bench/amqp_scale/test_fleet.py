@@ -13,14 +13,14 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.bench.amqp_scale import run, usage
-from quorate.lab.bench.amqp_scale.connection import ConnectionLost, Login, connect
-from quorate.lab.bench.amqp_scale.counters import OK, TIMEOUT, TO_CONDUCTOR, TO_HYPERVISOR, recovery
-from quorate.lab.bench.amqp_scale.fleet import ConnectLimiter, Fleet, raise_open_file_limit
-from quorate.lab.bench.amqp_scale.settings import Settings, topic_queue
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
+from tests.bench.amqp_scale import run, usage
+from tests.bench.amqp_scale.connection import ConnectionLost, Login, connect
+from tests.bench.amqp_scale.counters import OK, TIMEOUT, TO_CONDUCTOR, TO_HYPERVISOR, recovery
+from tests.bench.amqp_scale.fleet import ConnectLimiter, Fleet, raise_open_file_limit
+from tests.bench.amqp_scale.settings import Settings, topic_queue
 from tests.support.brokers import Ctl, answering
 from tests.support.fake_broker import Broker
 

@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cli.lab import bench
 from quorate.cli.main import quorate_command
-from quorate.lab.bench.amqp_scale import usage
-from quorate.lab.bench.amqp_scale.counters import (
+from quorate.lib.errors import Problem
+from tests.bench import command as bench
+from tests.bench.amqp_scale import usage
+from tests.bench.amqp_scale.counters import (
     OK,
     TIMEOUT,
     TO_CONDUCTOR,
@@ -27,11 +28,10 @@ from quorate.lab.bench.amqp_scale.counters import (
     latency,
     recovery,
 )
-from quorate.lab.bench.amqp_scale.report import Report
-from quorate.lab.bench.amqp_scale.settings import Exchange, Queue, Settings, compute_queues, reply_queue, topic_queue
-from quorate.lab.bench.amqp_scale.usage import Sample, Usage
-from quorate.lab.bench.results import as_markdown
-from quorate.lib.errors import Problem
+from tests.bench.amqp_scale.report import Report
+from tests.bench.amqp_scale.settings import Exchange, Queue, Settings, compute_queues, reply_queue, topic_queue
+from tests.bench.amqp_scale.usage import Sample, Usage
+from tests.bench.results import as_markdown
 
 # --- queues
 

@@ -11,7 +11,7 @@ from quorate.cib.document import document_of, document_of_text, parse_document
 from quorate.cib.lint.rules import BY_ID, dependencies
 from quorate.cib.lint.run import lint
 from quorate.cib.topology.starter import starter
-from quorate.lab.bench import cib_scale
+from tests.bench import cib_scale
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.lint_cases import N3
 from tests.unit.cib.conftest import Write

@@ -9,8 +9,8 @@ import jsonschema
 import pytest
 import yaml
 
+from quorate.admin.doctor.sriov import timer_resources
 from quorate.agents.compute.setting import TIMER_SCRIPT
-from quorate.agents.doctor.sriov import timer_resources
 from quorate.cib.generate.xml import configuration
 from quorate.cib.nodeconfig import compute
 from quorate.cib.nodeconfig.render import render

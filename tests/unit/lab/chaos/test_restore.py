@@ -20,10 +20,10 @@ from quorate.lab.chaos import runner as run
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.cluster import health, state
-from quorate.lab.docker.exec import ExecResult
 from quorate.lab.faults.base import Injected
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
 from tests.support import chaos_runs as runs
 
 DIFFERS = Finding("galera data", INVALID, "table a differs")
@@ -55,11 +55,11 @@ class FakeLab:
     def address(self, node: str) -> str:
         return node
 
-    def exec(self, node: str, argv: list[str], **arguments: object) -> ExecResult:
+    def exec(self, node: str, argv: list[str], **arguments: object) -> Result:
         """Return the Galera status of *node*."""
         wsrep_state = self.states.get(node, "Synced")
         ready = "ON" if wsrep_state == "Synced" else "OFF"
-        return ExecResult(0, f"WSREP_LOCAL_STATE_COMMENT\t{wsrep_state}\nWSREP_READY\t{ready}\n", "")
+        return Result(0, f"WSREP_LOCAL_STATE_COMMENT\t{wsrep_state}\nWSREP_READY\t{ready}\n", "")
 
     def cleanup(self) -> None:
         self.calls.append("cleanup")

@@ -12,10 +12,10 @@ import pytest
 from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.crm_mon import Health
 from quorate.lab.cluster.sentinels import FailureReport, Watch
-from quorate.lab.docker.exec import ExecResult
 from quorate.lab.services import SERVICES
-from quorate.lib.admin.crm_mon import Instance
+from quorate.lib.cluster.crm_mon import Instance
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
 
 WATCHED = {
     "instance": "keystone",
@@ -131,12 +131,12 @@ class FakeLab:
         orphans = (Instance("sentinel", "", "n1", "Started", False, False, ""),) if self.orphan_polls >= 0 else ()
         return Health("n1", True, (), orphans, ())
 
-    def exec(self, node: str, argv: Sequence[str], *, timeout: float, check: bool) -> ExecResult:
+    def exec(self, node: str, argv: Sequence[str], *, timeout: float, check: bool) -> Result:
         if argv[0] == "test":
-            return ExecResult(0 if self.program else 1, "", "")
+            return Result(0 if self.program else 1, "", "")
         if '"sentinel-clone"' not in self.xml or not self.watching:
-            return ExecResult(1, "", "there is no sentinel here\n")
-        return ExecResult(0, json.dumps({**STATUS, "node": node}), "")
+            return Result(1, "", "there is no sentinel here\n")
+        return Result(0, json.dumps({**STATUS, "node": node}), "")
 
 
 @pytest.fixture(autouse=True)

@@ -10,7 +10,7 @@ import yaml
 from lxml import etree
 
 from quorate.agents.registry import SERVICE_CLASSES
-from quorate.agents.sentinel import parse_watch
+from quorate.agents.sentinel.agent import parse_watch
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.verify import verify

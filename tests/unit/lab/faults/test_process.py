@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.docker.exec import ExecResult
 from quorate.lab.faults import daemons, helpers
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.process import Processes, Signal, SignalResult
 from quorate.lib.errors import Failed
+from quorate.lib.system.host import Result
 
 NAME = f"qrt{os.getpid()}"
 """A command name that is unique on this host."""
@@ -32,13 +32,13 @@ class LocalLab:
     def clones(self) -> dict[str, int]:
         return {"galera-clone": 0}
 
-    def exec(self, node: str, argv: Sequence[str], *, timeout: float, stdin: str = "") -> ExecResult:
+    def exec(self, node: str, argv: Sequence[str], *, timeout: float, stdin: str = "") -> Result:
         result = subprocess.run(
             [sys.executable, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
         if result.returncode:
             raise Failed(result.stderr)
-        return ExecResult(result.returncode, result.stdout, result.stderr)
+        return Result(result.returncode, result.stdout, result.stderr)
 
 
 @pytest.fixture

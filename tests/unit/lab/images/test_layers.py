@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.installer import contents
+from quorate.admin.installer import contents
 from quorate.lab import paths
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.images.apt import Sources
@@ -41,7 +41,7 @@ def copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a temporary copy of the project that a test may modify."""
     import shutil
 
-    for name in ("lib", "agents", "debian"):
+    for name in ("lib", "agents", "admin", "debian"):
         shutil.copytree(paths.PROJECT / name, tmp_path / name)
     shutil.copytree(paths.IMAGE, tmp_path / "image")
     shutil.copy(contents.SOURCE / "__init__.py", tmp_path)

@@ -20,7 +20,6 @@ from quorate.lab import workloads
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, SERVER_WORKLOADS
 from quorate.lab.cluster import provision
-from quorate.lab.docker.exec import ExecResult
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, sql
@@ -30,6 +29,7 @@ from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.queue import queue_quorum
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
 
 NAMES = [kind().name for kind in workloads.WORKLOADS]
 
@@ -245,9 +245,9 @@ def test_provisioning_connects_to_the_database_without_tls_unless_its_url_has_a_
     calls: list[str] = []
 
     class Fake:
-        def exec(self, node: str, argv: list[str], *, stdin: str, timeout: float, check: bool) -> ExecResult:
+        def exec(self, node: str, argv: list[str], *, stdin: str, timeout: float, check: bool) -> Result:
             calls.append(stdin)
-            return ExecResult(0, "", "")
+            return Result(0, "", "")
 
     provision._await_database(Fake(), "n1")  # type: ignore[arg-type]
     (script,) = calls
@@ -269,9 +269,9 @@ def test_database_creation_is_retried_until_galera_is_ready(errors: list[str], m
     left = list(errors)
 
     class Fake:
-        def exec(self, node: str, argv: list[str], *, timeout: float, check: bool) -> ExecResult:
+        def exec(self, node: str, argv: list[str], *, timeout: float, check: bool) -> Result:
             error = left.pop(0)
-            return ExecResult(int(bool(error)), "", error)
+            return Result(int(bool(error)), "", error)
 
     if not message:
         provision._make_databases(Fake(), "n1")  # type: ignore[arg-type]

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.sentinel.pidfiles import read_pid
 from quorate.lib.ocf.log import Log
 from quorate.lib.probes.tls import load_identity
-from quorate.lib.sentinel.pidfiles import read_pid
 from quorate.lib.system.files import RealFiles
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.paths import UnsafePathError

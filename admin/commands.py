@@ -1,0 +1,19 @@
+"""The commands that the node package installs. ``admin/node-command`` starts each of them."""
+
+from __future__ import annotations
+
+from types import ModuleType
+
+# Command in /usr/sbin -> (module, summary for the manual page).
+COMMANDS = {
+    "quorate-doctor": ("quorate.admin.doctor.command", "check cluster nodes for configuration faults"),
+    "quorate-rabbitmq-forget": ("quorate.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
+    "quorate-recover": ("quorate.admin.recover", "start a Galera or NDB cluster without its absent nodes"),
+    "quorate-sentinel": ("quorate.agents.sentinel.main", "detect service failures between Pacemaker's monitors"),
+    "quorate-status": ("quorate.admin.status.command", "show whether each service of the cluster is usable"),
+}
+
+
+def load_command(name: str) -> ModuleType:
+    """Import the module of command *name*, which has ``main()`` and ``argument_parser()``. Raises KeyError."""
+    return __import__(COMMANDS[name][0], fromlist=["*"])

@@ -1,0 +1,1 @@
+"""Reach the nodes of a cluster, and read what Pacemaker reports."""
