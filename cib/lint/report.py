@@ -60,7 +60,6 @@ def as_json(document: Document, findings: Iterable[Finding]) -> str:
             "line": finding.line,
             "why": finding.rule.why,
             "fix": finding.rule.fix,
-            "fixable": bool(finding.repairs),
         }
         for finding in findings
     ]
@@ -120,7 +119,5 @@ def as_markdown(themes: Iterable[tuple[str, Sequence[Rule]]]) -> str:
         for rule in rules:
             lines += [f"### {rule.id}", "", f"*{rule.severity.value}*: {rule.title}."]
             lines += ["", rule.why, "", f"**Fix**: {rule.fix}."]
-            if rule.fixable:
-                lines[-1] += " `--fix` applies this automatically where it is safe."
             lines.append("")
     return "\n".join(lines).rstrip("\n") + "\n"

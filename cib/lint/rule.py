@@ -11,7 +11,6 @@ from lxml import etree
 
 from quorate.cib.agent_metadata import Catalogue
 from quorate.cib.lint.relations import Relations
-from quorate.cib.lint.repair import Repair
 from quorate.cib.query.cluster import CibView
 
 
@@ -50,7 +49,6 @@ class Violation:
 
     element: etree._Element
     message: str
-    repairs: tuple[Repair, ...] = ()
     advisory: bool = False
 
 
@@ -61,8 +59,7 @@ Check = Callable[[Context], Iterator[Violation]]
 class Rule:
     """A check for one known misconfiguration.
 
-    *title* names the problem, *why* explains its effect, and *fix* tells the operator what to do. *fixable* is true if
-    the check can propose repairs for ``--fix``.
+    *title* names the problem, *why* explains its effect, and *fix* tells the operator what to do.
     """
 
     id: str
@@ -71,16 +68,13 @@ class Rule:
     why: str
     fix: str
     check: Check
-    fixable: bool
 
 
-def rule(
-    id: str, severity: Severity, title: str, *, why: str, fix: str, fixable: bool = False
-) -> Callable[[Check], Rule]:
+def rule(id: str, severity: Severity, title: str, *, why: str, fix: str) -> Callable[[Check], Rule]:
     """Return a decorator that turns a check function into a :class:`Rule`."""
 
     def declare(check: Check) -> Rule:
-        return Rule(id, severity, title, why, fix, check, fixable)
+        return Rule(id, severity, title, why, fix, check)
 
     return declare
 

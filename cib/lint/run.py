@@ -9,7 +9,6 @@ from lxml import etree
 
 from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue
 from quorate.cib.document import Document
-from quorate.cib.lint.repair import Repair
 from quorate.cib.lint.rule import Context, Rule, Severity
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown, unchecked_parameters
@@ -28,7 +27,6 @@ class Finding:
     element: etree._Element
     id: str
     line: int | None
-    repairs: tuple[Repair, ...]
 
 
 def select_rules(
@@ -66,7 +64,7 @@ def lint(
             applied, element = replace(rule, severity=Severity.NOTE) if violation.advisory else rule, violation.element
             if applied.severity.rank >= minimum.rank:
                 message, line = redactor.redact(violation.message), document.line(element)
-                findings.append(Finding(applied, message, element, _nearest_id(element), line, violation.repairs))
+                findings.append(Finding(applied, message, element, _nearest_id(element), line))
     return sorted(findings, key=lambda finding: finding.line or 0)
 
 

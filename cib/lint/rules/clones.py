@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
-from quorate.cib.lint.repair import SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.constraints import JUNCTION, kind_of, needs_any_instance
@@ -29,7 +28,6 @@ def _clones(context: Context) -> Iterator[Container]:
     why="Without interleave=true, each instance depends on all instances of the other clone. A failure or rejoin of "
     "one node then restarts healthy instances on every node.",
     fix="set interleave=true on the dependent clone if both clones run on the same nodes; otherwise use kind=Optional",
-    fixable=True,
 )
 def clone_order_without_interleave(context: Context) -> Iterator[Violation]:
     cib = context.cib
@@ -54,11 +52,9 @@ def clone_order_without_interleave(context: Context) -> Iterator[Violation]:
         if dependent.kind == "clone" and not dependent.interleave:
             reported.add(dependent.id)
             text = f"{dependent.id} is ordered after {primary.id} ({edge.element.get('id')}) without interleave=true"
-            # An interleaved instance would never start on a node that has no instance of the other clone.
-            everywhere = _may_run_anywhere(context, dependent) and _may_run_anywhere(context, primary)
-            yield Violation(
-                dependent.element, text, (SetMeta(dependent.element, "interleave", "true"),) if everywhere else ()
-            )
+            if not (_may_run_anywhere(context, dependent) and _may_run_anywhere(context, primary)):
+                text += "; with it, an instance starts only on a node that also runs the other clone"
+            yield Violation(dependent.element, text)
 
 
 def _may_run_anywhere(context: Context, clone: Container) -> bool:
@@ -77,7 +73,6 @@ def _may_run_anywhere(context: Context, clone: Container) -> bool:
     why="The instances are not paired per node. The dependent clone is only restricted to the nodes where the other "
     "clone is active.",
     fix="set the meta attribute interleave=true on the dependent clone",
-    fixable=True,
 )
 def clone_colocation_without_interleave(context: Context) -> Iterator[Violation]:
     cib = context.cib
@@ -89,7 +84,7 @@ def clone_colocation_without_interleave(context: Context) -> Iterator[Violation]
         if dependent.kind == "clone" and not dependent.interleave and dependent.id not in reported:
             reported.add(dependent.id)
             text = f"{dependent.id} is colocated with {primary.id} ({edge.element.get('id')}) without interleave=true"
-            yield Violation(dependent.element, text, (SetMeta(dependent.element, "interleave", "true"),))
+            yield Violation(dependent.element, text)
 
 
 @rule(

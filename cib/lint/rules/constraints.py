@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.cib.lint.graph import cycles, longest_chain
-from quorate.cib.lint.repair import Remove
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.cluster import CibView
@@ -36,7 +35,6 @@ def _constraints(cib: CibView) -> Iterator[etree._Element]:
     "a constraint refers to an unknown resource",
     why="Pacemaker ignores the constraint, or that member of its resource set.",
     fix="correct the resource id, or remove the constraint",
-    fixable=True,
 )
 def constraint_unknown_resource(context: Context) -> Iterator[Violation]:
     cib = context.cib
@@ -47,14 +45,12 @@ def constraint_unknown_resource(context: Context) -> Iterator[Violation]:
         for name, element in referenced_resources(constraint):
             if name not in known and base_id(name) not in known:
                 missing.append((name, element))
-        for number, (name, element) in enumerate(missing):
+        for name, element in missing:
             # Fuzzy matching is slow, so suggest names only for the first few findings.
             reported += 1
             hint = suggest(name, ordered) if reported <= 10 else ""
             text = f"{constraint.get('id')} refers to unknown resource {name}{hint}"
-            # Do not remove a constraint with resource sets: it still applies to the other members.
-            removable = constraint.find("resource_set") is None and number == 0
-            yield Violation(element, text, (Remove(constraint),) if removable else ())
+            yield Violation(element, text)
 
 
 @rule(

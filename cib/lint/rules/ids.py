@@ -7,7 +7,6 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.cib.lint.repair import Remove
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 
 # Elements whose id is a reference or belongs to a separate namespace.
@@ -135,19 +134,16 @@ def template_unused(context: Context) -> Iterator[Violation]:
     "an nvpair set contains the same name twice",
     why="Pacemaker uses only the first value.",
     fix="remove one of the two nvpairs",
-    fixable=True,
 )
 def name_twice(context: Context) -> Iterator[Violation]:
     for tag in ("instance_attributes", "meta_attributes", "cluster_property_set", "utilization"):
         for nvset in context.cib.configuration.iter(tag):
-            seen: dict[str, str | None] = {}
+            seen = set()
             for pair in nvset.iterfind("nvpair"):
                 name = pair.get("name", "")
                 if name in seen:
-                    same = seen[name] == pair.get("value")
-                    yield Violation(pair, f"{name} is set twice in {nvset.get('id')}", (Remove(pair),) if same else ())
-                else:
-                    seen[name] = pair.get("value")
+                    yield Violation(pair, f"{name} is set twice in {nvset.get('id')}")
+                seen.add(name)
 
 
 @rule(

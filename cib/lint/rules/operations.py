@@ -9,7 +9,6 @@ from lxml import etree
 
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.duration import canonical, milliseconds
-from quorate.cib.lint.repair import SetAttribute
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import DEFAULT_TIMEOUT, Operation, Primitive
@@ -311,15 +310,13 @@ def on_fail_demote_misplaced(context: Context) -> Iterator[Violation]:
     why="A start, stop, promote, demote or notify with an interval is treated as a recurring operation, so its timeout "
     "and on-fail do not apply to the real action.",
     fix="set interval=0",
-    fixable=True,
 )
 def operation_interval(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.primitives:
         for operation in primitive.operations:
             if operation.name in ("start", "stop", "promote", "demote", "notify") and operation.interval:
-                repair = SetAttribute(operation.element, "interval", "0")
                 message = f"{primitive.id}: {operation.name} has an interval ({canonical(operation.interval)})"
-                yield Violation(operation.element, message, (repair,))
+                yield Violation(operation.element, message)
 
 
 @rule(

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.cib.canonical.values import LEGACY_META_NAMES
-from quorate.cib.lint.repair import Rename, Repair, SetAttribute, SetMeta
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
-from quorate.cib.query.values import score
 from quorate.cib.schemas import schema_error
 
 OLD_PROPERTIES = {
@@ -97,7 +95,6 @@ def schema_invalid(context: Context) -> Iterator[Violation]:
     "a legacy role name is used",
     why="Master and Slave are deprecated since schema 3.7 and will be removed.",
     fix="use Promoted and Unpromoted",
-    fixable=True,
 )
 def role_old_name(context: Context) -> Iterator[Violation]:
     cib = context.cib
@@ -107,13 +104,11 @@ def role_old_name(context: Context) -> Iterator[Violation]:
         for name in ("role", "rsc-role", "with-rsc-role"):
             new = _NEW_ROLES.get(element.get(name, ""))
             if new is not None:
-                yield Violation(
-                    element, f"{name}={element.get(name)} is deprecated", (SetAttribute(element, name, new),)
-                )
+                yield Violation(element, f"{name}={element.get(name)} is deprecated")
     for pair in cib.configuration.iter("nvpair"):
         new = _NEW_ROLES.get(pair.get("value", "")) if pair.get("name") == "target-role" else None
         if new is not None:
-            yield Violation(pair, f"target-role={pair.get('value')} is deprecated", (SetAttribute(pair, "value", new),))
+            yield Violation(pair, f"target-role={pair.get('value')} is deprecated")
 
 
 @rule(
@@ -122,14 +117,10 @@ def role_old_name(context: Context) -> Iterator[Violation]:
     "the legacy master element is used",
     why="The master element (ms in crmsh) is deprecated since Pacemaker 2.0 and removed in schema 4.0.",
     fix="use a clone with the meta attribute promotable=true",
-    fixable=True,
 )
 def master_element(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    modern = cib.schema is not None and cib.schema >= (3, 0)
-    for element in cib.configuration.iter("master"):
-        repairs: tuple[Repair, ...] = (SetMeta(element, "promotable", "true"), Rename(element, "clone"))
-        yield Violation(element, f"{element.get('id')} uses the deprecated <master> element", repairs if modern else ())
+    for element in context.cib.configuration.iter("master"):
+        yield Violation(element, f"{element.get('id')} uses the deprecated <master> element")
 
 
 @rule(
@@ -138,17 +129,14 @@ def master_element(context: Context) -> Iterator[Violation]:
     "a meta attribute is deprecated",
     why="The attribute is deprecated since Pacemaker 2.0 and will be removed.",
     fix="use the replacement",
-    fixable=True,
 )
 def meta_old_name(context: Context) -> Iterator[Violation]:
     for nvset in context.cib.configuration.iter("meta_attributes"):
-        names = {pair.get("name") for pair in nvset.iterfind("nvpair")}
         parent = nvset.getparent()
         for pair in nvset.iterfind("nvpair"):
             new = LEGACY_META_NAMES.get(pair.get("name", ""))
             if new is not None:
-                repairs = () if new in names else (SetAttribute(pair, "name", new),)
-                yield Violation(pair, f"{pair.get('name')} was renamed to {new}", repairs)
+                yield Violation(pair, f"{pair.get('name')} was renamed to {new}")
             elif parent is not None and parent.tag == "group" and pair.get("name") in ("ordered", "collocated"):
                 yield Violation(
                     pair, f"{pair.get('name')} on a group is deprecated: use constraints with resource sets"
@@ -216,22 +204,11 @@ def lifetime_element(context: Context) -> Iterator[Violation]:
     "an order constraint uses score instead of kind",
     why="The score attribute is deprecated. Pacemaker distinguishes only zero from non-zero.",
     fix="use kind=Optional for score 0, and kind=Mandatory otherwise",
-    fixable=True,
 )
 def order_score_old(context: Context) -> Iterator[Violation]:
     for element in context.cib.configuration.iterfind("constraints/rsc_order"):
-        text = element.get("score")
-        if text is None:
-            continue
-        weight = score(text)
-        if element.get("kind") is not None:
-            repairs: tuple[Repair, ...] = (SetAttribute(element, "score", None),)
-        elif weight is not None and weight >= 0:
-            kind = "Mandatory" if weight else "Optional"
-            repairs = (SetAttribute(element, "kind", kind), SetAttribute(element, "score", None))
-        else:
-            repairs = ()
-        yield Violation(element, f"order {element.get('id')} uses the deprecated score={text}", repairs)
+        if (text := element.get("score")) is not None:
+            yield Violation(element, f"order {element.get('id')} uses the deprecated score={text}")
 
 
 @rule(
@@ -252,14 +229,11 @@ def acl_user_old(context: Context) -> Iterator[Violation]:
     "stonith-action uses the legacy value poweroff",
     why="The value is deprecated, and removed in Pacemaker 3.0.",
     fix="set stonith-action=off",
-    fixable=True,
 )
 def stonith_action_poweroff(context: Context) -> Iterator[Violation]:
     pair = context.cib.properties.get("stonith-action")
     if pair is not None and pair.value.lower() == "poweroff":
-        yield Violation(
-            pair.element, "stonith-action=poweroff is deprecated", (SetAttribute(pair.element, "value", "off"),)
-        )
+        yield Violation(pair.element, "stonith-action=poweroff is deprecated")
 
 
 @rule(

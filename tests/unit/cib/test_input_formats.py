@@ -43,13 +43,6 @@ def test_decompression_is_limited(write: Write, monkeypatch: pytest.MonkeyPatch)
     assert "larger than 1 MiB" in run_cib("lint", write(gzip.compress(b" " * 2_000_000)))[1]
 
 
-def test_compressed_file_is_not_fixed_in_place(write: Write) -> None:
-    data = bz2.compress(cib(properties="stonith-action=poweroff").encode())
-    path = write(data)
-    assert run_cib("lint", "--fix", path)[0] == 2
-    assert path.read_bytes() == data
-
-
 @pytest.mark.parametrize("name", ["pcs-config.txt", "pcs-commands.txt"])
 @pytest.mark.parametrize("command", [["lint"], ["verify"], ["prove"], ["why", "vip", "--cib"]])
 def test_pcs_text_names_the_export_command(command: list[str], name: str) -> None:

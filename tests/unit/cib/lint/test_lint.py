@@ -1,9 +1,8 @@
-"""``quorate cib lint``: rule selection, output formats and ``--fix``."""
+"""``quorate cib lint``: rule selection and output formats."""
 
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -11,10 +10,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from quorate.cib.agent_metadata import InstalledCatalogue
-from quorate.cib.canonical.exact import difference
 from quorate.cib.document import parse_document
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.autofix import apply_repairs
 from quorate.cib.lint.graph import cycles, longest_chain
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import BY_ID, RULES
@@ -26,7 +23,6 @@ from quorate.cib.topology.starter import starter
 from quorate.cli.cib.lint import lint_command
 from quorate.lib.errors import Problem, Unavailable
 from tests.support.cib.corpus import corpus
-from tests.support.cib.lint_cases import PAIRS
 
 Write = Callable[..., Path]
 
@@ -63,43 +59,6 @@ XML = """<?xml version='1.0'?>
 </cib>
 <!-- the end -->
 """
-FIXED_XML = """<?xml version='1.0'?>
-<!-- </cib> is not the end -->
-<cib validate-with="pacemaker-3.7" admin_epoch="0" epoch="1" num_updates="0">
-  <configuration>
-    <crm_config/>
-    <nodes><node id="1" uname="n1"/></nodes>
-    <resources>
-      <!-- kept -->
-      <clone id="a">
-        <primitive id="x" class="ocf" provider="pacemaker" type="Dummy"/>
-      </clone>
-      <clone id="b">
-        <meta_attributes id="b-m">
-          <nvpair id="b-m-1" name="promoted-max" value="1"/>
-          <nvpair id="b-m-interleave" name="interleave" value="true"/>
-          <nvpair id="b-m-promotable" name="promotable" value="true"/>
-        </meta_attributes>
-        <primitive id="y" class="ocf" provider="pacemaker" type="Stateful">
-          <operations><op id="y-m" name="monitor" interval="10s" role="Promoted"/></operations>
-        </primitive>
-      </clone>
-      <clone id="c">
-        <meta_attributes id="c-meta_attributes">
-          <nvpair id="c-meta_attributes-interleave" name="interleave" value="true"/>
-        </meta_attributes>
-        <primitive id="z" class="ocf" provider="pacemaker" type="Dummy"/>
-      </clone>
-    </resources>
-    <constraints>
-      <rsc_order id="o" first="a" then="b"/>
-      <rsc_order id="q" first="a" then="c" kind="Mandatory"/>
-    </constraints>
-  </configuration>
-  <status/>
-</cib>
-<!-- the end -->
-"""
 CRM = """\
 node 1: n1
 primitive x ocf:pacemaker:Dummy
@@ -116,21 +75,6 @@ order p a c
 order gone a nowhere \\
 	symmetrical=true
 colocation q inf: b:Master a
-"""
-FIXED_CRM = """\
-node 1: n1
-primitive x ocf:pacemaker:Dummy
-primitive y ocf:pacemaker:Stateful op monitor interval=10s role=Promoted \\
-	op start interval=0
-primitive z Dummy
-clone a x
-# kept
-clone b y \\
-	meta $id=mine promotable=true interleave=true promoted-max=1 target-role=Unpromoted
-clone c z meta interleave=true
-order o a b
-order p a c
-colocation q inf: b:Promoted a
 """
 
 
@@ -180,7 +124,7 @@ def test_json_and_sarif_report_the_same_findings(write: Write) -> None:
     assert location == {"artifactLocation": {"uri": path.as_uri()}, "region": {"startLine": findings[0]["line"]}}
     assert {result["level"] for result in results} == {"error", "warning", "note"}
     interleave = next(finding for finding in findings if finding["rule"] == "clone-order-without-interleave")
-    assert (interleave["id"], interleave["line"], interleave["fixable"]) == ("b", 12, True)
+    assert (interleave["id"], interleave["line"]) == ("b", 12)
 
 
 def test_a_topology_and_standard_input_are_read(write: Write) -> None:
@@ -195,93 +139,6 @@ def test_the_rules_are_listed() -> None:
     assert (result.exit_code, len(result.stdout.splitlines())) == (0, len(RULES))
 
 
-@pytest.mark.parametrize(("before", "after", "name"), [(XML, FIXED_XML, "c.xml"), (CRM, FIXED_CRM, "c.crm")])
-def test_fix_edits_in_place_and_preserves_the_rest(write: Write, before: str, after: str, name: str) -> None:
-    path = write(before, name)
-    run(str(path), "--fix")
-    assert path.read_text() == after
-    again = run(str(path), "--fix")
-    assert "findings fixed: 0" in again.stderr
-    assert path.read_text() == after
-
-
-def test_fix_writes_to_a_file_or_standard_output(write: Write, tmp_path: Path) -> None:
-    path = write(CRM, "c.crm")
-    run(str(path), "--fix", "-o", str(tmp_path / "new.crm"))
-    assert (path.read_text(), (tmp_path / "new.crm").read_text()) == (CRM, FIXED_CRM)
-    result = run("-", "--fix", "-o", "-", text=CRM)
-    assert result.stdout == FIXED_CRM
-    assert "monitor-missing" in result.stderr
-
-
-def test_fix_applies_only_the_selected_rules(write: Write) -> None:
-    path = write(CRM, "c.crm")
-    run(str(path), "--fix", "--only", "operation-interval")
-    assert path.read_text() == CRM.replace("interval=5s", "interval=0")
-
-
-FIXABLE = (
-    "clone-order-without-interleave",
-    "clone-colocation-without-interleave",
-    "master-element",
-    "meta-old-name",
-    "operation-interval",
-    "order-score-old",
-    "role-old-name",
-    "stonith-action-poweroff",
-)
-
-
-@pytest.mark.parametrize("name", FIXABLE)
-def test_repair_removes_the_finding(name: str) -> None:
-    broken, _ = PAIRS[name]
-    document = parse_document(broken, "cib")
-    findings = lint(document, [BY_ID[name]])
-    fixed, repaired = apply_repairs(document, broken, findings)
-    assert repaired == findings != []
-    after = parse_document(fixed, "cib")
-    assert lint(after, [BY_ID[name]]) == []
-    # Repairing the XML form of the same CIB gives the same result.
-    xml_document = parse_document(document.xml(), "cib")
-    fixed_xml, _ = apply_repairs(xml_document, document.xml(), lint(xml_document, [BY_ID[name]]))
-    assert difference(without_ids(fixed_xml), without_ids(after.xml())) == ""
-
-
-def without_ids(text: str) -> str:
-    """Strip the ids that are derived from the repaired values in crmsh text but stay unchanged in XML."""
-    return re.sub(r'(<(?:op|nvpair|meta_attributes)) id="[^"]*"', r"\1", text)
-
-
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ('xml <rsc_order id="o" first="a" then="b" score="0"/>\n', "c.crm:1: cannot be fixed automatically in crmsh"),
-        ("primitive a Dummy meta $id=m target-role=Master x=y target-role=Master\n", "c.crm:1: cannot be fixed"),
-    ],
-)
-def test_unsupported_crmsh_repair_leaves_the_file_unchanged(write: Write, text: str, message: str) -> None:
-    path = write(text, "c.crm")
-    result = run(str(path), "--fix")
-    assert isinstance(result.exception, Problem)
-    assert message in str(result.exception)
-    assert path.read_text() == text
-
-
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        (["live", "--fix"], "live: cannot be fixed in place"),
-        (["-", "--fix"], "standard input: cannot be fixed in place"),
-    ],
-)
-def test_fix_needs_a_file(arguments: list[str], message: str) -> None:
-    assert message in str(run(*arguments).exception)
-
-
-def test_fix_rejects_a_topology(write: Write) -> None:
-    assert "edit the topology manually" in str(run(str(write(starter())), "--fix").exception)
-
-
 def test_live_requires_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "/nonexistent")
     assert isinstance(run("live").exception, Unavailable)
@@ -289,7 +146,6 @@ def test_live_requires_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_usage() -> None:
     assert run().exit_code == 2
-    assert run("x", "-o", "y").exit_code == 2
 
 
 def test_metadata_of_installed_agents_is_cached(tmp_path: Path) -> None:

@@ -55,7 +55,6 @@ def test_rule_reports_only_the_violating_example(name: str) -> None:
     assert findings
     assert all(finding.message and not finding.message.endswith(".") for finding in findings)
     assert all(finding.line is not None for finding in findings)
-    assert BY_ID[name].fixable or not any(finding.repairs for finding in findings)
     assert run_rules(good, name) == []
 
 
@@ -86,10 +85,9 @@ def test_rule_texts_follow_the_conventions(rule) -> None:  # type: ignore[no-unt
     assert not rule.fix.endswith(".")
 
 
-def test_reference_lists_every_rule_and_marks_fixable_ones() -> None:
+def test_reference_lists_every_rule() -> None:
     page = as_markdown(THEMES)
     assert re.findall(r"^### (.+)", page, re.MULTILINE) == [rule.id for rule in RULES]
-    assert page.count("`--fix`") == sum(rule.fixable for rule in RULES)
 
 
 def test_rules_do_not_modify_the_document() -> None:
@@ -141,12 +139,12 @@ def test_order_that_causes_no_restart_needs_no_interleave(constraint: str) -> No
 
 
 @pytest.mark.parametrize("limit", ["", "location l bc -inf: n1", "location l ac 1: n1", "location l /a.*/ 1: n1"])
-def test_interleave_is_set_only_where_both_clones_run_everywhere(limit: str) -> None:
+def test_interleave_is_advised_with_a_caveat_unless_both_clones_run_everywhere(limit: str) -> None:
     """An interleaved instance would never start on a node that has no instance of the other clone."""
     (finding,) = run_rules(
         f"{N3}{A}{B}clone ac a\nclone bc b\norder o ac bc\n{limit}", "clone-order-without-interleave"
     )
-    assert bool(finding.repairs) is (limit == "")
+    assert ("starts only on" in finding.message) is (limit != "")
 
 
 def test_started_monitor_covers_neither_promotable_role() -> None:
