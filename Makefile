@@ -20,14 +20,6 @@ SCENARIOS ?= all
 REPORT ?=
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
 HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat.yaml
-# Benchmarks: failures per service (bench-detection), length factor (bench-false-positives), duration (bench-idle-cpu),
-# and the output directory.
-ROUNDS ?= 20
-SCALE ?= 1
-IDLE_SECONDS ?= 600
-RESULTS ?=
-RESULTS := $(or $(RESULTS),bench-$(shell date +%Y%m%d-%H%M%S))
-BENCH = $(QUORATE) lab bench
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $(PROFILE) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
 OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance
@@ -107,6 +99,16 @@ check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and buil
 	$(BIN)/vermin --target=3.9- --violations --no-tips admin agents lib
 	$(BIN)/python -I tests/support/python39.py admin agents lib
 
+.PHONY: coverage
+coverage: packages $(VENV)/.installed ## Measure the branch coverage of the tests that need no lab, for each package
+	rm -rf build/coverage
+	$(BIN)/coverage run -m pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance -m 'not slow$(UNLESS_ROOT)'
+	$(BIN)/coverage combine --quiet
+	$(BIN)/coverage html --quiet --directory build/coverage/html
+	@for package in admin agents cib cli lab lib; do \
+	  printf '%-7s %s %%\n' $$package "$$($(BIN)/coverage report --include "$$package/*" --format total --precision 1)"; done
+	@echo "The lines are in build/coverage/html/index.html."
+
 .PHONY: docs
 docs: $(VENV)/.installed ## Build the documentation in build/docs and check its links
 	$(BIN)/mkdocs build --strict
@@ -126,37 +128,9 @@ chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbea
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 
-.PHONY: bench-agent-cpu
-bench-agent-cpu: engine $(VENV)/.installed ## Compare the CPU time of monitors with the ocf:heartbeat agents (RESULTS)
-	$(UP)
-	$(BENCH) agent-cpu --name $(LAB) --markdown $(RESULTS)/agent-cpu.md
-
-.PHONY: bench-detection
-bench-detection: engine $(VENV)/.installed ## Measure failure detection with the sentinel and with polling (ROUNDS, RESULTS)
-	$(UP)
-	$(BENCH) detection --name $(LAB) --rounds $(ROUNDS) --sentinel --save $(RESULTS)/sentinel.json
-	$(BENCH) detection --name $(LAB) --rounds $(ROUNDS) --polling --save $(RESULTS)/polling.json \
-	  --compare-with $(RESULTS)/sentinel.json --markdown $(RESULTS)/detection.md
-
-.PHONY: bench-detection-all
-bench-detection-all: bench-detection ## Also remove the default lab and measure the ocf:heartbeat agents
-	$(QUORATE) lab down --name $(LAB)
-	$(QUORATE) lab down --name $(LAB)-heartbeat
-	$(QUORATE) lab up --name $(LAB)-heartbeat --release $(RELEASE) --topology $(HEARTBEAT_TOPOLOGY)
-	$(BENCH) detection --name $(LAB)-heartbeat --rounds $(ROUNDS) --polling --label heartbeat --save $(RESULTS)/heartbeat.json \
-	  --compare-with $(RESULTS)/sentinel.json --compare-with $(RESULTS)/polling.json --markdown $(RESULTS)/detection.md
-	$(QUORATE) lab down --name $(LAB)-heartbeat
-
-.PHONY: bench-false-positives
-bench-false-positives: engine $(VENV)/.installed ## Check that the sentinel reports no failure under stress (SCALE, RESULTS)
-	$(UP)
-	$(BENCH) false-positives --name $(LAB) --scale $(SCALE) --markdown $(RESULTS)/false-positives.md
-
-.PHONY: bench-idle-cpu
-bench-idle-cpu: engine $(VENV)/.installed ## Measure idle CPU usage with the sentinel and with polling (IDLE_SECONDS, RESULTS)
-	$(UP)
-	$(BENCH) idle-cpu --name $(LAB) --seconds $(IDLE_SECONDS) --sentinel --markdown $(RESULTS)/idle-sentinel.md
-	$(BENCH) idle-cpu --name $(LAB) --seconds $(IDLE_SECONDS) --polling --markdown $(RESULTS)/idle-polling.md
+.PHONY: bench
+bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make bench ARGS='detection --rounds 20'
+	$(BIN)/python -m tests.bench $(or $(ARGS),--help)
 
 .PHONY: prove
 prove: packages $(VENV)/.installed ## Simulate failures on every lab topology (PROVE adds options)

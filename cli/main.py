@@ -43,9 +43,14 @@ def quorate_command() -> None:
 
 
 def main(argv: list[str] | None = None) -> None:
-    """Run the command and exit. A :class:`Problem` is printed without a traceback and sets the exit code."""
+    """Run ``quorate`` with *argv*, by default the process's arguments, and exit."""
+    run(quorate_command, "quorate", argv)
+
+
+def run(command: click.Command, name: str, argv: list[str] | None = None) -> None:
+    """Run *command* and exit. A :class:`Problem` is printed without a traceback and sets the exit code."""
     try:
-        rc = quorate_command.main(args=argv, prog_name="quorate", standalone_mode=False)
+        rc = command.main(args=argv, prog_name=name, standalone_mode=False)
     except click.ClickException as error:
         error.show()
         sys.exit(error.exit_code)

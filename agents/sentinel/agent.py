@@ -1,4 +1,4 @@
-"""The ``sentinel`` agent. It runs the daemon (:mod:`quorate.agents.sentinel`) that detects failures between monitors."""
+"""The ``sentinel`` agent. It runs the daemon of this package, which detects failures between monitors."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Benchmarks that run on a live lab: one module for each ``quorate lab bench`` command."""
+"""Benchmarks that run on a live lab: one module for each command of ``make bench``."""

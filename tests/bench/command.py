@@ -1,4 +1,4 @@
-"""``quorate lab bench``: run a benchmark on the lab and print its results."""
+"""``make bench``: run a benchmark on the lab and print its results."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ import rich.table
 from rich.console import Console
 
 from quorate.cli.lab.cluster import NAME
-from quorate.lab import workloads
 from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
@@ -28,7 +27,6 @@ from tests.bench import (
     detection_time,
     false_positives,
     idle_cpu,
-    recorder_overhead,
     recovery_time,
 )
 from tests.bench.amqp_scale import run as amqp_run
@@ -104,8 +102,8 @@ def bench() -> None:
 
     \b
     Examples:
-      quorate lab bench agent-cpu
-      quorate lab bench detection --polling --markdown out/detection.md
+      make bench ARGS=agent-cpu
+      make bench ARGS='detection --polling --markdown out/detection.md'
     """
 
 
@@ -121,7 +119,7 @@ def bench_agent_cpu(session: Session, sentinel: bool) -> int:
 
     \b
     Example:
-      quorate lab bench agent-cpu --json
+      make bench ARGS='agent-cpu --json'
     """
     with session.measuring(sentinel):
         costs = agent_cpu.measure(session.lab, session.progress)
@@ -138,30 +136,11 @@ def bench_idle_cpu(session: Session, seconds: float, sentinel: bool) -> int:
 
     \b
     Example:
-      quorate lab bench idle-cpu --polling --seconds 60
+      make bench ARGS='idle-cpu --polling --seconds 60'
     """
     with session.measuring(sentinel):
         costs = idle_cpu.measure(session.lab, seconds, session.progress)
     return session.report(costs, [idle_cpu.table(costs)])
-
-
-@bench.command("recorder")
-@click.option("--workload", default="sql-set", help="The workload to run.")
-@_pass_session
-def bench_recorder(session: Session, workload: str) -> int:
-    """Measure how much recording a history slows down a chaos workload.
-
-    Exits with 1 if throughput drops by more than 5%.
-
-    \b
-    Example:
-      quorate lab bench recorder --workload queue-mirrored
-    """
-    selected = workloads.make(workload)
-    with session.measuring():
-        overhead = recorder_overhead.measure(session.lab, selected)
-    problems = [] if overhead.within_limit else [f"recording reduces throughput by {overhead.throughput_loss:.1%}"]
-    return session.report(overhead, [recorder_overhead.table(overhead)], problems)
 
 
 @bench.command("false-positives")
@@ -178,7 +157,7 @@ def bench_false_positives(session: Session, scale: float, seed: int, sentinel: b
 
     \b
     Example:
-      quorate lab bench false-positives --scale 0.01
+      make bench ARGS='false-positives --scale 0.01'
     """
     if not scale > 0:
         raise Problem(f"--scale {scale:g}: must be greater than 0")
@@ -223,9 +202,9 @@ def bench_detection(
 
     \b
     Examples:
-      quorate lab bench detection --rounds 20 --save out/sentinel.json
-      quorate lab bench detection --polling --compare-with out/sentinel.json
-      quorate lab bench detection --signal STOP --services galera,keystone
+      make bench ARGS='detection --rounds 20 --save out/sentinel.json'
+      make bench ARGS='detection --polling --compare-with out/sentinel.json'
+      make bench ARGS='detection --signal STOP --services galera,keystone'
     """
     baselines = [detection_time.load(path) for path in compare_with]
     if any(baseline.signal != signal for baseline in baselines):
@@ -270,8 +249,8 @@ def bench_recovery(
 
     \b
     Examples:
-      quorate lab bench recovery lab/topology.yaml lab/topologies/polling.yaml
-      quorate lab bench recovery --case power-off --no-boot-delay
+      make bench ARGS='recovery lab/topology.yaml lab/topologies/polling.yaml'
+      make bench ARGS='recovery --case power-off --no-boot-delay'
     """
     target = service(service_name)
     variants = [
@@ -296,7 +275,7 @@ def bench_cib_scale(session: Session, nodes: int, rounds: int) -> int:
 
     \b
     Example:
-      quorate lab bench cib-scale --markdown out/cib-scale.md
+      make bench ARGS='cib-scale --markdown out/cib-scale.md'
     """
     timings = cib_scale.measure(nodes, rounds)
     return session.report(timings, [cib_scale.table(nodes, timings)], cib_scale.problems(timings))
@@ -332,8 +311,8 @@ def bench_amqp_scale(session: Session, **options: Any) -> int:
 
     \b
     Examples:
-      quorate lab bench amqp-scale --kill n2 --queues all-quorum
-      quorate lab bench amqp-scale --hypervisors 30 --json
+      make bench ARGS='amqp-scale --kill n2 --queues all-quorum'
+      make bench ARGS='amqp-scale --hypervisors 30 --json'
     """
     settings = amqp_settings.Settings(**options)
     with session.measuring():

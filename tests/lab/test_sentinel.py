@@ -25,7 +25,7 @@ HAPROXY = "haproxy"
 MAX_CRASH_DETECTION, MAX_HANG_DETECTION = 2.0, 12.0
 """Seconds allowed until the first recovery action after SIGKILL and after SIGSTOP.
 
-The documented values for an idle machine are 0.5 s and 4 s (`make bench-detection`). Polling takes 15 s on average. A
+The documented values for an idle machine are 0.5 s and 4 s (`make bench`). Polling takes 15 s on average. A
 monitor that happens to detect the failure first also counts. A stalled sentinel resets its count of failed checks.
 """
 

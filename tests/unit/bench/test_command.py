@@ -1,4 +1,4 @@
-"""Tests for the output and input validation of ``quorate lab bench`` and ``quorate sentinel``."""
+"""Tests for the output and input validation of ``make bench``."""
 
 from __future__ import annotations
 
@@ -11,24 +11,13 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cli import sentinel as commands
-from quorate.cli.main import quorate_command
 from quorate.lab.cluster import sentinels
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Problem
 from tests.bench import command as bench
-from tests.bench import detection_time, false_positives, idle_cpu, recorder_overhead, recovery_time
+from tests.bench import detection_time, false_positives, idle_cpu, recovery_time
 from tests.bench.detection_time import Detection, Run
 
 DETECTIONS = [Detection("keystone", "n1", 0.03, 0.09, 3.5), Detection("galera", "n2", None, 7.0, 20.0)]
-STATUS = sentinels.Status(
-    "n1",
-    99,
-    1790000000.0,
-    1,
-    (sentinels.Watch("keystone", "keystone", 7, "alive", 0, "", 0.4, 1),),
-    (sentinels.FailureReport(1790000100.0, "keystone", "the process ended", "told"),),
-    1,
-)
 
 
 class FakeLab:
@@ -48,15 +37,14 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> list[bool | None]:
         loaded.append(sentinel)
         yield
 
-    for module in (bench, commands):
-        monkeypatch.setattr(module, "open_lab", lambda name, client: FakeLab())
-        monkeypatch.setattr(module.engine, "connect", lambda: None)
+    monkeypatch.setattr(bench, "open_lab", lambda name, client: FakeLab())
+    monkeypatch.setattr(bench.engine, "connect", lambda: None)
     monkeypatch.setattr(sentinels, "measuring", measuring)
     return loaded
 
 
 def run(*arguments: str) -> Result:
-    return CliRunner().invoke(quorate_command, arguments, standalone_mode=False)
+    return CliRunner().invoke(bench.bench, arguments, standalone_mode=False)
 
 
 def error_message(*arguments: str) -> str:
@@ -77,8 +65,6 @@ def test_detection_results_can_be_saved_and_compared(
     monkeypatch.setattr(detection_time, "measure", measure)
     saved, page = tmp_path / "saved.json", tmp_path / "page.md"
     first = run(
-        "lab",
-        "bench",
         "detection",
         "--rounds",
         "1",
@@ -93,9 +79,7 @@ def test_detection_results_can_be_saved_and_compared(
     assert requested[0] == detection_time.Settings(1, services=("keystone", "galera"))
     assert detection_time.load(saved) == Run("sentinel", "KILL", tuple(DETECTIONS))
     assert "0.090" in first.output
-    second = run(
-        "lab", "bench", "detection", "--label", "others", "--compare-with", str(saved), "--markdown", str(page)
-    )
+    second = run("detection", "--label", "others", "--compare-with", str(saved), "--markdown", str(page))
     assert second.return_value == 0, second.output
     lines = page.read_text().splitlines()
     assert "sentinel: recovery begins" in lines[2]
@@ -106,10 +90,10 @@ def test_detection_results_can_be_saved_and_compared(
 def test_invalid_options_are_rejected_before_changing_the_lab(tmp_path: Path, lab: list[bool | None]) -> None:
     saved = tmp_path / "saved.json"
     detection_time.save(saved, Run("polling", "STOP", tuple(DETECTIONS)))
-    assert "the same signal" in error_message("lab", "bench", "detection", "--compare-with", str(saved))
-    assert "cannot be read" in error_message("lab", "bench", "detection", "--compare-with", str(tmp_path / "none"))
-    assert "unknown service 'heat'" in error_message("lab", "bench", "detection", "--services", "heat")
-    assert "--scale 0" in error_message("lab", "bench", "false-positives", "--scale", "0")
+    assert "the same signal" in error_message("detection", "--compare-with", str(saved))
+    assert "cannot be read" in error_message("detection", "--compare-with", str(tmp_path / "none"))
+    assert "unknown service 'heat'" in error_message("detection", "--services", "heat")
+    assert "--scale 0" in error_message("false-positives", "--scale", "0")
     assert lab == []
 
 
@@ -130,7 +114,7 @@ def test_false_positive_sets_the_exit_code(
 
     monkeypatch.setattr(false_positives, "measure", measure)
     page = tmp_path / "out" / "false-positives.md"
-    result = run("lab", "bench", "false-positives", "--scale", "0.01", "--markdown", str(page))
+    result = run("false-positives", "--scale", "0.01", "--markdown", str(page))
     assert result.return_value == (1 if reports else 0), result.output
     assert ("false positive: 10:00:00 n1" in result.output) == bool(reports)
     assert f"| planned: 2 planned stops and starts | 30 s | {len(reports)} | 0 | 0 | 100 | 1 |" in page.read_text()
@@ -139,7 +123,7 @@ def test_false_positive_sets_the_exit_code(
 def test_idle_cpu_with_polling_as_json(monkeypatch: pytest.MonkeyPatch, lab: list[bool | None]) -> None:
     cost = idle_cpu.Cost("n1", 60.0, 0.05, 0.03, 0.001, 0.01, 0.005, 18 << 20)
     monkeypatch.setattr(idle_cpu, "measure", lambda lab, seconds, progress: [cost] if seconds == 60 else [])
-    result = run("lab", "bench", "idle-cpu", "--seconds", "60", "--polling", "--json")
+    result = run("idle-cpu", "--seconds", "60", "--polling", "--json")
     assert result.return_value == 0, result.output
     assert json.loads(result.stdout)[0]["actions"] == 0.03
     assert lab == [False]
@@ -160,43 +144,13 @@ def test_recovery_compares_variants(monkeypatch: pytest.MonkeyPatch, tmp_path: P
     monkeypatch.setattr(recovery_time, "build_variant", build_variant)
     monkeypatch.setattr(recovery_time, "measure", measure)
     page = tmp_path / "recovery.md"
-    result = run("lab", "bench", "recovery", "--rounds", "2", "--markdown", str(page))
+    result = run("recovery", "--rounds", "2", "--markdown", str(page))
     assert result.return_value == 0, result.output
     assert "| kill | 10.0 (10.0-10.0) | 10.0 (10.0-10.0) | 1.00 |" in page.read_text()
     assert "| total-outage |" in page.read_text()
-    result = run(
-        "lab", "bench", "recovery", "--case", recovery_time.POWER_OFF, "--rounds", "1", "--markdown", str(page)
-    )
+    result = run("recovery", "--case", recovery_time.POWER_OFF, "--rounds", "1", "--markdown", str(page))
     assert result.return_value == 0, result.output
     assert [line.split("|")[1].strip() for line in page.read_text().splitlines()[4:]] == [recovery_time.POWER_OFF]
-    assert "'fire' is not one of 'first-start'" in str(run("lab", "bench", "recovery", "--case", "fire").exception)
+    assert "'fire' is not one of 'first-start'" in str(run("recovery", "--case", "fire").exception)
     assert lab == [None, None], "the lab's sentinel setting must not change"
-    assert "no service 'heat'" in error_message("lab", "bench", "recovery", "--service", "heat")
-
-
-def test_sentinel_status_reports_an_unreachable_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    def status(lab: Any, node: str) -> sentinels.Status:
-        if node == "n2":
-            raise Failed("node n2: the sentinel does not tell its status: gone")
-        return STATUS
-
-    monkeypatch.setattr(sentinels, "status", status)
-    result = run("sentinel", "status")
-    assert result.return_value == 1
-    assert "keystone: the process ended: told" in result.output
-    assert "0.4 s ago" in result.output
-    assert "n2: the sentinel does not tell its status" in result.output
-    single_node = run("sentinel", "status", "--node", "n1", "--json")
-    assert single_node.return_value == 0
-    data = json.loads(single_node.stdout)
-    assert data["errors"] == {}
-    assert data["nodes"][0]["watched"][0]["state"] == "alive"
-
-
-@pytest.mark.parametrize(("recorded", "exit_code"), [(98.0, 0), (90.0, 1)])
-def test_recorder_overhead_sets_the_exit_code(monkeypatch: pytest.MonkeyPatch, recorded: float, exit_code: int) -> None:
-    overhead = recorder_overhead.Overhead("sql-set", (recorded, recorded), (100.0, 100.0), 0.001, 0.001)
-    monkeypatch.setattr(recorder_overhead, "measure", lambda lab, workload: overhead)
-    result = run("lab", "bench", "recorder")
-    assert result.return_value == exit_code, result.output
-    assert f"{100 - recorded:.1f}%" in result.output
+    assert "no service 'heat'" in error_message("recovery", "--service", "heat")

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cli.main import quorate_command
 from quorate.lib.errors import Problem
 from tests.bench import command as bench
 from tests.bench.amqp_scale import usage
@@ -273,7 +272,7 @@ def test_the_command(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(bench.amqp_run, "measure", measure)
 
     def invoke(*args: str) -> Result:
-        return CliRunner().invoke(quorate_command, ["lab", "bench", "amqp-scale", *args], standalone_mode=False)
+        return CliRunner().invoke(bench.bench, ["amqp-scale", *args], standalone_mode=False)
 
     path = tmp_path / "out" / "amqp-scale.md"
     result = invoke("--kill", "n2", "--queues", "quorum", "--connect-timeout", "30", "--json", "--markdown", str(path))
