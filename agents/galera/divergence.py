@@ -12,7 +12,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NoReturn
 
 from quorate.agents.common.clustered import Diverged
-from quorate.agents.common.rebuild import advise_rebuild
+from quorate.agents.common.rebuild import advise_rebuild, is_majority
+from quorate.agents.common.recovery import COMMAND
 from quorate.agents.common.timeline import Fork, newest
 from quorate.agents.galera.state import RUN, NodeState
 from quorate.lib.probes.tcp import HealthCheckError
@@ -41,11 +42,18 @@ class Guard:
         self._datadir = datadir
 
     def error(self, cause: str) -> Diverged:
-        """Return the error that names *cause* and the command that rebuilds this node."""
-        text = f"May have rows that its peers lack: {cause}"
-        return Diverged(
-            ERR_GENERIC, advise_rebuild(text, self._context.instance, self._store.node(), certain=True).reason
-        )
+        """Return the error that names *cause* and the next command.
+
+        That is a rebuild only while a majority is running elsewhere. Otherwise this node may have the newest data.
+        """
+        text, resource = f"May have rows that its peers lack: {cause}", self._context.instance
+        try:
+            replaceable = is_majority(len(self._running_peers()), len(self._store.peers()))
+        except OcfError:
+            replaceable = False
+        if not replaceable:
+            return Diverged(ERR_GENERIC, f"{text}. Run: {COMMAND} {resource}")
+        return Diverged(ERR_GENERIC, advise_rebuild(text, resource, self._store.node(), certain=True).reason)
 
     def record(self, cause: str) -> NoReturn:
         """Mark the data as diverged, and raise :class:`Diverged`."""

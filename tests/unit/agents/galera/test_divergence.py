@@ -231,6 +231,13 @@ def test_a_second_component_is_stopped_by_the_first_monitor() -> None:
     assert machine.reasons["n1"].endswith("--rebuild n1")
 
 
+def test_the_last_server_is_not_advised_to_rebuild_itself() -> None:
+    machine = Histories()
+    machine.stop(["n2", "n3"])
+    agent = Galera(context(machine.servers["n1"].host, "monitor", instance="galera"), Params(Galera.parameters, PEERS))
+    assert agent.guard().error("it ran with wsrep_on=OFF").reason.endswith("Run: quorate-recover galera")
+
+
 @pytest.mark.parametrize("end", [Histories.stop, Histories.crash])
 def test_a_split_brain_that_no_monitor_saw_is_not_decided_by_seqno(
     end: Callable[[Histories, list[str]], None], monkeypatch: pytest.MonkeyPatch
