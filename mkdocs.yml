@@ -49,6 +49,7 @@ nav:
   - Reference:
       - reference/agents.md
       - reference/agent-behaviour.md
+      - reference/state.md
       - reference/topology.md
       - reference/cli.md
       - reference/lint-rules.md

@@ -20,14 +20,15 @@ from quorate.agents.common import rebuild
 from quorate.agents.common import timeline as timelines
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.common.recovery import (
+    APPROVAL_ATTRIBUTE,
     COMMAND,
     Approval,
     Condition,
     DataState,
     Report,
-    approval_attribute,
     read_reports,
 )
+from quorate.agents.common.state import STATE_ATTRIBUTE
 from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
@@ -177,7 +178,7 @@ class Situation:
 
 def running_nodes(host: Host, resource: str) -> dict[str, str]:
     """Return the published state of each node on which *resource* is running."""
-    states = host.attributes.all(f"quorate-{resource}")
+    states = host.attributes.all(STATE_ATTRIBUTE.name(resource))
     return {node: state for node, state in states.items() if state.partition(":")[0] == "run"}
 
 
@@ -223,7 +224,7 @@ def _await_agents(host: Host, resource: str, nodes: Sequence[str], timeout: int,
     while not is_done():
         if deadline.passed():
             return False
-        idle -= host.attributes.all(f"quorate-{resource}").keys()
+        idle -= host.attributes.all(STATE_ATTRIBUTE.name(resource)).keys()
         if retry_deadline.passed():
             for node in sorted(idle):
                 _crm_resource(host, "--cleanup", resource, node)
@@ -259,12 +260,12 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
     approval = Approval(nodes, data, int(host.clock.time()) + options.timeout)
     starting = [node for node in situation.peers if node not in nodes]
     try:
-        host.attributes.set(approval_attribute(resource), approval.encode())
+        host.attributes.set(APPROVAL_ATTRIBUTE.name(resource), approval.encode())
         print(f"Waiting for Pacemaker to start {resource} on {', '.join(starting)} ...", flush=True)
         if not _await_agents(host, resource, starting, options.timeout, lambda: bool(running_nodes(host, resource))):
             raise Refused(f"Not done after {options.timeout} s. The approval is withdrawn; crm_mon -1 shows the cause")
     finally:
-        host.attributes.clear(approval_attribute(resource))
+        host.attributes.clear(APPROVAL_ATTRIBUTE.name(resource))
     print("The cluster is running.")
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import html
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -19,15 +20,29 @@ from mkdocs.structure.pages import Page
 from quorate.admin.commands import COMMANDS, load_command
 from quorate.admin.ndb_schema import rules as ndb_rules
 from quorate.admin.ndb_schema.behaviour import DIFFERENCES
+from quorate.agents.declared_state import declarations
 from quorate.agents.registry import AGENTS
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import THEMES
 from quorate.cli.main import quorate_command
-from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.declare import RUN_DIR, NodeAttribute, Parameter, ServiceFile, State, StateFile
 
 ROOT = Path(__file__).resolve().parents[1]
 TOP_LEVEL_PAGES = ("README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md")
 HELP_WIDTH = 110
+# The headings of the state reference, by the package that declares the state.
+STATE_OWNERS = {
+    "ocf": "Every daemon",
+    "sentinel": "Sentinel",
+    "common": "Galera, NDB and RabbitMQ",
+    "galera": "Galera",
+    "ndb": "NDB",
+    "rabbitmq": "RabbitMQ",
+    "openstack": "OpenStack services",
+    "network": "DNS alias",
+    "compute": "Hypervisor settings",
+}
+STATE_TYPES = {NodeAttribute: "Node attribute", StateFile: "State file", ServiceFile: "Service file"}
 
 
 def _escape(text: str) -> str:
@@ -101,7 +116,23 @@ def _ndb_rules() -> Iterator[str]:
     )
 
 
-GENERATORS = {"agents": _agents, "cli": _cli, "lint-rules": _lint_rules, "ndb-rules": _ndb_rules}
+def _state_row(state: State) -> tuple[str, ...]:
+    name = re.sub(r"\{(\w+)\}", lambda match: RUN_DIR if match[1] == "run" else match[1].upper(), state.pattern)
+    return f"`{name}`", state.purpose, state.lifetime, state.if_lost
+
+
+def _state() -> Iterator[str]:
+    by_heading = defaultdict(list)
+    for module, _, state in declarations():
+        by_heading[STATE_OWNERS[module.split(".")[2]]].append(state)
+    for heading in STATE_OWNERS.values():
+        yield f"## {heading}"
+        for kind, title in STATE_TYPES.items():
+            if rows := [_state_row(state) for state in by_heading[heading] if type(state) is kind]:
+                yield _table((title, "Purpose", "Lifetime", "If it is lost"), rows)
+
+
+GENERATORS = {"agents": _agents, "cli": _cli, "lint-rules": _lint_rules, "ndb-rules": _ndb_rules, "state": _state}
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import StateFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -13,15 +13,22 @@ if TYPE_CHECKING:
 # The timers restart after this many seconds without a check, because a peer may have returned unnoticed.
 MAX_CHECK_GAP = 300.0
 
+ABSENT = StateFile(
+    "{run}/{id}.absent",
+    purpose="Since when each peer has been absent, for `absent_node_timeout`.",
+    lifetime="Until the service runs.",
+    if_lost="The timers start again.",
+)
+
 
 class AbsentPeers:
-    """One timer per absent peer, kept in ``/run/quorate/RESOURCE.absent``. *timeout* is in seconds; 0 never expires."""
+    """One timer per absent peer, kept in :data:`ABSENT`. *timeout* is in seconds; 0 never expires."""
 
     __slots__ = ("_host", "_path", "_timeout")
 
     def __init__(self, host: Host, instance: str, timeout: float) -> None:
         self._host = host
-        self._path = f"{RUN_DIR}/{instance}.absent"
+        self._path = ABSENT.path(instance)
         self._timeout = timeout
 
     def timed_out(self, silent: Iterable[str]) -> frozenset[str]:

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.agents.common.recovery import COMMAND
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import RUN_DIR, StateFile
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.redact import redact
 from quorate.lib.system.deadline import Deadline
@@ -23,7 +23,6 @@ from quorate.lib.system.deadline import Deadline
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host, Result
 
-STATE_DIR = "/var/lib/quorate"
 SET_ASIDE = ".set-aside-"
 # Pacemaker keeps this many characters of an exit reason.
 EXIT_REASON_LENGTH = 127
@@ -35,6 +34,19 @@ RESERVE = 256 << 20
 MEASURE_TIMEOUT, START_LOCK_TIMEOUT = 120.0, 5.0
 POLL_INTERVAL = 0.1
 _ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8"}
+
+DATA_LOCK = StateFile(
+    "{run}/{id}.lock",
+    purpose="Locked by a start and by `quorate-recover --rebuild`, which exclude each other.",
+    lifetime="The lock ends with its holder. The file stays.",
+    if_lost="A server could start while a rebuild moves its data.",
+)
+REBUILDING = StateFile(
+    "/var/lib/quorate/{id}.rebuilding",
+    purpose="A rebuild is moving the data to the listed directories, or was interrupted. It prevents every start.",
+    lifetime="Until a rebuild finishes.",
+    if_lost="A server could start on a part of its data.",
+)
 
 
 class Replica(NamedTuple):
@@ -82,7 +94,7 @@ def data_lock(host: Host, resource: str, timeout: float, busy: str) -> Iterator[
     """
     host.files.make_dir(RUN_DIR, 0o700)
     deadline = Deadline(host.clock, timeout)
-    while (unlock := host.files.try_lock(f"{RUN_DIR}/{resource}.lock")) is None:
+    while (unlock := host.files.try_lock(DATA_LOCK.path(resource))) is None:
         if deadline.passed():
             raise OcfError(ERR_GENERIC, busy)
         host.clock.sleep(POLL_INTERVAL)
@@ -96,29 +108,25 @@ def data_lock(host: Host, resource: str, timeout: float, busy: str) -> Iterator[
 def starting(host: Host, resource: str, node: Callable[[], str]) -> Iterator[None]:
     """Keep a rebuild away during a start. Raises OcfError if one is in progress or was interrupted."""
     with data_lock(host, resource, START_LOCK_TIMEOUT, f"{COMMAND} is moving this node's data aside: wait for it"):
-        if host.files.exists(_marker(resource)):
+        if host.files.exists(REBUILDING.path(resource)):
             raise advise_rebuild("A rebuild of this node was interrupted", resource, node(), certain=True)
         yield
 
 
 def block_starts(host: Host, resource: str, target: str) -> None:
     """Record that the data is about to be moved to *target*. The caller must hold :func:`data_lock`."""
-    host.files.make_dir(STATE_DIR, 0o755)
-    host.files.write(_marker(resource), "\n".join([*interrupted_targets(host, resource), target]).encode())
+    host.files.make_dir(REBUILDING.directory(), 0o755)
+    host.files.write(REBUILDING.path(resource), "\n".join([*interrupted_targets(host, resource), target]).encode())
 
 
 def allow_starts(host: Host, resource: str) -> None:
-    host.files.remove(_marker(resource))
+    host.files.remove(REBUILDING.path(resource))
 
 
 def interrupted_targets(host: Host, resource: str) -> list[str]:
     """Return the directories in which unfinished rebuilds have left all or part of the old data."""
-    path = _marker(resource)
+    path = REBUILDING.path(resource)
     return list(filter(None, host.files.read(path).decode().splitlines())) if host.files.exists(path) else []
-
-
-def _marker(resource: str) -> str:
-    return f"{STATE_DIR}/{resource}.rebuilding"
 
 
 def destination(host: Host, replica: Replica, directory: str = "") -> str:

@@ -1,12 +1,6 @@
 """State shared by the Galera agent, the NDB data node agent and the ``quorate-recover`` command.
 
-None of it is in the CIB, where ``crm configure load`` would erase it:
-
-* ``DATADIR/quorate.timeline`` holds the timeline, so that it stays with the data when a volume is swapped. The copy
-  ``DATADIR.timeline`` survives an SST, and shows that a node with an empty datadir used to be a member.
-* The private node attribute ``quorate-RESOURCE-data`` holds the node's :class:`Report`. Probes and starts publish it,
-  and a stop leaves it in place, so it can be read between two start attempts.
-* The private node attribute ``quorate-RESOURCE-approval`` holds the operator's :class:`Approval`.
+None of it is in the CIB, where ``crm configure load`` would erase it.
 """
 
 from __future__ import annotations
@@ -19,12 +13,41 @@ from quorate.agents.common import timeline as timelines
 from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.timeline import Survey, Timeline
 from quorate.lib.compat import StrEnum
+from quorate.lib.ocf.declare import NodeAttribute, StateFile
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 COMMAND = "quorate-recover"
+
+TIMELINE = StateFile(
+    "{datadir}/quorate.timeline",
+    purpose="The positions at which a Galera or NDB cluster started without some nodes. It stays with the data when a "
+    "volume is swapped.",
+    lifetime="As long as the data.",
+    if_lost="It is restored from the copy. Without both, this node no longer proves that a returning node has "
+    "diverged.",
+)
+TIMELINE_COPY = StateFile(
+    "{datadir}.timeline",
+    purpose="A copy of the timeline that survives an SST. It shows that a node with an empty datadir used to be a "
+    "member.",
+    lifetime="Permanent.",
+    if_lost="It is restored from the original. Until then, an unmounted volume looks like a new node.",
+)
+REPORT_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-data",
+    purpose="The peers, timeline and position of a Galera or NDB data node.",
+    lifetime="A stop leaves it in place, so it can be read between two start attempts.",
+    if_lost="The next probe or start publishes it again.",
+)
+APPROVAL_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-approval",
+    purpose="The operator's approval of a Galera or NDB start without the absent nodes.",
+    lifetime="While `quorate-recover` runs. It expires if that command is killed.",
+    if_lost="The nodes keep waiting. Run `quorate-recover` again.",
+)
 
 
 class Condition(StrEnum):
@@ -103,18 +126,10 @@ class Approval(NamedTuple):
         return cls(tuple(nodes.split(",")), DataState.decode(data), int(expires))
 
 
-def report_attribute(resource: str) -> str:
-    return f"quorate-{resource}-data"
-
-
-def approval_attribute(resource: str) -> str:
-    return f"quorate-{resource}-approval"
-
-
 def read_reports(host: Host, resource: str) -> dict[str, Report]:
     """Return the report of each node that has published a valid one. Raises OcfError if attrd does not answer."""
     reports = {}
-    for node, text in host.attributes.all(report_attribute(resource)).items():
+    for node, text in host.attributes.all(REPORT_ATTRIBUTE.name(resource)).items():
         try:
             reports[node] = Report.decode(text)
         except ValueError:
@@ -130,8 +145,8 @@ class RecoveryState:
         self._resource = resource
         self._node = node
         self._peers = tuple(peers)
-        self._inner_path = f"{datadir.rstrip('/')}/quorate.timeline"
-        self._outer_path = f"{datadir.rstrip('/')}.timeline"
+        self._inner_path = TIMELINE.path(datadir=datadir.rstrip("/"))
+        self._outer_path = TIMELINE_COPY.path(datadir=datadir.rstrip("/"))
         self._data = DataState()
 
     def _read(self, path: str) -> Timeline | None:
@@ -169,7 +184,7 @@ class RecoveryState:
     def publish(self, data: DataState | None = None) -> None:
         """Publish this node's timeline with *data*. Omit *data* when it has not been read or is about to change."""
         self._data = data or DataState()
-        self._host.attributes.set(report_attribute(self._resource), self._report().encode())
+        self._host.attributes.set(REPORT_ATTRIBUTE.name(self._resource), self._report().encode())
 
     def _report(self) -> Report:
         return Report(self._peers, self.timeline(), self._data, bool(self._copies()))
@@ -234,7 +249,7 @@ class RecoveryState:
 
     def _approvals(self) -> list[Approval]:
         valid = []
-        for text in self._host.attributes.all(approval_attribute(self._resource)).values():
+        for text in self._host.attributes.all(APPROVAL_ATTRIBUTE.name(self._resource)).values():
             try:
                 approval = Approval.decode(text)
             except ValueError:

@@ -1,13 +1,8 @@
-"""The node attribute and the marker files that every clustered agent has.
-
-* The private node attribute ``quorate-RESOURCE`` holds the node's state. Each agent defines its values.
-* ``/run/quorate/RESOURCE.publish-pending`` exists while the service is running but that has not been published.
-* ``/run/quorate/RESOURCE.disconnected`` holds the Unix time at which the service was first seen outside its cluster.
-"""
+"""The node attribute and the marker files that every clustered agent has."""
 
 from __future__ import annotations
 
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import NodeAttribute, StateFile
 from quorate.lib.rc import OcfError
 
 TYPE_CHECKING = False
@@ -19,6 +14,26 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.params import Params
 
+STATE_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}",
+    purpose="The node's state, from which every node computes the same election. Each agent defines its values.",
+    lifetime="Until the stop.",
+    if_lost="Peers treat the node as absent until a probe or a start publishes it again.",
+)
+PUBLISH_PENDING = StateFile(
+    "{run}/{id}.publish-pending",
+    purpose="The service is running, but that has not been published.",
+    lifetime="Until a monitor succeeds and publishes it.",
+    if_lost="Peers do not see this node as running until the next probe.",
+)
+DISCONNECTED = StateFile(
+    "{run}/{id}.disconnected",
+    purpose="The Unix time at which the service was first seen outside its cluster.",
+    lifetime="Until the service is back in its cluster.",
+    if_lost="The timer starts again. If the service has already reconnected, its published state stays outdated until "
+    "the next probe.",
+)
+
 
 class StateStore:
     """Access to one resource's state. Unless noted, methods that use attrd raise OcfError if it does not respond."""
@@ -26,25 +41,25 @@ class StateStore:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._host = context.host
-        self.attribute = f"quorate-{context.instance}"
-        self._disconnected_path = self._marker("disconnected")
-        self._pending_path = self._marker("publish-pending")
+        self._attribute = STATE_ATTRIBUTE.name(context.instance)
+        self._disconnected_path = self._marker(DISCONNECTED)
+        self._pending_path = self._marker(PUBLISH_PENDING)
 
-    def _marker(self, name: str) -> str:
-        return f"{RUN_DIR}/{self._context.instance}.{name}"
+    def _marker(self, kind: StateFile) -> str:
+        return kind.path(self._context.instance)
 
     def publish(self, value: str) -> None:
         """Set this node's state attribute."""
-        self._host.attributes.set(self.attribute, value)
+        self._host.attributes.set(self._attribute, value)
 
     def published(self) -> dict[str, str]:
         """Return ``{node: attribute value}`` for the nodes that have published a state."""
-        return self._host.attributes.all(self.attribute)
+        return self._host.attributes.all(self._attribute)
 
     def clear(self) -> None:
         """Delete this node's state attribute. Never raises: if attrd is down, the value is already gone."""
         try:
-            self._host.attributes.clear(self.attribute)
+            self._host.attributes.clear(self._attribute)
         except OcfError as error:
             self._context.log.info(f"{self._context.action}: {error.reason}")
 

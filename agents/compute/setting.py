@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.compute.values import NAME_CHARACTERS
 from quorate.lib.ocf.agent import Agent
-from quorate.lib.ocf.declare import Action
+from quorate.lib.ocf.declare import RUN_DIR, Action, StateFile
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError, Rc
 
 TYPE_CHECKING = False
@@ -15,10 +15,22 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.host import Result
 
-STATE_DIR = "/run/quorate"
 MONITOR_INTERVAL = 10
 TIMER_SCRIPT = "/usr/local/sbin/quorate-compute"
 """Runs the agents on a host without Pacemaker. ``quorate config render`` writes it."""
+
+APPLIED = StateFile(
+    "{run}/{id}.applied",
+    purpose="The setting is started, with these parameters.",
+    lifetime="Until the stop.",
+    if_lost="The resource counts as stopped, and a stop leaves the setting in place. The next start writes it again.",
+)
+RULES = StateFile(
+    "{run}/{id}.rules",
+    purpose="The rules that were applied, and how the tool listed them afterwards.",
+    lifetime="Until the stop.",
+    if_lost="A recurring monitor applies the rules again. A probe fails, as does the monitor of an unmanaged resource.",
+)
 
 
 class HostSetting(Agent):
@@ -95,17 +107,17 @@ class HostSetting(Agent):
         if settings != applied:
             if applied and applied.get(self.target) != settings.get(self.target):
                 self.remove(applied.get(self.target, ""))
-            self.host.files.make_dir(STATE_DIR, 0o700)
-            self._write("applied", "".join(f"{name}={text}\n" for name, text in settings.items()))
+            self.host.files.make_dir(RUN_DIR, 0o700)
+            self._write(APPLIED, "".join(f"{name}={text}\n" for name, text in settings.items()))
         if self.drift():
             self.apply()
 
     def stop(self) -> None:
         if applied := self._applied():
             self.remove(applied.get(self.target, ""))
-        for suffix in ("rules", "applied"):
-            if self.host.files.exists(self._path(suffix)):
-                self.host.files.remove(self._path(suffix))
+        for kind in (RULES, APPLIED):
+            if self.host.files.exists(kind.path(self.context.instance)):
+                self.host.files.remove(kind.path(self.context.instance))
 
     def monitor(self, depth: int) -> Rc:
         applied = self._applied()
@@ -140,11 +152,11 @@ class HostSetting(Agent):
 
     def remember_rules(self, script: str, listing: str) -> None:
         """Record the *listing* that *script* resulted in. How tools print a rule differs between their versions."""
-        self._write("rules", f"{script}\0{listing}")
+        self._write(RULES, f"{script}\0{listing}")
 
     def rules_match(self, script: str, listing: str) -> bool:
         """Return whether both arguments equal those of the last :meth:`remember_rules`."""
-        return self._read("rules") == f"{script}\0{listing}"
+        return self._read(RULES) == f"{script}\0{listing}"
 
     def _settings(self) -> dict[str, str]:
         if self.context.instance.strip(NAME_CHARACTERS):
@@ -152,17 +164,14 @@ class HostSetting(Agent):
         return {parameter.name: self.value(parameter.name) for parameter in self.parameters}
 
     def _applied(self) -> dict[str, str]:
-        return dict(line.partition("=")[::2] for line in self._read("applied").splitlines())
+        return dict(line.partition("=")[::2] for line in self._read(APPLIED).splitlines())
 
-    def _path(self, suffix: str) -> str:
-        return f"{STATE_DIR}/{self.context.instance}.{suffix}"
-
-    def _read(self, suffix: str) -> str:
+    def _read(self, kind: StateFile) -> str:
         try:
-            return self.host.files.read(self._path(suffix)).decode(errors="replace")
+            return self.host.files.read(kind.path(self.context.instance)).decode(errors="replace")
         except (FileNotFoundError, PermissionError):
             # Only root can have started it.
             return ""
 
-    def _write(self, suffix: str, text: str) -> None:
-        self.host.files.write(self._path(suffix), text.encode())
+    def _write(self, kind: StateFile, text: str) -> None:
+        self.host.files.write(kind.path(self.context.instance), text.encode())

@@ -22,7 +22,7 @@ from quorate.agents.common.parameters import (
 )
 from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
-from quorate.agents.galera.state import NO_UUID, RUN, GaleraStore, NodeState
+from quorate.agents.galera.state import DIVERGED, NO_UUID, RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
@@ -379,7 +379,7 @@ class Galera(Clustered):
 
     def require_not_diverged(self) -> None:
         # One stat call: a monitor must stay cheap.
-        if self.host.files.exists(f"{self.params.text('datadir').rstrip('/')}.diverged"):
+        if self.host.files.exists(DIVERGED.path(datadir=self.params.text("datadir").rstrip("/"))):
             raise self.guard().error(self.datadir().divergence())
 
     def _require_replicating(self, deadline: Deadline) -> Component:

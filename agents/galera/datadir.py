@@ -6,7 +6,18 @@ component. It exists while the server is running and after a crash.
 
 from __future__ import annotations
 
-from quorate.agents.galera.state import NO_UUID, DatadirMarkers, read_text
+from quorate.agents.galera.state import (
+    BEFORE_JOIN,
+    BOOTSTRAP_POSITION,
+    DIVERGED,
+    JOINING,
+    LAST_CLUSTER,
+    LAST_VIEW,
+    NO_UUID,
+    DatadirMarkers,
+    read_text,
+)
+from quorate.lib.ocf.declare import ServiceFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -23,6 +34,13 @@ SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
 # Galera writes these while it waits for a state transfer, so they show no progress.
 GALERA_FILES = ("galera.cache", "gcache.page.", "gvwstate.dat", "grastate.dat")
 INNODB_FILES = ("ibdata", "ib_logfile", "undo")
+
+GRASTATE = ServiceFile(
+    "{datadir}/grastate.dat",
+    purpose="Galera's saved position. The agent sets or clears `safe_to_bootstrap`, and restores a lost position.",
+    lifetime="As long as the data.",
+    if_lost="The agent reads the position from InnoDB.",
+)
 
 
 class Grastate:
@@ -43,11 +61,12 @@ class Datadir:
         self.path = path.rstrip("/")
         self._files = files
         self._user = user
+        self._grastate_path = GRASTATE.path(datadir=self.path)
         self._markers = DatadirMarkers(files, self.path)
 
     def grastate(self) -> Grastate | None:
         """Parse ``grastate.dat``. Return None if it is missing or damaged, which says nothing about the data."""
-        fields = dict(_pairs(read_text(self._files, f"{self.path}/grastate.dat")))
+        fields = dict(_pairs(read_text(self._files, self._grastate_path)))
         position = parse_position(fields.get("uuid", ""), fields.get("seqno", ""))
         # The flag is the last line: without it, the seqno may have lost digits.
         safe = fields.get("safe_to_bootstrap")
@@ -56,14 +75,14 @@ class Datadir:
     @property
     def has_grastate(self) -> bool:
         """Whether ``grastate.dat`` exists, even if it is damaged."""
-        return self._files.exists(f"{self.path}/grastate.dat")
+        return self._files.exists(self._grastate_path)
 
     def _write_grastate(self, grastate: Grastate) -> None:
         text = (
             f"# GALERA saved state\nversion: 2.1\nuuid:    {grastate.uuid}\nseqno:   {grastate.seqno}\n"
             f"safe_to_bootstrap: {grastate.safe:d}\n"
         )
-        self._files.write(f"{self.path}/grastate.dat", text.encode(), 0o640, user=self._user)
+        self._files.write(self._grastate_path, text.encode(), 0o640, user=self._user)
 
     def prepare_bootstrap(self, uuid: str, seqno: int) -> None:
         """Prepare the files for a bootstrap from *uuid*:*seqno*.
@@ -71,15 +90,15 @@ class Datadir:
         Galera refuses to bootstrap without ``safe_to_bootstrap``, and creates a new cluster if the file has no UUID.
         """
         # MariaDB resets InnoDB's copy of the position during a bootstrap.
-        self._markers.write("position", f"{uuid} {seqno}\n")
+        self._markers.write(BOOTSTRAP_POSITION, f"{uuid} {seqno}\n")
         grastate = self.grastate()
         self._write_grastate(Grastate(uuid, grastate.seqno if grastate and grastate.uuid == uuid else -1, safe=True))
-        self._markers.remove("joining", "before-join")
+        self._markers.remove(JOINING, BEFORE_JOIN)
         self.forget_view()
 
     def pending_bootstrap(self) -> tuple[str, int] | None:
         """Return the position of a bootstrap that was prepared but not seen to finish."""
-        text = self._markers.read("position")
+        text = self._markers.read(BOOTSTRAP_POSITION)
         uuid, _, seqno = text.strip().partition(" ")
         return parse_position(uuid, seqno) if text.endswith("\n") else None
 
@@ -99,13 +118,13 @@ class Datadir:
 
     def divergence(self) -> str:
         """Return why the data may have transactions that the peers lack, or ""."""
-        if not self._markers.exists("diverged"):
+        if not self._markers.exists(DIVERGED):
             return ""
-        return "".join(filter(str.isprintable, self._markers.read("diverged")))[:80] or "its data has diverged"
+        return "".join(filter(str.isprintable, self._markers.read(DIVERGED)))[:80] or "its data has diverged"
 
     def mark_diverged(self, cause: str) -> None:
         if not self.divergence():
-            self._markers.write("diverged", f"{cause}\n")
+            self._markers.write(DIVERGED, f"{cause}\n")
 
     @property
     def initialised(self) -> bool:
@@ -129,7 +148,7 @@ class Datadir:
 
     def last_cluster(self) -> str:
         """Return the UUID of the cluster that this node last joined or ran in, or :data:`NO_UUID`."""
-        recorded = self._markers.read("joining").strip(), self._markers.read("cluster").strip()
+        recorded = self._markers.read(JOINING).strip(), self._markers.read(LAST_CLUSTER).strip()
         return next(filter(is_uuid, recorded), NO_UUID)
 
     def entries(self) -> list[str]:
@@ -141,7 +160,7 @@ class Datadir:
         """Mark the emptied directory as waiting for an SST. Otherwise it would count as an unmounted volume."""
         self.begin_join(NO_UUID)
         self._write_grastate(Grastate())
-        self._markers.remove("cluster", "diverged")
+        self._markers.remove(LAST_CLUSTER, DIVERGED)
 
     # --- full disk
 
@@ -172,7 +191,7 @@ class Datadir:
             # A joiner is a member before it has the data, so its view proves nothing.
             return ()
         exists = self._files.exists(f"{self.path}/gvwstate.dat")
-        own, members = _parse_gvwstate(self._gvwstate() if exists else self._markers.read("view"))
+        own, members = _parse_gvwstate(self._gvwstate() if exists else self._markers.read(LAST_VIEW))
         # Only the prefix is stable: each restart changes the rest of the UUID and rewrites the old view.
         own_id, ids = own[:ID_LENGTH], {member[:ID_LENGTH] for member in members}
         return (own_id, *sorted(ids - {own_id})) if own_id else ()
@@ -192,12 +211,12 @@ class Datadir:
     def save_view(self) -> None:
         """Copy ``gvwstate.dat``, because a clean shutdown deletes it even on a non-primary node."""
         if text := self._gvwstate():
-            self._markers.write("view", text)
+            self._markers.write(LAST_VIEW, text)
 
     def forget_view(self) -> None:
         """Delete the view once a later primary component exists. This also keeps ``pc.recovery`` from restoring it."""
         self._files.remove(f"{self.path}/gvwstate.dat")
-        self._markers.remove("view")
+        self._markers.remove(LAST_VIEW)
 
     def _gvwstate(self) -> str:
         return read_text(self._files, f"{self.path}/gvwstate.dat")
@@ -207,7 +226,7 @@ class Datadir:
     @property
     def joining(self) -> bool:
         """Whether a join has not finished, so that the data may be an incomplete SST."""
-        return self._markers.exists("joining")
+        return self._markers.exists(JOINING)
 
     def last_change(self) -> float:
         """Return when a state transfer last changed a file (Unix time), or 0 if that is unknown."""
@@ -219,16 +238,16 @@ class Datadir:
     def begin_join(self, uuid: str, seqno: int = -1) -> None:
         """Prepare the files for joining cluster *uuid*. Pass the data's *seqno* to allow :meth:`untouched_position`."""
         if seqno >= 0:
-            self._markers.write("before-join", f"{uuid} {seqno} {self._digest()}\n")
+            self._markers.write(BEFORE_JOIN, f"{uuid} {seqno} {self._digest()}\n")
         else:
-            self._markers.remove("before-join")
+            self._markers.remove(BEFORE_JOIN)
         self.forget_view()
         self.clear_safe_to_bootstrap()
         if self.grastate() is None:
             # Galera aborts on some damaged files. Without one, it requests an SST.
-            self._files.remove(f"{self.path}/grastate.dat")
-        self._markers.write("joining", uuid)
-        self._markers.remove("position")
+            self._files.remove(self._grastate_path)
+        self._markers.write(JOINING, uuid)
+        self._markers.remove(BOOTSTRAP_POSITION)
 
     def untouched_position(self) -> tuple[str, int] | None:
         """Return the position at which the unfinished join began, if no SST has removed or added a file since.
@@ -236,7 +255,7 @@ class Datadir:
         Galera erases the position from ``grastate.dat`` when it requests a transfer, even an IST. MariaDB opens its
         storage engines after that, so a mistake in the configuration makes intact data look like an incomplete SST.
         """
-        fields = self._markers.read("before-join").split()
+        fields = self._markers.read(BEFORE_JOIN).split()
         return parse_position(*fields[:2]) if len(fields) == 3 and fields[2] == self._digest() else None
 
     def restore_position(self, uuid: str, seqno: int) -> None:
@@ -260,13 +279,13 @@ class Datadir:
 
     def mark_running(self, uuid: str) -> None:
         """Record that the server is a member of cluster *uuid*."""
-        self._markers.remove("before-join", "joining", "position", "view")
+        self._markers.remove(BEFORE_JOIN, JOINING, BOOTSTRAP_POSITION, LAST_VIEW)
         if self.last_cluster() != uuid:
             try:
-                self._markers.write("cluster", uuid)
+                self._markers.write(LAST_CLUSTER, uuid)
             except OSError:
                 # Without the record, unreadable data needs the operator's approval before an SST.
-                self._markers.remove("cluster")
+                self._markers.remove(LAST_CLUSTER)
 
 
 def is_uuid(text: str) -> bool:

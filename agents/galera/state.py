@@ -10,25 +10,13 @@ The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one val
 * ``run:UUID``: the server is a member of the primary component.
 * ``non-primary:UUID``: the server cannot be joined, and its position cannot be read until it is stopped.
 
-``quorate-RESOURCE-crashed`` holds the member UUID of this node's last server that exited without leaving the cluster.
-``quorate-RESOURCE-evicted`` lists the member UUIDs that this node last removed from its view.
-``quorate-RESOURCE-donor-error`` holds the last line of this node's last backup for an SST, if that failed.
-
-Markers in ``/run/quorate``:
-
-* ``RESOURCE.crashed``: the monotonic time and member UUID of that exit.
-* ``RESOURCE.failed-starts``: how often the server has exited in a bootstrap or as a new member since it last ran.
-* ``RESOURCE.failed-transfers``: how many transfers have failed in a row, and the last one's time, donor and cause.
-* ``RESOURCE.accepted-view``: the view of a bootstrap that was elected, or that is recorded in the timeline.
-* ``RESOURCE.flow-control``: the flow control counters at the last depth-10 monitor.
-
-:class:`DatadirMarkers` lists the persistent markers. See also :mod:`quorate.agents.common.state`.
+See also :mod:`quorate.agents.common.state`.
 """
 
 from __future__ import annotations
 
 from quorate.agents.common.state import DatabaseStore, parse_integer
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import RUN_DIR, NodeAttribute, StateFile
 from quorate.lib.probes.tcp import accepts, refuses
 
 # Depth-0 monitors import this module, so it uses Literal types instead of enums.
@@ -50,7 +38,6 @@ if TYPE_CHECKING:
         "standalone",
         "unknown",
     ]
-    Marker = Literal["before-join", "cluster", "diverged", "joining", "position", "view"]
 
 NO_UUID = "00000000-0000-0000-0000-000000000000"
 # Seconds allowed for connecting to a peer's group communication port.
@@ -85,6 +72,87 @@ CONDITIONS: dict[DatadirCondition, str] = {
     STANDALONE: "databases without Galera history",
     UNKNOWN: "position unknown",
 }
+
+CRASHED_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-crashed",
+    purpose="The member UUID of this node's last server that exited without leaving the cluster.",
+    lifetime="Until the next crash replaces it.",
+    if_lost="The peers do not evict that member, and wait for Galera's own timeout.",
+)
+EVICTED_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-evicted",
+    purpose="The member UUIDs that this node last removed from its view.",
+    lifetime="Until the next eviction replaces it.",
+    if_lost="The crashed node waits for Galera's own timeout before it rejoins.",
+)
+DONOR_ERROR_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-donor-error",
+    purpose="The last line of this node's last backup for an SST, if that failed.",
+    lifetime="Until a later backup is seen to have succeeded.",
+    if_lost="The joiner's exit reason does not give the donor's error.",
+)
+CRASHED = StateFile(
+    "{run}/{id}.crashed",
+    purpose="The monotonic time and member UUID of the last exit without leaving the cluster.",
+    lifetime="Until a start finds that the peers have evicted that member or timed it out.",
+    if_lost="The node may rejoin while its old server is still in the peers' view.",
+)
+FAILED_STARTS = StateFile(
+    "{run}/{id}.failed-starts",
+    purpose="How often the server has exited in a bootstrap or as a new member. Further lines say how many transfers "
+    "have failed in a row, and give the last one's monotonic time, donor and cause.",
+    lifetime="Until the server is a member, or a rebuild.",
+    if_lost="The counts start again, so this node may be elected again, and the next transfer is not delayed.",
+)
+ACCEPTED_VIEW = StateFile(
+    "{run}/{id}.accepted-view",
+    purpose="The view of a bootstrap that was elected, or that is recorded in the timeline.",
+    lifetime="Until the next such view replaces it.",
+    if_lost="A server that is still in that view counts as bootstrapped by hand, and may be stopped as diverged.",
+)
+FLOW_CONTROL = StateFile(
+    "{run}/{id}.flow-control",
+    purpose="The flow control counters at the last depth-10 monitor.",
+    lifetime="Each depth-10 monitor replaces it.",
+    if_lost="One monitor does not report flow control.",
+)
+JOINING = StateFile(
+    "{datadir}.joining",
+    purpose="The UUID of the cluster that is being joined. While it exists, the data may be an incomplete SST.",
+    lifetime="Until the server is a member, or bootstraps.",
+    if_lost="An incomplete SST could be used to bootstrap.",
+)
+BEFORE_JOIN = StateFile(
+    "{datadir}.before-join",
+    purpose="The position at which a join began, and a digest that shows whether an SST has changed the files.",
+    lifetime="Until the server is a member, or bootstraps.",
+    if_lost="After a failed join, intact data counts as an incomplete SST.",
+)
+BOOTSTRAP_POSITION = StateFile(
+    "{datadir}.position",
+    purpose="The UUID and seqno of a bootstrap that has not finished.",
+    lifetime="Until the server is a member, or joins.",
+    if_lost="After a failed bootstrap, the position may be unknown, because MariaDB resets InnoDB's copy.",
+)
+LAST_VIEW = StateFile(
+    "{datadir}.view",
+    purpose="A copy of `gvwstate.dat`, taken before a stop.",
+    lifetime="Until the next join or bootstrap.",
+    if_lost="The node cannot prove that an absent node has nothing newer, so the election waits for it.",
+)
+LAST_CLUSTER = StateFile(
+    "{datadir}.cluster",
+    purpose="The UUID of the cluster in which the server last ran.",
+    lifetime="Until a rebuild.",
+    if_lost="Unreadable data needs the operator's approval before an SST. A server that runs with `wsrep_on=OFF` is "
+    "not recorded as diverged.",
+)
+DIVERGED = StateFile(
+    "{datadir}.diverged",
+    purpose="Why the data may have transactions that the peers lack. It prevents every start.",
+    lifetime="Until a rebuild, or until the operator deletes it.",
+    if_lost="The node joins, and an SST may destroy those transactions.",
+)
 
 
 class NodeState:
@@ -179,76 +247,84 @@ class GaleraStore(DatabaseStore):
         """Return whether *node* is reachable but has no server. A partitioned node times out instead."""
         return refuses(self._host, (self.peers()[node], self._params.number("group_port")), PEER_CONNECT_TIMEOUT)
 
+    def _failures(self) -> tuple[int, str]:
+        """Return the number of failed starts, and the record of the failed transfers."""
+        starts, _, transfers = read_text(self._host.files, self._marker(FAILED_STARTS)).partition("\n")
+        return parse_integer(starts) or 0, transfers
+
+    def _save_failures(self, starts: int, transfers: str) -> None:
+        self._host.files.write(self._marker(FAILED_STARTS), f"{starts}\n{transfers}".encode())
+
     def failed_starts(self) -> int:
-        return parse_integer(read_text(self._host.files, self._marker("failed-starts"))) or 0
+        return self._failures()[0]
 
     def record_failed_start(self) -> None:
-        self._host.files.write(self._marker("failed-starts"), b"%d" % (self.failed_starts() + 1))
+        starts, transfers = self._failures()
+        self._save_failures(starts + 1, transfers)
 
     def forget_failed_starts(self) -> None:
-        self._host.files.remove(self._marker("failed-starts"))
-        self._host.files.remove(self._marker("failed-transfers"))
+        self._host.files.remove(self._marker(FAILED_STARTS))
 
     def failed_transfers(self) -> tuple[int, float, str, str] | None:
         """Return how many transfers have failed in a row, the seconds since the last, its donor and its cause."""
         try:
-            count, time, donor, cause = read_text(self._host.files, self._marker("failed-transfers")).split("\n", 3)
+            count, time, donor, cause = self._failures()[1].split("\n", 3)
             return int(count), self._host.clock.monotonic() - float(time), donor, cause
         except ValueError:
             return None
 
     def record_failed_transfer(self, donor: str, cause: str) -> None:
         count = (self.failed_transfers() or (0,))[0] + 1
-        text = f"{count}\n{self._host.clock.monotonic():.3f}\n{donor}\n{cause}"
-        self._host.files.write(self._marker("failed-transfers"), text.encode())
+        self._save_failures(self.failed_starts(), f"{count}\n{self._host.clock.monotonic():.3f}\n{donor}\n{cause}")
 
     def publish_donor_error(self, cause: str) -> None:
-        name = f"{self.attribute}-donor-error"
+        name = DONOR_ERROR_ATTRIBUTE.name(self._context.instance)
         if cause:
             self._host.attributes.set(name, cause)
         else:
             self._host.attributes.clear(name)
 
     def donor_errors(self) -> dict[str, str]:
-        return self._host.attributes.all(f"{self.attribute}-donor-error")
+        return self._host.attributes.all(DONOR_ERROR_ATTRIBUTE.name(self._context.instance))
 
     def is_accepted(self, view: str) -> bool:
-        return read_text(self._host.files, self._marker("accepted-view")) == view
+        return read_text(self._host.files, self._marker(ACCEPTED_VIEW)) == view
 
     def accept(self, view: str) -> None:
-        self._host.files.write(self._marker("accepted-view"), view.encode())
+        self._host.files.write(self._marker(ACCEPTED_VIEW), view.encode())
 
     def record_crash(self, member: str) -> None:
         """Record and publish that the server with UUID *member* exited without leaving. May raise OSError."""
         self._host.files.make_dir(RUN_DIR, 0o700)
-        self._host.files.write(self._marker("crashed"), f"{self._host.clock.monotonic():.3f} {member}\n".encode())
-        self._host.attributes.set(f"{self.attribute}-crashed", member)
+        self._host.files.write(self._marker(CRASHED), f"{self._host.clock.monotonic():.3f} {member}\n".encode())
+        self._host.attributes.set(CRASHED_ATTRIBUTE.name(self._context.instance), member)
 
     def last_crash(self) -> tuple[float, str] | None:
         """Return the seconds since the recorded crash and the member UUID, or None if there is no record."""
         try:
-            time, _, member = self._host.files.read(self._marker("crashed")).decode().strip().partition(" ")
+            time, _, member = self._host.files.read(self._marker(CRASHED)).decode().strip().partition(" ")
             return self._host.clock.monotonic() - float(time), member
         except (OSError, ValueError):
             return None
 
     def forget_crash(self) -> None:
-        self._host.files.remove(self._marker("crashed"))
+        self._host.files.remove(self._marker(CRASHED))
 
     def crashed_members(self) -> dict[str, str]:
         """Return ``{node: member UUID}`` of each node's last crashed server."""
-        return self._host.attributes.all(f"{self.attribute}-crashed")
+        return self._host.attributes.all(CRASHED_ATTRIBUTE.name(self._context.instance))
 
     def publish_evicted(self, members: Iterable[str]) -> None:
-        self._host.attributes.set(f"{self.attribute}-evicted", ",".join(members))
+        self._host.attributes.set(EVICTED_ATTRIBUTE.name(self._context.instance), ",".join(members))
 
     def evicted_members(self) -> dict[str, list[str]]:
         """Return ``{node: member UUIDs that it has evicted}``."""
-        return {node: text.split(",") for node, text in self._host.attributes.all(f"{self.attribute}-evicted").items()}
+        published = self._host.attributes.all(EVICTED_ATTRIBUTE.name(self._context.instance))
+        return {node: text.split(",") for node, text in published.items()}
 
     def update_flow_control(self, paused_ns: int, sent: int) -> tuple[float, int, int] | None:
         """Store the counters. Return the seconds since the last call and each counter's increase, if known."""
-        files, path, now = self._host.files, self._marker("flow-control"), self._host.clock.time()
+        files, path, now = self._host.files, self._marker(FLOW_CONTROL), self._host.clock.time()
         try:
             previous = files.read(path).split() if files.exists(path) else []
             files.write(path, f"{now:.3f} {paused_ns} {sent}".encode())
@@ -258,32 +334,24 @@ class GaleraStore(DatabaseStore):
 
 
 class DatadirMarkers:
-    """The markers that survive a reboot. They are beside the datadir, because an SST empties it.
-
-    * ``DATADIR.before-join``: the position at which an unfinished join began, and a digest of the file names then.
-    * ``DATADIR.diverged``: why the data may have transactions that the peers lack. It prevents every start.
-    * ``DATADIR.cluster``: the UUID of the cluster in which the server last ran.
-    * ``DATADIR.joining``: the UUID of the cluster being joined. While it exists, the data may be an incomplete SST.
-    * ``DATADIR.position``: the UUID and seqno of a bootstrap that has not finished.
-    * ``DATADIR.view``: a copy of ``gvwstate.dat``, taken before a stop.
-    """
+    """The markers that survive a reboot. They are beside the datadir, because an SST empties it."""
 
     def __init__(self, files: Files, datadir: str) -> None:
         self._files = files
         self._datadir = datadir
 
-    def exists(self, marker: Marker) -> bool:
-        return self._files.exists(f"{self._datadir}.{marker}")
+    def exists(self, marker: StateFile) -> bool:
+        return self._files.exists(marker.path(datadir=self._datadir))
 
-    def read(self, marker: Marker) -> str:
-        return read_text(self._files, f"{self._datadir}.{marker}")
+    def read(self, marker: StateFile) -> str:
+        return read_text(self._files, marker.path(datadir=self._datadir))
 
-    def write(self, marker: Marker, text: str) -> None:
-        self._files.write(f"{self._datadir}.{marker}", text.encode())
+    def write(self, marker: StateFile, text: str) -> None:
+        self._files.write(marker.path(datadir=self._datadir), text.encode())
 
-    def remove(self, *markers: Marker) -> None:
+    def remove(self, *markers: StateFile) -> None:
         for marker in markers:
-            self._files.remove(f"{self._datadir}.{marker}")
+            self._files.remove(marker.path(datadir=self._datadir))
 
 
 def read_text(files: Files, path: str) -> str:

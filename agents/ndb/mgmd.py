@@ -13,12 +13,19 @@ from quorate.agents.common.parameters import (
 from quorate.agents.ndb import client, config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, NdbNode
 from quorate.agents.ndb.config import Settings
-from quorate.lib.ocf.declare import Action, Command, Parameter
+from quorate.lib.ocf.declare import Action, Command, Parameter, ServiceFile
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 from quorate.lib.system.deadline import Deadline
 
 DEFAULTS = Settings()
+
+CONFIG_INI = ServiceFile(
+    "{datadir}/config.ini",
+    purpose="The cluster configuration that the management node reads.",
+    lifetime="Each start replaces it.",
+    if_lost="The next start writes it again.",
+)
 
 
 def _size(name: str, default: str, shortdesc: str, longdesc: str) -> Parameter:
@@ -190,7 +197,7 @@ class NdbMgmd(NdbNode):
             raise OcfError(ERR_CONFIGURED, str(error)) from None
 
     def config_path(self) -> str:
-        return f"{self.params.text('datadir')}/config.ini"
+        return CONFIG_INI.path(datadir=self.params.text("datadir"))
 
     def command(self) -> Command:
         params = self.params

@@ -7,7 +7,7 @@ from typing import Protocol
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.rebuild import advise_rebuild
-from quorate.agents.common.recovery import Condition, DataState, read_reports
+from quorate.agents.common.recovery import TIMELINE_COPY, Condition, DataState, read_reports
 from quorate.agents.common.timeline import Survey
 from quorate.agents.ndb import checkpoint, config, sysfile
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementClient, ManagementUnavailable, NodeStatus
@@ -216,7 +216,7 @@ class Start:
             return
         for node, report in read_reports(self._host, self._resource).items():
             if node in self._peers and report.data.condition is Condition.ERASED:
-                marker = f"{self._params.text('datadir').rstrip('/')}.timeline"
+                marker = TIMELINE_COPY.path(datadir=self._params.text("datadir").rstrip("/"))
                 raise OcfError(
                     ERR_GENERIC, f"The datadir of {node} is empty: mount it, or for a new cluster delete {marker}"
                 )
@@ -226,7 +226,6 @@ class Start:
         if pid := self._store.unfinished_restart():
             cause = self._data_node.error_of(pid) or "it exited without logging an error"
             self._store.record_failed_restart(cause)
-            self._store.forget_restart()
             raise self._explain_exit(f"Node restart failed: {cause}")
 
     def _explain_exit(self, cause: str) -> OcfError:

@@ -7,13 +7,6 @@ A data node publishes its :class:`NodeState` as one value of the private attribu
   was started with.
 * ``transfer``: its start has returned, and its node restart continues.
 
-Markers in ``/run/quorate``:
-
-* ``RESOURCE.config`` (data node): that digest.
-* ``RESOURCE.restarting`` (data node): its pid, if its start returned before it had started.
-* ``RESOURCE.restart-failed`` (data node): why such a node restart failed, until one succeeds.
-* ``RESOURCE.no-data-nodes`` (SQL node): the monotonic time since which it has reached no data node.
-
 See also :mod:`quorate.agents.common.state`.
 """
 
@@ -21,6 +14,7 @@ from __future__ import annotations
 
 from quorate.agents.common.state import DatabaseStore, StateStore, parse_integer
 from quorate.agents.ndb import config, sysfile
+from quorate.lib.ocf.declare import StateFile
 
 # Depth-0 monitors import this module, so it uses Literal types instead of enums.
 TYPE_CHECKING = False
@@ -37,6 +31,26 @@ TRANSFER: Final = "transfer"
 UNREACHABLE: Final = "unreachable"
 # Special values of NodeState.gci.
 UNREADABLE, EMPTY = -1, 0
+
+CONFIG_DIGEST = StateFile(
+    "{run}/{id}.config",
+    purpose="A digest of the configuration with which the data node was started.",
+    lifetime="Each start replaces it.",
+    if_lost="The monitor records the current configuration, so a pending rolling restart skips this node.",
+)
+NODE_RESTART = StateFile(
+    "{run}/{id}.restarting",
+    purpose="The pid of a data node whose start returned before it had started. A second line says why the last such "
+    "node restart failed.",
+    lifetime="Until the data node has started, or a rebuild.",
+    if_lost="A failed node restart is retried without showing its cause.",
+)
+NO_DATA_NODES = StateFile(
+    "{run}/{id}.no-data-nodes",
+    purpose="The monotonic time since which an SQL node has reached no data node.",
+    lifetime="Until a monitor or the sentinel finds it connected, or no data node is running.",
+    if_lost="The timer for `disconnected_timeout` starts again.",
+)
 
 
 class NodeState:
@@ -139,32 +153,41 @@ class DataNodeStore(DatabaseStore):
         self.recovery().mark_running()
         self.publish(NodeState(RUN, shared=self.checkpoints()).encode(self.config_digest()))
 
+    def _restart(self) -> tuple[str, str]:
+        """Return the pid of the unfinished node restart, and why the last one failed. Either may be ""."""
+        try:
+            text = self._host.files.read(self._marker(NODE_RESTART)).decode("utf-8", "replace")
+        except OSError:
+            return "", ""
+        pid, _, cause = text.partition("\n")
+        return pid, cause
+
+    def _save_restart(self, pid: str, cause: str) -> None:
+        if pid or cause:
+            self._host.files.write(self._marker(NODE_RESTART), f"{pid}\n{cause}".encode())
+        else:
+            self._host.files.remove(self._marker(NODE_RESTART))
+
     def record_restart(self, pid: int) -> None:
-        self._host.files.write(self._marker("restarting"), b"%d" % pid)
+        self._save_restart(str(pid), self.failed_restart())
 
     def unfinished_restart(self) -> int | None:
         """Return the pid of the last data node, if it was left to the monitor and never seen started."""
-        try:
-            return parse_integer(self._host.files.read(self._marker("restarting")).decode("ascii", "replace"))
-        except OSError:
-            return None
+        return parse_integer(self._restart()[0])
 
     def forget_restart(self) -> None:
-        self._host.files.remove(self._marker("restarting"))
+        self._save_restart("", self.failed_restart())
 
     def record_failed_restart(self, cause: str) -> None:
-        self._host.files.write(self._marker("restart-failed"), cause.encode())
+        """Record that the unfinished node restart has ended, and why."""
+        self._save_restart("", cause)
 
     def failed_restart(self) -> str:
         """Return why the last node restart failed after its start had returned, or "" if it did not."""
-        try:
-            return self._host.files.read(self._marker("restart-failed")).decode("utf-8", "replace")
-        except OSError:
-            return ""
+        return self._restart()[1]
 
     def forget_failed_restart(self) -> None:
-        self.forget_restart()
-        self._host.files.remove(self._marker("restart-failed"))
+        self._save_restart("", "")
 
     def nodes_running_with(self, digest: str) -> set[str]:
         """Return the nodes that were started with configuration *digest*."""
@@ -173,15 +196,15 @@ class DataNodeStore(DatabaseStore):
     def config_digest(self) -> str:
         """Return the digest of the configuration that the data node was started with, or "" if it is unknown."""
         try:
-            return self._host.files.read(self._marker("config")).decode()
+            return self._host.files.read(self._marker(CONFIG_DIGEST)).decode()
         except OSError:
             return ""
 
     def save_config_digest(self, digest: str) -> None:
-        self._host.files.write(self._marker("config"), digest.encode())
+        self._host.files.write(self._marker(CONFIG_DIGEST), digest.encode())
 
     def forget_config_digest(self) -> None:
-        self._host.files.remove(self._marker("config"))
+        self._host.files.remove(self._marker(CONFIG_DIGEST))
 
 
 class SqlNodeStore(StateStore):
@@ -189,7 +212,7 @@ class SqlNodeStore(StateStore):
 
     def track_no_data_nodes(self) -> float:
         """Return the seconds for which the server has reached no data node. The first call starts the timer."""
-        path, now = self._marker("no-data-nodes"), self._host.clock.monotonic()
+        path, now = self._marker(NO_DATA_NODES), self._host.clock.monotonic()
         try:
             since = float(self._host.files.read(path))
         except (OSError, ValueError):
@@ -201,5 +224,5 @@ class SqlNodeStore(StateStore):
         return now - since
 
     def reset_no_data_nodes(self) -> None:
-        if self._host.files.exists(path := self._marker("no-data-nodes")):
+        if self._host.files.exists(path := self._marker(NO_DATA_NODES)):
             self._host.files.remove(path)

@@ -2,9 +2,6 @@
 
 Each instance publishes its usable addresses in the private node attribute ``quorate-ID``, which Pacemaker deletes when
 the node leaves. :mod:`quorate.agents.network.records` has the rules for changing the records.
-
-``/run/quorate/ID.alias`` exists while the instance is started. It holds the last observation that needed no change, so
-that a depth-0 monitor which sees the same again can finish without running a program.
 """
 
 from __future__ import annotations
@@ -12,8 +9,7 @@ from __future__ import annotations
 from quorate.agents.common.parameters import check_timeout_parameter
 from quorate.agents.network.records import Update, decide
 from quorate.lib.ocf.agent import Agent
-from quorate.lib.ocf.declare import Action, Parameter
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import RUN_DIR, Action, NodeAttribute, Parameter, StateFile
 from quorate.lib.probes.dns import address_records, parse_name
 from quorate.lib.probes.tcp import HealthCheckError, accepts
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError, Rc
@@ -25,6 +21,20 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 KEY_FILE = "/etc/quorate/dns-alias.key"
+
+ALIAS_STARTED = StateFile(
+    "{run}/{id}.alias",
+    purpose="The instance is started. It holds the last observation that needed no change, so that a depth-0 monitor "
+    "which sees the same again can finish without running a program.",
+    lifetime="Until the stop.",
+    if_lost="The monitor reports that the instance is not running, and Pacemaker starts it again.",
+)
+ADDRESSES_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}",
+    purpose="This node's addresses at which the service is usable.",
+    lifetime="While there are any, and until the stop.",
+    if_lost="Peers may remove this node's records until it publishes them again.",
+)
 
 
 def parse_address(text: str) -> str:
@@ -147,11 +157,11 @@ class DnsAlias(Agent):
 
     @property
     def _marker(self) -> str:
-        return f"{RUN_DIR}/{self.context.instance}.alias"
+        return ALIAS_STARTED.path(self.context.instance)
 
     @property
     def _attribute(self) -> str:
-        return f"quorate-{self.context.instance}"
+        return ADDRESSES_ATTRIBUTE.name(self.context.instance)
 
     def validate(self) -> None:
         alias = Alias(self)

@@ -5,8 +5,7 @@ from __future__ import annotations
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
-from quorate.lib.ocf.declare import Parameter
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 from quorate.lib.system.process import PidRecord, Process
@@ -80,9 +79,10 @@ class ApiService(HttpService, OsloService):
             return False
         record = PidRecord(main.pid, main.start).encode()
         for name in files.listdir(RUN_DIR):
+            instance, path = name.rpartition(".")[0], f"{RUN_DIR}/{name}"
             try:
-                if name.endswith(".pid") and files.read(f"{RUN_DIR}/{name}") == record:
-                    owners.append(name.removesuffix(".pid"))
+                if path == PID_FILE.path(instance) and files.read(path) == record:
+                    owners.append(instance)
             except OSError:
                 continue
         # A renamed resource must still adopt its server, which it recognises by the port.

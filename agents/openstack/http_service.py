@@ -6,8 +6,8 @@ from quorate.agents.common.parameters import supervision_parameters
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
-from quorate.lib.ocf.supervised import RUN_DIR, Supervised
+from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
+from quorate.lib.ocf.supervised import Supervised
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, bracketed, connectable, covers, numeric, parse_host, split_port
@@ -26,6 +26,20 @@ BAD_RESPONSE_TIMEOUT = 3.0
 HUNG_START_TIMEOUT = 15.0
 # Seconds for a peer to answer a client's request, and before the request is repeated on this node.
 PEER_TIMEOUT, CONFIRM_DELAY = 4.0, 2.0
+
+ENDPOINT = StateFile(
+    "{run}/{id}.endpoint",
+    purpose="The address, protocol and path at which the running server last passed a health check. The sentinel also "
+    "writes it.",
+    lifetime="Until the stop.",
+    if_lost="The next check reads them from the server's sockets and configuration.",
+)
+UNUSABLE = StateFile(
+    "{run}/{id}.unusable",
+    purpose="Only this instance failed a client's request, so its starts repeat that request.",
+    lifetime="Until a start passes that check.",
+    if_lost="The instance starts and receives clients until the next depth-10 monitor.",
+)
 
 
 class HttpService(Daemon):
@@ -199,11 +213,11 @@ class HttpService(Daemon):
     def wait_until_ready(self, deadline: Deadline) -> None:
         self.server.spawned()
         super().wait_until_ready(deadline)
-        if self.host.files.exists(self._marker("unusable")):
+        if self.host.files.exists(self._marker(UNUSABLE)):
             # Stay out of the load balancer and the alias until the cause has been corrected.
             if (failure := self.client_failure()) and failure.rc != DEGRADED:
                 raise failure
-            self.host.files.remove(self._marker("unusable"))
+            self.host.files.remove(self._marker(UNUSABLE))
 
     def fail_start_early(self, error: HealthCheckError) -> None:
         from quorate.lib.system.overload import is_idle
@@ -238,7 +252,7 @@ class HttpService(Daemon):
 
     def _remove_record(self) -> None:
         super()._remove_record()
-        self.host.files.remove(self._endpoint_path())
+        self.host.files.remove(self._marker(ENDPOINT))
 
     # --- the health check
 
@@ -250,7 +264,7 @@ class HttpService(Daemon):
         """Return the endpoint at which the running server last passed a check, or else the configured one."""
         if self._endpoint is None:
             try:
-                self._endpoint = Endpoint.decode(self.host.files.read(self._endpoint_path()), self._endpoint_key())
+                self._endpoint = Endpoint.decode(self.host.files.read(self._marker(ENDPOINT)), self._endpoint_key())
             except OSError:
                 self._endpoint = None
             self._endpoint_saved = self._endpoint is not None
@@ -273,9 +287,6 @@ class HttpService(Daemon):
     def _pid(self) -> int:
         record = self.pid_record()
         return record.pid if record else 0
-
-    def _endpoint_path(self) -> str:
-        return f"{RUN_DIR}/{self.context.instance}.endpoint"
 
     def _endpoint_key(self) -> str:
         return ascii((self._pid(), self.params.given))
@@ -302,10 +313,10 @@ class HttpService(Daemon):
             self._check_again(deadline)
         if not self._endpoint_saved:
             try:
-                self.host.files.write(self._endpoint_path(), self.endpoint().encode(self._endpoint_key()))
+                self.host.files.write(self._marker(ENDPOINT), self.endpoint().encode(self._endpoint_key()))
                 self._endpoint_saved = True
             except OSError as error:
-                self.log.warning(f"{self._endpoint_path()} cannot be written: {error.strerror}")
+                self.log.warning(f"{self._marker(ENDPOINT)} cannot be written: {error.strerror}")
 
     def _check_again(self, deadline: Deadline) -> None:
         """Repeat a failed check, because a reload of the server may have aborted it or moved the endpoint."""
@@ -384,7 +395,7 @@ class HttpService(Daemon):
             if problem:
                 # Not for a manual call or quorate status, which must change nothing.
                 if self.context.node:
-                    self.host.files.write(self._marker("unusable"), b"")
+                    self.host.files.write(self._marker(UNUSABLE), b"")
                 cause = self.logged_error() or problem
                 return OcfError(ERR_GENERIC, f"{request.name} fails only on this node: {cause}; {request.advice}")
         return None

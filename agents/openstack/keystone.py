@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.client_check import INVALID_CREDENTIAL, ClientRequest
+from quorate.lib.ocf.declare import NodeAttribute
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
 # Keystone has to load its keys to find that the token is invalid, and to query the database for the user.
@@ -20,6 +21,13 @@ LOGIN = ClientRequest(
     "Content-Type: application/json\r\n",
     '{"auth": {"identity": {"methods": ["password"], '
     '"password": {"user": {"id": "quorate-monitor", "password": "quorate-monitor"}}}}}',
+)
+
+KEYS_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-keys",
+    purpose="Digests of the Fernet keys of a running Keystone.",
+    lifetime="Until the stop.",
+    if_lost="The next depth-10 monitor publishes it again.",
 )
 
 
@@ -60,7 +68,7 @@ class Keystone(ApiService):
         self._compare_keys()
 
     def _keys_attribute(self) -> str:
-        return f"quorate-{self.context.instance}-keys"
+        return KEYS_ATTRIBUTE.name(self.context.instance)
 
     def _compare_keys(self) -> None:
         """Raise OcfError if this instance and another reject each other's tokens. Only the minority fails."""

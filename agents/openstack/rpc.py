@@ -5,16 +5,13 @@ shows whether it works. But a daemon is also silent while its broker or database
 and restarting all daemons then would prolong the outage. So:
 
     A monitor fails only if every check for ``unresponsive_timeout`` has found the daemon silent and its back ends up.
-
-``/run/quorate/ID.unresponsive`` holds the monotonic time of the first of those checks. ``ID.start-error`` holds the
-first error of a daemon that has not answered since it started.
 """
 
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
-from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
+from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 
@@ -27,6 +24,14 @@ if TYPE_CHECKING:
 START_POLL_INTERVAL = 0.8
 # Seconds after which a start leaves a daemon that is silent, but not busy loading, to the monitor.
 SILENT_START_TIMEOUT = 15.0
+
+UNRESPONSIVE = StateFile(
+    "{run}/{id}.unresponsive",
+    purpose="The monotonic time since which an RPC daemon has been silent although its back ends work. A second line "
+    "has the first error of a daemon that has not answered since it started.",
+    lifetime="Until the daemon answers, or the stop.",
+    if_lost="The timer for `unresponsive_timeout` starts again, and the exit reason does not quote that error.",
+)
 
 
 class BackendDown(Exception):
@@ -158,27 +163,32 @@ class RpcService(OsloService):
         waited = self.deadline.length - self.deadline.remaining()
         if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.service_processes()):
             # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
-            self.host.files.write(self._marker("start-error"), self.logged_error().encode())
+            self._save_silence("", self.logged_error())
             self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")
             return ""
         self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
         return problem
 
     def deep_check(self) -> None:
-        marker = self._marker("unresponsive")
+        since, start_error = self._silence()
         try:
             problem = self._problem()
             if database := self.backend_problem(deep=True):
                 raise BackendDown(f"The daemon is running, but {database}")
         except BackendDown as error:
-            self.host.files.remove(marker)
+            if since:
+                self._save_silence("", start_error)
             raise OcfError(DEGRADED, str(error)) from None
         if not problem:
-            self.host.files.remove(marker)
-            self.host.files.remove(self._marker("start-error"))
+            self._save_silence("", "")
             return
         problem = self._with_start_error(problem)
-        elapsed = self._seconds_since(marker)
+        now = self.host.clock.monotonic()
+        try:
+            elapsed = now - float(since)
+        except ValueError:
+            self._save_silence(f"{now:f}", start_error)
+            elapsed = 0.0
         if elapsed < self.params.seconds("unresponsive_timeout"):
             raise OcfError(DEGRADED, f"{problem}; waiting for unresponsive_timeout before a restart")
         raise OcfError(ERR_GENERIC, f"{problem} for {elapsed:.0f} s, although its back ends work")
@@ -195,24 +205,26 @@ class RpcService(OsloService):
 
     def _remove_record(self) -> None:
         super()._remove_record()
-        self.host.files.remove(self._marker("unresponsive"))
-        self.host.files.remove(self._marker("start-error"))
+        self.host.files.remove(self._marker(UNRESPONSIVE))
 
     def _with_start_error(self, problem: str) -> str:
-        try:
-            error = self.host.files.read(self._marker("start-error")).decode("utf-8", "replace")
-        except OSError:
-            return problem
+        error = self._silence()[1]
         return f"Application error: {error}; {problem}" if error else problem
 
-    def _seconds_since(self, marker: str) -> float:
-        """Return the age of the time in the file *marker*, which is created if necessary."""
-        now = self.host.clock.monotonic()
+    def _silence(self) -> tuple[str, str]:
+        """Return the time and the start error in :data:`UNRESPONSIVE`. Either may be ""."""
         try:
-            return now - float(self.host.files.read(marker))
-        except (OSError, ValueError):
-            self.host.files.write(marker, b"%f" % now)
-            return 0.0
+            text = self.host.files.read(self._marker(UNRESPONSIVE)).decode("utf-8", "replace")
+        except OSError:
+            return "", ""
+        since, _, start_error = text.partition("\n")
+        return since, start_error
+
+    def _save_silence(self, since: str, start_error: str) -> None:
+        if since or start_error:
+            self.host.files.write(self._marker(UNRESPONSIVE), f"{since}\n{start_error}".encode())
+        else:
+            self.host.files.remove(self._marker(UNRESPONSIVE))
 
     def _problem(self) -> str:
         """Return why the daemon is not working although a broker is, or "". Raises BackendDown."""

@@ -72,7 +72,7 @@ class RabbitMQ(Clustered):
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
         self._store = StateStore(context)
-        self.state = NodeState(self.host, context.instance, params.text("home"), self._store.attribute)
+        self.state = NodeState(self.host, context.instance, params.text("home"))
         self._broker: Broker | None = None
         self._endpoint: tuple[str, int] | None = None
         self._inspected: Status = {}

@@ -6,6 +6,7 @@ import re
 
 from quorate.agents.common.rebuild import SET_ASIDE, Replica
 from quorate.agents.rabbitmq.environment import DEFAULT_BASE, is_node_name
+from quorate.lib.ocf.declare import ServiceFile, StateFile
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -16,9 +17,6 @@ if TYPE_CHECKING:
 MEMBERS = "cluster_nodes.config"
 RUNNING = "nodes_running_at_shutdown"
 SCHEMA = "schema.DAT"
-# Marks a database that has served as a cluster of its own. It is inside the directory, so that it moves with the data,
-# and so that rabbitmqctl deletes it when it resets the node to join a cluster.
-SEPARATE = "quorate.separate"
 # Bytes 4 to 7 of every DETS file.
 DETS_MAGIC = b"\x00\xab\xcd\xef"
 CHANGE_TIMEOUT = 20.0
@@ -26,6 +24,20 @@ DEFAULT_VHOST_CONFIG = b"{segment_entry_count, 2048}.\n"
 
 _LIST = r"\[([^\[\]]*)\]"
 _FORMATS = {MEMBERS: rf"\{{{_LIST},{_LIST}\}}\.", RUNNING: rf"{_LIST}\."}
+
+SEPARATE = StateFile(
+    "{datadir}/quorate.separate",
+    purpose="This database has served as a second cluster. The file is inside the directory, so that it moves with "
+    "the data.",
+    lifetime="Until the node has joined the cluster. `rabbitmqctl reset` also deletes it.",
+    if_lost="The database could boot again beside the real cluster, and is not reported as diverged.",
+)
+VHOST_CONFIG = ServiceFile(
+    "{vhost_dir}/.config",
+    purpose="The segment size of a virtual host. The agent rewrites the file if a power loss has left it empty.",
+    lifetime="As long as the virtual host.",
+    if_lost="RabbitMQ assumes an old segment size, and loses the messages.",
+)
 
 
 class DataDirectory:
@@ -87,12 +99,12 @@ class DataDirectory:
 
     def is_separate(self) -> bool:
         """Whether :meth:`mark_separate` is in effect."""
-        return SEPARATE in self._list(self.path)
+        return SEPARATE.path(datadir=self.path).rpartition("/")[2] in self._list(self.path)
 
     def mark_separate(self, *, separate: bool = True) -> None:
         """Record whether this database forms a cluster of its own. Raises OcfError."""
         if separate != self.is_separate():
-            self._change(*(("touch",) if separate else ("rm", "-f")), "--", f"{self.path}/{SEPARATE}")
+            self._change(*(("touch",) if separate else ("rm", "-f")), "--", SEPARATE.path(datadir=self.path))
 
     def require_no_other_database(self, home: str, last: NodeEnv | None) -> None:
         """Raise OcfError(ERR_ARGS) if the broker would start empty beside a database of another name or location.
@@ -139,7 +151,7 @@ class DataDirectory:
 
     def _vhost_configs(self) -> dict[str, bytes]:
         vhosts = f"{self.path}/msg_stores/vhosts"
-        paths = [f"{vhosts}/{name}/.config" for name in self._list(vhosts)]
+        paths = [VHOST_CONFIG.path(vhost_dir=f"{vhosts}/{name}") for name in self._list(vhosts)]
         return {path: self._read(path).strip(b"\0") for path in paths if self._host.files.exists(path)}
 
     def replica(self) -> Replica:

@@ -6,6 +6,7 @@ The file contains password hashes, so its content must never appear in a log or 
 from __future__ import annotations
 
 from quorate.agents.rabbitmq.ctl import Control, ControlError
+from quorate.lib.ocf.declare import ServiceFile
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.secret_file import require_private
 
@@ -16,6 +17,14 @@ if TYPE_CHECKING:
 
 # RabbitMQ's default user.
 GUEST = "guest"
+
+# Only root can create links in /run.
+DEFINITIONS_COPY = ServiceFile(
+    "/run/quorate-{id}.definitions",
+    purpose="A copy of the definitions file that the broker's account can read.",
+    lifetime="During the import.",
+    if_lost="The import fails and is retried.",
+)
 
 
 def read(host: Host, path: str) -> tuple[bytes, dict[str, object]]:
@@ -78,8 +87,7 @@ def apply(broker: Broker, may_change: MayChange) -> list[str]:
 def _import(broker: Broker, control: Control, content: bytes) -> None:
     """Import from a temporary copy that the service user can read. RabbitMQ 4.0 hangs when reading from a pipe."""
     files = broker.host.files
-    # Only root can create links in /run.
-    path = f"/run/quorate-{broker.context.instance}.definitions"
+    path = DEFINITIONS_COPY.path(broker.context.instance)
     files.write(path, content, user=broker.params.text("user"))
     try:
         control.text("import_definitions", path)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import PID_FILE
 from quorate.lib.rc import OcfError
 from quorate.lib.system.addresses import connectable
 from quorate.lib.system.process import PidRecord, user_ids
@@ -34,7 +34,7 @@ def local_endpoint(context: Context, params: Params, port_parameter: str = "port
 def _broker_uids(context: Context) -> set[int]:
     """Ask the process, because looking up the account may query a directory server."""
     try:
-        record = PidRecord.decode(context.host.files.read(f"{RUN_DIR}/{context.instance}.pid"))
+        record = PidRecord.decode(context.host.files.read(PID_FILE.path(context.instance)))
     except OSError:
         return set()
     return user_ids(context.host, record.pid) if record else set()

@@ -15,7 +15,8 @@ The markers that all clustered agents share are defined in ``agents.common``.
 
 from __future__ import annotations
 
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.agents.common.state import STATE_ATTRIBUTE
+from quorate.lib.ocf.declare import NodeAttribute, StateFile
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -39,6 +40,113 @@ FAILED: Final = "failed"
 # Only observed, never published: paused by partition handling; dead or unreachable.
 PAUSED: Final = "paused"
 DOWN: Final = "down"
+
+MEMBERSHIP_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-membership",
+    purpose="The peers' Erlang node names, and which peers were removed.",
+    lifetime="A stop leaves it in place.",
+    if_lost="The next probe or start publishes it again from the file.",
+)
+# These markers describe the database, so they are kept in the broker's home directory and survive a reboot.
+MEMBERSHIP = StateFile(
+    "{home}/quorate-{id}.membership",
+    purpose="The peers' Erlang node names, and which peers were removed.",
+    lifetime="Permanent.",
+    if_lost="It is merged from the peers' records. If none of them has it, a removed node is not recognised when it "
+    "returns.",
+)
+LAST_DATABASE = StateFile(
+    "{home}/quorate-{id}.database",
+    purpose="The node name and directory of the database that last served on this node.",
+    lifetime="Until the node joins as a new member, or a rebuild.",
+    if_lost="An unmounted volume or a changed node name looks like a new node.",
+)
+JOINING = StateFile(
+    "{home}/quorate-{id}.joining",
+    purpose="A join has begun and has not been verified.",
+    lifetime="Until the join is verified.",
+    if_lost="The remains of an interrupted join count as a database of their own.",
+)
+POLICY_APPLIED = StateFile(
+    "{home}/quorate-{id}.policy",
+    purpose="The agent has configured this broker once, including its mirroring policy.",
+    lifetime="Permanent.",
+    if_lost="The next start checks the policy, and with Khepri also the members.",
+)
+DEFINITIONS_CHECKSUM = StateFile(
+    "{home}/quorate-{id}.definitions",
+    purpose="The SHA-256 of the definitions file that was imported last.",
+    lifetime="Until the node forms or joins a cluster.",
+    if_lost="The file is imported again, which undoes later changes to what it defines.",
+)
+LAST_WRITE = StateFile(
+    "{home}/quorate-{id}.last-write",
+    purpose="When the database was last written, saved before a boot attempt changes its files.",
+    lifetime="From the first start after an outage until the broker serves.",
+    if_lost="After a failed boot, outdated data can look like the newest.",
+)
+STOPPED_EARLIER = StateFile(
+    "{home}/quorate-{id}.stopped-earlier",
+    purpose="The peers that stopped before this broker, saved before a boot attempt overwrites "
+    "`nodes_running_at_shutdown`.",
+    lifetime="From the first start after an outage until the broker serves.",
+    if_lost="After a failed boot, the wrong broker may boot first and replace newer tables.",
+)
+CANDIDATES = StateFile(
+    "{home}/quorate-{id}.candidates",
+    purpose="One `NODE STATE` line for each candidate seen since the outage.",
+    lifetime="From the first start after an outage until the broker serves.",
+    if_lost="A node that had been isolated could conclude that its own data is the newest.",
+)
+CONFLICTS = StateFile(
+    "{home}/quorate-{id}.conflicts",
+    purpose="The peers that had their own database when this node last tried to start with a standalone one.",
+    lifetime="From the first start after an outage until the broker serves.",
+    if_lost="The standalone database could boot between two start attempts of such a peer.",
+)
+ABORTED_FOR = StateFile(
+    "{home}/quorate-{id}.aborted-for",
+    purpose="The hung peers for which a start has already been aborted.",
+    lifetime="From the first start after an outage until the broker serves.",
+    if_lost="One more start is aborted.",
+)
+# These markers describe the running broker.
+NODE_ENV = StateFile(
+    "{run}/{id}.node-env",
+    purpose="The node name and data directory with which the broker was started.",
+    lifetime="Until the stop.",
+    if_lost="The agent uses the configured ones, which are wrong if they have been edited since the start.",
+)
+FAILURE_PUBLISHED = StateFile(
+    "{run}/{id}.failed",
+    purpose="This node publishes the state `failed`.",
+    lifetime="Until a monitor succeeds, or the stop.",
+    if_lost="A broker that recovers is still published as `failed` until the next probe.",
+)
+MINORITY = StateFile(
+    "{run}/{id}.minority",
+    purpose="A monitor has found this broker serving apart from the majority.",
+    lifetime="Until the partition ends, or the stop.",
+    if_lost="The stop waits for replicas, while the broker confirms messages that will be lost.",
+)
+UNRESPONSIVE = StateFile(
+    "{run}/{id}.unresponsive",
+    purpose="`DEPTH CHECK since TIME`: the deep check that failed last, and when the failures began.",
+    lifetime="Until that check passes, or the stop.",
+    if_lost="The restart needs one more failed check.",
+)
+LINKS_CHANGED = StateFile(
+    "{run}/{id}.links-changed",
+    purpose="When a change in the connections between the brokers was last detected.",
+    lifetime="Until the scans for orphaned consumers end.",
+    if_lost="The remaining scans are skipped.",
+)
+STATUS_CACHE = StateFile(
+    "{run}/{id}.status-cache",
+    purpose="The last healthy `cluster_status`, and the connections between the brokers at that time.",
+    lifetime="Until the status changes, or a reload.",
+    if_lost="The next deep monitor queries the broker.",
+)
 
 
 def statuses_of(states: States) -> dict[str, str]:
@@ -131,47 +239,29 @@ class Marker:
 class NodeState:
     """The markers and attributes of resource *instance* on this node. All times in markers are Unix times."""
 
-    def __init__(self, host: Host, instance: str, home: str, attribute: str) -> None:
+    def __init__(self, host: Host, instance: str, home: str) -> None:
+        def marker(kind: StateFile) -> Marker:
+            return Marker(host, kind.path(instance, home=home))
+
         self._host = host
-        self._attribute = attribute
-        self.membership_attribute = f"{attribute}-membership"
-
-        # These markers describe the database, so they are kept in the broker's home directory and survive a reboot.
-        prefix = f"{home}/quorate-{instance}"
-        # The record of the membership module.
-        self.membership = Marker(host, f"{prefix}.membership")
-        # The NodeEnv of the database that last served on this node. A missing database is then not a new one.
-        self.last_database = Marker(host, f"{prefix}.database")
-        # Exists from just before a join until the join has been verified.
-        self.joining = Marker(host, f"{prefix}.joining")
-        # Exists once the agent has applied its mirroring policy.
-        self.policy_applied = Marker(host, f"{prefix}.policy")
-        # SHA-256 of the definitions file that was imported last.
-        self.definitions_checksum = Marker(host, f"{prefix}.definitions")
-        # This node's Candidate fields, saved before a boot attempt can change the files they are derived from.
-        self.last_write = Marker(host, f"{prefix}.last-write")
-        self.stopped_earlier = Marker(host, f"{prefix}.stopped-earlier")
-        # One "NODE STATE" line per candidate seen since the outage.
-        self.candidates = Marker(host, f"{prefix}.candidates")
-        # The peers that had their own database when this node last tried to start with a standalone one.
-        self.conflicts = Marker(host, f"{prefix}.conflicts")
-        # The failed peers for which a start has already been aborted.
-        self.aborted_for = Marker(host, f"{prefix}.aborted-for")
-
-        # These markers describe the running broker and disappear at reboot.
-        prefix = f"{RUN_DIR}/{instance}"
-        # The NodeEnv that the broker was started with.
-        self.node_env = Marker(host, f"{prefix}.node-env")
-        # Exists while this node publishes "failed".
-        self.failed = Marker(host, f"{prefix}.failed")
-        # Exists once a monitor has found this broker serving apart from the majority.
-        self.minority = Marker(host, f"{prefix}.minority")
-        # "DEPTH CHECK since TIME": the deep check that failed last, and when the failures began.
-        self.unresponsive = Marker(host, f"{prefix}.unresponsive")
-        # When a change in the connections between brokers was last detected.
-        self.links_changed = Marker(host, f"{prefix}.links-changed")
-        # The JSON of the status_cache module.
-        self.status_cache = Marker(host, f"{prefix}.status-cache")
+        self._attribute = STATE_ATTRIBUTE.name(instance)
+        self.membership_attribute = MEMBERSHIP_ATTRIBUTE.name(instance)
+        self.membership = marker(MEMBERSHIP)
+        self.last_database = marker(LAST_DATABASE)
+        self.joining = marker(JOINING)
+        self.policy_applied = marker(POLICY_APPLIED)
+        self.definitions_checksum = marker(DEFINITIONS_CHECKSUM)
+        self.last_write = marker(LAST_WRITE)
+        self.stopped_earlier = marker(STOPPED_EARLIER)
+        self.candidates = marker(CANDIDATES)
+        self.conflicts = marker(CONFLICTS)
+        self.aborted_for = marker(ABORTED_FOR)
+        self.node_env = marker(NODE_ENV)
+        self.failed = marker(FAILURE_PUBLISHED)
+        self.minority = marker(MINORITY)
+        self.unresponsive = marker(UNRESPONSIVE)
+        self.links_changed = marker(LINKS_CHANGED)
+        self.status_cache = marker(STATUS_CACHE)
 
     def publish(self, value: str) -> None:
         """Publish this node's state. Raises OcfError."""

@@ -13,7 +13,7 @@ import signal
 import sys
 from collections import deque
 
-from quorate.agents.sentinel import health_lease, reporter, server, status
+from quorate.agents.sentinel import reporter, server, status
 from quorate.agents.sentinel.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.health_checks import HealthChecker
 from quorate.agents.sentinel.health_lease import HealthLeases
@@ -27,6 +27,7 @@ from quorate.agents.sentinel.server import Server, SocketInUseError
 from quorate.agents.sentinel.state_machine import ALIVE, StateMachine
 from quorate.agents.sentinel.status import ReportEntry
 from quorate.lib.ocf import watch_records
+from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import InvalidRecordError, WatchRecord, is_valid_name
 from quorate.lib.system.addresses import numeric
@@ -59,7 +60,6 @@ USAGE = (
     f"usage: {NAME} {{daemon [--instance NAME] [--peer NODE=ADDRESS]... [--watch RESOURCE=PIDFILE]... "
     "[--isolated PORT[,PORT]...] [--metrics PORT] [--metrics-address ADDRESS] | status [--json]}\n"
 )
-RUN_DIR = watch_records.SOCKET.rpartition("/")[0]
 
 # Seconds between ticks of the event loop, and the delay of a tick that counts as a stall of the sentinel.
 TICK_INTERVAL, STALL_THRESHOLD = 1.0, 0.5
@@ -104,7 +104,7 @@ class Sentinel:
         self._log = log
         self._load = load
         self._run_dir = run_dir
-        self._record_dir = run_dir + watch_records.RECORD_DIR.removeprefix(RUN_DIR)
+        self._record_dir = WATCH_RECORD.directory(run=run_dir)
         self._socket = run_dir + watch_records.SOCKET.removeprefix(RUN_DIR)
         self._pid_files = pid_files or {}
         self._metrics_port = metrics_port
@@ -129,7 +129,7 @@ class Sentinel:
             needs_delay=lambda incident: self._uses_pid_file(incident.key[0]),
             on_outcome=self._post,
         )
-        self._leases = HealthLeases(host, run_dir + health_lease.LEASE_DIR.removeprefix(RUN_DIR))
+        self._leases = HealthLeases(host, run_dir)
         self._instance = instance
         self._lost_nodes = (
             LostNodeHandler(

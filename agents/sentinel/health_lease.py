@@ -9,23 +9,31 @@ from __future__ import annotations
 
 import os
 
+from quorate.lib.ocf.declare import StateFile
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-LEASE_DIR = "/run/quorate/leases"
+LEASE = StateFile(
+    "{run}/leases/{id}",
+    purpose="The uptime until which `agents/launcher` answers depth-0 monitors without starting Python.",
+    lifetime="Each successful check renews it for 4 s.",
+    if_lost="The real monitor runs.",
+)
 # Seconds. Renewed by every successful check. agents/launcher rejects leases that are longer than this.
 LEASE_DURATION = 4
 
 
 class HealthLeases:
-    """One file per healthy instance in *directory*, containing the system uptime in seconds at which it expires."""
+    """One file per healthy instance below *run_dir*, containing the system uptime in seconds at which it expires."""
 
-    __slots__ = ("_directory", "_granted", "_host")
+    __slots__ = ("_directory", "_granted", "_host", "_run_dir")
 
-    def __init__(self, host: Host, directory: str) -> None:
+    def __init__(self, host: Host, run_dir: str) -> None:
         self._host = host
-        self._directory = directory
+        self._run_dir = run_dir
+        self._directory = LEASE.directory(run=run_dir)
         self._granted: set[str] = set()
 
     def open(self) -> None:
@@ -46,7 +54,7 @@ class HealthLeases:
             now = int(self._host.files.read("/proc/uptime").partition(b".")[0])
             # Overwrite in place with a fixed width, so that a reader sees either the old or the new value.
             fd = os.open(
-                f"{self._directory}/{instance}", os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600
+                LEASE.path(instance, run=self._run_dir), os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600
             )
             try:
                 os.write(fd, b"%012d\n" % (now + LEASE_DURATION))
@@ -60,7 +68,7 @@ class HealthLeases:
         if instance in self._granted:
             self._granted.remove(instance)
             try:
-                self._host.files.remove(f"{self._directory}/{instance}")
+                self._host.files.remove(LEASE.path(instance, run=self._run_dir))
             except OSError:
                 # The lease will expire anyway.
                 pass

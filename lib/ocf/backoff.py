@@ -17,6 +17,7 @@ from __future__ import annotations
 import time
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from quorate.lib.ocf.declare import NodeAttribute
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.attributes import ENVIRONMENT
 
@@ -31,6 +32,14 @@ CLOCK_TOLERANCE = 5
 # Seconds. An action has at most 3 s left after its deadline.
 COMMAND_TIMEOUT = 2.0
 
+RETRY_FAIL_COUNT = NodeAttribute(
+    "fail-count-{id}#backoff-{node}_0",
+    purpose="`INFINITY`, under a rule that expires with the retry delay. Unlike the other attributes, it is in the "
+    "CIB's status section.",
+    lifetime="Until a start succeeds, or a cleanup.",
+    if_lost="Pacemaker retries the start at once.",
+)
+
 
 def delay_next_start(context: Context) -> None:
     """Keep Pacemaker from starting this instance for RETRY_DELAY. Raises OcfError if the CIB is not updated in time."""
@@ -40,7 +49,7 @@ def delay_next_start(context: Context) -> None:
     attributes = SubElement(transient, "instance_attributes", id=name)
     period = {"operation": "in_range", "start": _date(now - CLOCK_TOLERANCE), "end": _date(now + RETRY_DELAY)}
     SubElement(SubElement(attributes, "rule", id=f"{name}-rule"), "date_expression", period, id=f"{name}-period")
-    fail_count = f"fail-count-{context.instance}#backoff-{context.node}_0"
+    fail_count = RETRY_FAIL_COUNT.name(context.instance, node=context.node)
     SubElement(attributes, "nvpair", id=f"{name}-count", name=fail_count, value="INFINITY")
     _update_status(context, "--modify", state)
     context.log.warning(f"start: failed again, so Pacemaker will retry in {RETRY_DELAY} s")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.supervised import LOG_DIR, RUN_DIR, Supervised
+from quorate.lib.ocf.declare import RUN_DIR, START_FAILED, TIMEOUTS, WATCH_RECORD
+from quorate.lib.ocf.supervised import LOG_DIR, Supervised
 from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system import process as processes
@@ -79,7 +80,7 @@ class Daemon(Supervised):
         if error.timed_out and full_timeout and self.context.action != "start":
             from quorate.lib.system.overload import record_timeout
 
-            if overload := self.describe_overload(record_timeout(self.host, self._marker("timeouts"))):
+            if overload := self.describe_overload(record_timeout(self.host, self._marker(TIMEOUTS))):
                 return OcfError(DEGRADED, f"{overload}: {error.detail}")
         return OcfError(ERR_GENERIC, error.detail)
 
@@ -204,7 +205,7 @@ class Daemon(Supervised):
         process = process or self._adopt_external_server() or self._find_unrecorded_main(self.pid_record())
         if process is None:
             # A cleanup causes a probe. It would not remove the delay, which crm_failcount shows even after its end.
-            if self.context.probe and self.host.files.exists(self._marker("start-failed")):
+            if self.context.probe and self.host.files.exists(self._marker(START_FAILED)):
                 self._remove_delay()
             return NOT_RUNNING
         self._take_over()
@@ -233,7 +234,7 @@ class Daemon(Supervised):
         return SUCCESS
 
     def start(self) -> None:
-        failed = self._marker("start-failed")
+        failed = self._marker(START_FAILED)
         try:
             self._start()
         except (OcfError, OSError):
@@ -435,7 +436,7 @@ class Daemon(Supervised):
 
     def watch_path(self) -> str:
         """Return the path of this instance's watch record for the sentinel."""
-        return f"{RUN_DIR}/sentinel/{self.context.instance}"
+        return self._marker(WATCH_RECORD)
 
     def _register(self) -> None:
         """Make the sentinel watch the running service. Never raises."""

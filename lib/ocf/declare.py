@@ -1,4 +1,4 @@
-"""Declarations of an agent's parameters, actions and service command."""
+"""Declarations of an agent's parameters, actions, service command and state."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ if TYPE_CHECKING:
 
     ParameterType = Literal["string", "integer", "boolean", "time", "select"]
 
+# Only root can access it, and a reboot empties it.
+RUN_DIR = "/run/quorate"
 # Default monitor intervals in seconds while the sentinel watches the service: at depth 0, and at greater depths.
 WATCHED_INTERVAL, WATCHED_DEEP_INTERVAL = 30, 60
 
@@ -145,3 +147,102 @@ class UnitOverride:
         self.arguments = arguments
         self.after = after
         self.refused_variables = refused_variables
+
+
+class State:
+    """Something that an agent leaves behind for later actions. ``docs/reference/state.md`` lists all declarations.
+
+    Declare it as a constant in a module that its users import anyway, so that a monitor loads no further module.
+
+    Attributes:
+        pattern: The path or name, for ``str.format``. ``{id}`` is the primitive's id, and ``{run}`` is RUN_DIR.
+        purpose: What it holds, or what its existence means.
+        lifetime: When it is removed or replaced, apart from a reboot.
+        if_lost: What happens if it is deleted. Unless that is harmless, later versions must keep its name and format,
+            because an upgrade replaces the agents while the services run.
+    """
+
+    __slots__ = ("if_lost", "lifetime", "pattern", "purpose")
+
+    def __init__(self, pattern: str, *, purpose: str, lifetime: str, if_lost: str) -> None:
+        self.pattern = pattern
+        self.purpose = purpose
+        self.lifetime = lifetime
+        self.if_lost = if_lost
+
+
+class StateFile(State):
+    """A file that the agents or the sentinel write for each other."""
+
+    __slots__ = ()
+
+    def path(self, instance: str = "", *, run: str = "", **fields: str) -> str:
+        """Return the path for resource *instance*. Raises KeyError unless *fields* fill the rest of the pattern."""
+        return self.pattern.format(id=instance, run=run or RUN_DIR, **fields)
+
+    def directory(self, *, run: str = "", **fields: str) -> str:
+        """Return the directory that holds the files of all resources."""
+        return self.path(run=run, **fields).rpartition("/")[0]
+
+
+class ServiceFile(StateFile):
+    """A file that an agent writes for the service or for systemd, in their format."""
+
+    __slots__ = ()
+
+
+class NodeAttribute(State):
+    """A transient node attribute. Pacemaker deletes it when its node leaves the cluster."""
+
+    __slots__ = ()
+
+    def name(self, instance: str, **fields: str) -> str:
+        """Return the name for resource *instance*. Raises KeyError unless *fields* fill the rest of the pattern."""
+        return self.pattern.format(id=instance, **fields)
+
+
+# The state of every daemon.
+PID_FILE = StateFile(
+    "{run}/{id}.pid",
+    purpose="The pid and start time of the main process.",
+    lifetime="Until the stop.",
+    if_lost="The next monitor finds the process and adopts it. A shared Apache no longer counts this resource as a "
+    "user until then.",
+)
+WORKER_UIDS = StateFile(
+    "{run}/{id}.uids",
+    purpose="The accounts to which a service that runs as root has switched.",
+    lifetime="Until the stop.",
+    if_lost="After the main process has exited, a process of any account in its session counts as a worker.",
+)
+ADOPTED = StateFile(
+    "{run}/{id}.adopted",
+    purpose="The adopted unit still needs its drop-in. No health lease is granted meanwhile.",
+    lifetime="Until the resource is managed, or the stop.",
+    if_lost="systemd may restart the unit by itself until the next probe or start.",
+)
+STARTING = StateFile(
+    "{run}/{id}.starting",
+    purpose="The adopted unit has not passed a health check yet.",
+    lifetime="Until it passes one, or the stop.",
+    if_lost="A unit that is still starting fails its monitor and is restarted.",
+)
+TIMEOUTS = StateFile(
+    "{run}/{id}.timeouts",
+    purpose="When the current series of health check timeouts began, and its last timeout. The sentinel also writes "
+    "it.",
+    lifetime="Until the stop.",
+    if_lost="The time for which an overloaded service is tolerated starts again.",
+)
+START_FAILED = StateFile(
+    "{run}/{id}.start-failed",
+    purpose="The last start failed, so another failure delays the retry.",
+    lifetime="Until a start succeeds.",
+    if_lost="One more start is retried without a delay.",
+)
+WATCH_RECORD = StateFile(
+    "{run}/sentinel/{id}",
+    purpose="The process that the sentinel watches, and the resource's parameters.",
+    lifetime="From a successful start or probe until the stop begins.",
+    if_lost="The next successful monitor writes it again. Only the monitors detect a failure until then.",
+)

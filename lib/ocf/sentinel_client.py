@@ -6,6 +6,7 @@ not respond within half a second is silently ignored.
 
 from __future__ import annotations
 
+from quorate.lib.ocf.declare import WATCH_RECORD
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import OcfError
@@ -26,8 +27,8 @@ def register(agent: Agent, process: PidRecord, run_dir: str) -> None:
     record = WatchRecord(context.instance, agent.name, process.pid, process.start, agent.params.given)
     try:
         files.make_dir(run_dir, 0o700)
-        files.make_dir(f"{run_dir}/sentinel", 0o700)
-        files.write(f"{run_dir}/sentinel/{context.instance}", record.encode())
+        files.make_dir(WATCH_RECORD.directory(run=run_dir), 0o700)
+        files.write(WATCH_RECORD.path(context.instance, run=run_dir), record.encode())
     except Exception as error:
         # Every recurring monitor retries, so do not repeat the warning there.
         if context.action != "monitor" or context.probe:
@@ -39,7 +40,7 @@ def register(agent: Agent, process: PidRecord, run_dir: str) -> None:
 def unregister(context: Context, run_dir: str) -> None:
     """Delete the watch record and wait until the sentinel has stopped watching the instance."""
     try:
-        context.host.files.remove(f"{run_dir}/sentinel/{context.instance}")
+        context.host.files.remove(WATCH_RECORD.path(context.instance, run=run_dir))
     except Exception as error:
         context.log.warning(f"{context.action}: cannot remove the sentinel's watch record: {error}")
     _request(context, "forget", run_dir)

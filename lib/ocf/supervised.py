@@ -7,6 +7,7 @@ supervisor are found by the data that they use.
 from __future__ import annotations
 
 from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.declare import ADOPTED, PID_FILE, RUN_DIR, STARTING, TIMEOUTS, WORKER_UIDS
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system import process as processes
 from quorate.lib.system.deadline import Deadline
@@ -16,10 +17,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from quorate.lib.ocf.declare import Command, UnitOverride
+    from quorate.lib.ocf.declare import Command, StateFile, UnitOverride
     from quorate.lib.ocf.supervisors.base import Supervisor
 
-RUN_DIR = "/run/quorate"
 LOG_DIR = "/var/log/quorate"
 # Fraction of a stop's time allowed for exiting after SIGTERM. The rest is for SIGKILL and verification.
 GRACEFUL_SHARE = 0.7
@@ -106,7 +106,6 @@ class Supervised(Agent):
             self.unit_name(),
             override=self.unit_override,
             user=self.service_user(),
-            run_dir=RUN_DIR,
             is_ours=self._owns_unit,
         )
 
@@ -137,7 +136,7 @@ class Supervised(Agent):
 
     def record_path(self) -> str:
         """Return the path of the pid file."""
-        return f"{RUN_DIR}/{self.context.instance}.pid"
+        return self._marker(PID_FILE)
 
     def pid_record(self) -> PidRecord | None:
         """Read the pid file. Return None if it is missing or invalid."""
@@ -188,46 +187,46 @@ class Supervised(Agent):
         """Record the accounts that a root service has switched to, to recognise its workers if they are orphaned."""
         if self.service_user() == "root":
             try:
-                self.host.files.write(self._marker("uids"), b" ".join(b"%d" % uid for uid in self._member_uids()))
+                self.host.files.write(self._marker(WORKER_UIDS), b" ".join(b"%d" % uid for uid in self._member_uids()))
             except OSError as error:
-                self.log.warning(f"start: {self._marker('uids')} cannot be written: {error.strerror}")
+                self.log.warning(f"start: {self._marker(WORKER_UIDS)} cannot be written: {error.strerror}")
 
     def _worker_uids(self) -> list[int] | None:
         try:
-            return [int(uid) for uid in self.host.files.read(self._marker("uids")).split()]
+            return [int(uid) for uid in self.host.files.read(self._marker(WORKER_UIDS)).split()]
         except (OSError, ValueError):
             return None
 
     def _remove_record(self) -> None:
         self.host.files.remove(self.record_path())
-        for name in ("uids", "adopted", "starting", "timeouts"):
-            self.host.files.remove(self._marker(name))
+        for kind in (WORKER_UIDS, ADOPTED, STARTING, TIMEOUTS):
+            self.host.files.remove(self._marker(kind))
 
     # --- adoption
 
-    def _marker(self, name: str) -> str:
-        return f"{RUN_DIR}/{self.context.instance}.{name}"
+    def _marker(self, kind: StateFile) -> str:
+        return kind.path(self.context.instance)
 
     def _adopt_unit(self) -> Process | None:
         """Record and return the main process of our unit, if something other than this resource has started it."""
         main = self.supervisor.find_main(self.deadline.share(0.5))
         if main:
-            self._adopt(main, f"it is the main process of {self.unit_name()}", markers=("adopted", "starting"))
+            self._adopt(main, f"it is the main process of {self.unit_name()}", markers=(ADOPTED, STARTING))
         return main
 
     def _is_take_over_pending(self) -> bool:
-        return self.host.files.exists(self._marker("adopted"))
+        return self.host.files.exists(self._marker(ADOPTED))
 
     def _take_over(self) -> None:
         """Disable systemd's restarts of an adopted unit, but only once Pacemaker would restart it instead."""
 
         def take_over() -> None:
             if not self.supervisor.is_taken_over() and self.supervisor.find_main(self.deadline):
-                self.host.files.write(self._marker("adopted"), b"")
+                self.host.files.write(self._marker(ADOPTED), b"")
                 if not self.may_change(f"disable Restart= of {self.unit_name()}"):
                     return
                 self.supervisor.take_over(self.deadline)
-            self.host.files.remove(self._marker("adopted"))
+            self.host.files.remove(self._marker(ADOPTED))
 
         # The pid file outlives the drop-in if the service was handed to another agent and back.
         if self._is_take_over_pending() or (self.context.probe and self.uses_systemd()):
@@ -235,14 +234,14 @@ class Supervised(Agent):
 
     def _is_still_starting(self, main: Process) -> bool:
         """Return whether *main* was adopted, has never been healthy, and is younger than the default start timeout."""
-        if not self.host.files.exists(self._marker("starting")):
+        if not self.host.files.exists(self._marker(STARTING)):
             return False
         young = processes.age(self.host, main) < self.action_timeout("start", 0)
         return young and self.supervisor.may_be_starting(self.deadline)
 
     def _mark_started(self) -> None:
-        if self.host.files.exists(self._marker("starting")):
-            self.host.files.remove(self._marker("starting"))
+        if self.host.files.exists(self._marker(STARTING)):
+            self.host.files.remove(self._marker(STARTING))
 
     def _adopt_external_server(self) -> Process | None:
         """Record and return a server on our data that was started manually or by the init system, if there is one."""
@@ -254,12 +253,12 @@ class Supervised(Agent):
             self._adopt(server, "it uses this resource's data but was started outside the cluster")
         return server
 
-    def _adopt(self, process: Process, reason: str, markers: tuple[str, ...] = ()) -> None:
+    def _adopt(self, process: Process, reason: str, markers: tuple[StateFile, ...] = ()) -> None:
         self.log.warning(f"{self.context.action}: adopting {processes.describe([process])}: {reason}")
         try:
             self.host.files.make_dir(RUN_DIR, 0o700)
-            for name in markers:
-                self.host.files.write(self._marker(name), b"")
+            for kind in markers:
+                self.host.files.write(self._marker(kind), b"")
             self.host.files.write(self.record_path(), PidRecord(process.pid, process.start).encode())
         except OSError as error:
             # The next action finds the process in the same way.

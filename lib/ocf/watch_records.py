@@ -9,8 +9,9 @@ import errno
 import os
 import stat
 
-RECORD_DIR = "/run/quorate/sentinel"
-SOCKET = "/run/quorate/sentinel.sock"
+from quorate.lib.ocf.declare import RUN_DIR
+
+SOCKET = f"{RUN_DIR}/sentinel.sock"
 
 VERSION = 1
 # Bytes. A real record has a few hundred.

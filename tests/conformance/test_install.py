@@ -24,7 +24,7 @@ from quorate.admin.commands import COMMANDS
 from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, SERVICE_CLASSES, load
-from quorate.agents.sentinel.health_lease import LEASE_DIR, HealthLeases
+from quorate.agents.sentinel.health_lease import LEASE, HealthLeases
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.system.host import RealHost
 
@@ -234,8 +234,8 @@ def leased(tree: Path, tmp_path: Path) -> tuple[Path, Path]:
     shutil.copytree(tree / "usr", tmp_path / "usr", symlinks=True)
     agent = tmp_path / "usr/lib/ocf/resource.d/quorate/keystone"
     text = agent.read_text()
-    assert LEASE_DIR in text
-    agent.write_text(text.replace(LEASE_DIR, str(tmp_path / "leases")))
+    assert LEASE.directory() in text
+    agent.write_text(text.replace(LEASE.directory(), str(tmp_path / "leases")))
     (tmp_path / "leases").mkdir()
     return tmp_path, tmp_path / "leases"
 
@@ -245,7 +245,7 @@ def test_lease_skips_only_the_recurring_depth_0_monitor(leased: tuple[Path, Path
     given = {"OCF_RESOURCE_INSTANCE": "k:1", "OCF_RESKEY_database_connection": "x", **RECURRING}
     # The service is not running, so success proves that the real monitor was skipped.
     assert launch(tree, "keystone", "monitor", **given).returncode == 7
-    leases = HealthLeases(RealHost(), str(directory))
+    leases = HealthLeases(RealHost(), str(directory.parent))
     leases.renew("k")
     result = launch(tree, "keystone", "monitor", **given)
     assert (result.returncode, result.stdout, result.stderr) == (0, "", "")
@@ -280,11 +280,8 @@ path, run, out, *argv = sys.argv[1:]
 root = path.partition('/resource.d/')[0]
 sys.path.insert(0, root + '/lib')
 if run:
-    import quorate.lib.ocf.supervised
-    quorate.lib.ocf.supervised.RUN_DIR = run
-    if path.endswith('/sentinel'):
-        import quorate.lib.ocf.watch_records
-        quorate.lib.ocf.watch_records.SOCKET = run + '/sentinel.sock'
+    import quorate.lib.ocf.declare
+    quorate.lib.ocf.declare.RUN_DIR = run
 program = root + '/lib/quorate/agents/__main__.py'
 sys.argv = [program, path, *argv]
 try:

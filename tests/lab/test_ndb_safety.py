@@ -249,7 +249,8 @@ def test_stop_of_a_restarting_node_does_not_harm_its_only_donor(cluster: Cluster
 
 
 def test_node_restart_that_fails_after_its_start_has_returned_shows_the_cause(cluster: Cluster) -> None:
-    crash = "while sleep 0.5; do ! test -e /run/quorate/ndb-data.restarting || pkill -SEGV -x ndbmtd; done"
+    # The file has a pid only while a node restart continues after its start.
+    crash = 'while sleep 0.5; do ! grep -Eqsx "[0-9]+" /run/quorate/ndb-data.restarting || pkill -SEGV -x ndbmtd; done'
     cluster.n3.sh("crm_resource -r ndb-data -p transfer_wait -v 0; crm_resource --wait")
     try:
         cluster.n3.sh(f"systemd-run --unit crash sh -c '{crash}'; pkill -KILL -x ndbmtd")

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import Result
 from quorate.lib.system.listeners import Listener
+from tests.support.declared_state import require_declared
 
 Address = str | tuple[str, int]
 SIGKILL, SIGTERM, SIGCONT, SIGSTOP = 9, 15, 18, 19
@@ -121,6 +122,7 @@ class FakeFiles:
         return self.read(path)[:size]
 
     def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
+        require_declared(path)
         if path.rpartition("/")[0] not in self.directories:
             raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
         self.content[path] = data
@@ -153,6 +155,7 @@ class FakeFiles:
             self.chown(path, user)
 
     def try_lock(self, path: str) -> Callable[[], None] | None:
+        require_declared(path)
         return lambda: None
 
     def rename(self, old: str, new: str) -> None:
@@ -274,6 +277,7 @@ class FakeAttributes:
             raise OcfError(ERR_GENERIC, "Pacemaker command failed: Connection refused")
 
     def set(self, name: str, value: str) -> None:
+        require_declared(name)
         self._check()
         self._cluster.write(self._name, name, value)
 

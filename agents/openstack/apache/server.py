@@ -10,7 +10,7 @@ from quorate.agents.openstack import health
 from quorate.agents.openstack.apache import processes as apache_processes
 from quorate.agents.openstack.apache.config import Config, Mount
 from quorate.agents.openstack.apache.program import Program
-from quorate.agents.openstack.apache.sharing import RULE_FILE, STOPPED_MESSAGE, SharedState
+from quorate.agents.openstack.apache.sharing import APACHE_RULE, STOPPED_MESSAGE, SharedState
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.parameters import APACHE_BINARY, APACHE_LOG
 from quorate.agents.openstack.server import Server
@@ -128,7 +128,7 @@ class Apache(Server):
 
     def _rule_path(self) -> str:
         directories = [d for d in self._config.drop_in_directories if basename(d) in ("conf-enabled", "conf.d")]
-        return f"{directories[0]}/{RULE_FILE}" if directories else ""
+        return APACHE_RULE.path(conf_dir=directories[0]) if directories else ""
 
     def _install_rule(self) -> bool:
         """Return whether the file has changed. Apache must then be started or reloaded."""

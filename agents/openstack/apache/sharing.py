@@ -12,7 +12,7 @@ Invariants, which hold whenever the lock is free:
 from __future__ import annotations
 
 from quorate.lib.ocf.daemon import POLL_INTERVAL
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, ServiceFile, StateFile
 from quorate.lib.system.process import PidRecord
 
 TYPE_CHECKING = False
@@ -22,10 +22,34 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
-# Apache's workers cannot search RUN_DIR.
-MARKER_DIR = "/run/quorate-stopped"
 STOPPED_MESSAGE = "Pacemaker has stopped this service on this node."
-RULE_FILE = "quorate-stopped.conf"
+
+APACHE_USER = StateFile(
+    "{run}/apache/{config}/{id}",
+    purpose="The WSGI scripts of a resource that runs in this Apache.",
+    lifetime="Until a reboot.",
+    if_lost="The stop of another resource may stop Apache while this one uses it.",
+)
+APACHE_LOCK = StateFile(
+    "{run}/apache/{config}.lock",
+    purpose="Locked by the starts and stops of the resources that share this Apache.",
+    lifetime="The lock ends with its holder. The file stays.",
+    if_lost="One resource could stop Apache while another starts in it.",
+)
+# Apache's workers cannot search RUN_DIR.
+APPLICATION_STOPPED = StateFile(
+    "/run/quorate-stopped/{config}{script}",
+    purpose="Makes Apache answer 503 for the script of a stopped resource. It is empty unless the application has run "
+    "in this server.",
+    lifetime="Until the resource starts, or Apache stops.",
+    if_lost="Apache serves the application although its resource is stopped.",
+)
+APACHE_RULE = ServiceFile(
+    "{conf_dir}/quorate-stopped.conf",
+    purpose="The rule that makes Apache test for the markers in `/run/quorate-stopped`.",
+    lifetime="Permanent.",
+    if_lost="The next start installs it again. Until then, a stop may have to terminate Apache.",
+)
 
 
 class SharedState:
@@ -36,15 +60,16 @@ class SharedState:
         self._host = host
         self._files = host.files
         self._instance = instance
-        self._members = f"{RUN_DIR}/apache/{key}"
-        self._markers = f"{MARKER_DIR}/{key}"
+        self._key = key
+        self._members = APACHE_USER.directory(config=key)
         self._unlock: Callable[[], None] | None = None
 
     def rule(self) -> bytes:
         """Return the Apache configuration that honours the markers."""
+        marker = APPLICATION_STOPPED.path(config=self._key, script="%{REQUEST_FILENAME}")
         return (
             "# Written by a Quorate resource agent, to stop one application while Apache serves the others.\n"
-            f"<If \"-f '{self._markers}%{{REQUEST_FILENAME}}'\">\n"
+            f"<If \"-f '{marker}'\">\n"
             "    Redirect 503\n"
             f'    ErrorDocument 503 "{STOPPED_MESSAGE}"\n'
             "</If>\n"
@@ -54,7 +79,7 @@ class SharedState:
         """Exclude the other resources' starts and stops until :meth:`unlock` or exit. Return false on timeout."""
         self._make_directory()
         while not self._unlock and not deadline.passed():
-            self._unlock = self._files.try_lock(f"{self._members}.lock")
+            self._unlock = self._files.try_lock(APACHE_LOCK.path(config=self._key))
             if not self._unlock:
                 self._host.clock.sleep(POLL_INTERVAL)
         return bool(self._unlock)
@@ -68,11 +93,11 @@ class SharedState:
     def register(self, scripts: Iterable[str]) -> None:
         """Record this resource and its WSGI scripts for the other resources."""
         self._make_directory()
-        self._files.write(f"{self._members}/{self._instance}", "\n".join(scripts).encode())
+        self._files.write(APACHE_USER.path(self._instance, config=self._key), "\n".join(scripts).encode())
 
     def other_users(self) -> dict[str, PidRecord]:
         """Return the other resources that have not been stopped, and the main process that each has recorded."""
-        records = {name: PidRecord.decode(self._read(f"{RUN_DIR}/{name}.pid")) for name in self._names()}
+        records = {name: PidRecord.decode(self._read(PID_FILE.path(name))) for name in self._names()}
         return {name: record for name, record in records.items() if record and name != self._instance}
 
     def is_marked(self) -> bool:
@@ -102,8 +127,9 @@ class SharedState:
             self._files.write(path, content, 0o644)
 
     def _marker_paths(self, names: Iterable[str]) -> set[str]:
-        lists = (self._read(f"{self._members}/{name}").decode(errors="replace") for name in names)
-        return {self._markers + script for text in lists for script in text.splitlines() if script.startswith("/")}
+        lists = (self._read(APACHE_USER.path(name, config=self._key)).decode(errors="replace") for name in names)
+        scripts = (script for text in lists for script in text.splitlines() if script.startswith("/"))
+        return {APPLICATION_STOPPED.path(config=self._key, script=script) for script in scripts}
 
     def _make_directory(self) -> None:
         self._files.make_dir(RUN_DIR, 0o700)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from quorate.lib.ocf.agent import Context
-from quorate.lib.ocf.declare import Command, UnitOverride
+from quorate.lib.ocf.declare import Command, ServiceFile, StateFile, UnitOverride
 from quorate.lib.ocf.supervisors import drop_in
 from quorate.lib.ocf.supervisors.base import Supervisor
 from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, OcfError
@@ -24,6 +24,19 @@ JOURNAL_TIMEOUT = 2.0
 # Skips the ordering against other jobs, also for a job that is already queued.
 UNORDERED = "--job-mode=ignore-dependencies"
 
+COMMAND_FILE = StateFile(
+    "{run}/{unit}.command",
+    purpose="The command line for one start of the unit, with options such as `--wsrep-new-cluster`.",
+    lifetime="Until the main process exists.",
+    if_lost="The unit runs its own command, without the agent's options.",
+)
+DROP_IN = ServiceFile(
+    f"{RUNTIME_UNIT_DIR}/{{unit}}.d/{drop_in.NAME}",
+    purpose="Disables the unit's own restarts, and makes it read the command file.",
+    lifetime="Until a reboot.",
+    if_lost="The next probe or start installs it again.",
+)
+
 
 class SystemdSupervisor(Supervisor):
     """Runs the service in a unit.
@@ -33,7 +46,6 @@ class SystemdSupervisor(Supervisor):
         unit: A valid service name.
         override: If given, the unit runs the agent's command as *user* instead of its own.
         user: The account of the service.
-        run_dir: A directory in ``/run`` that only root can access.
         is_ours: Given the unit's main process and whether it has completed its startup, returns whether it is this
             resource's service. Otherwise the unit is left alone.
     """
@@ -45,7 +57,6 @@ class SystemdSupervisor(Supervisor):
         *,
         override: UnitOverride | None,
         user: str,
-        run_dir: str,
         is_ours: Callable[[Process, bool], bool],
     ) -> None:
         self._context = context
@@ -53,7 +64,7 @@ class SystemdSupervisor(Supervisor):
         self._unit = Unit(context.host, unit)
         self._override = override
         self._user = user
-        self._command_path = f"{run_dir}/{self._unit.name}.command"
+        self._command_path = COMMAND_FILE.path(unit=self._unit.name)
         self._is_ours = is_ours
         # As of the last _refresh().
         self._state = dict.fromkeys(STATE, "")
@@ -115,7 +126,7 @@ class SystemdSupervisor(Supervisor):
         return main.pid if main else 0
 
     def is_taken_over(self) -> bool:
-        return self._host.files.exists(_drop_in_path(self._unit.name))
+        return self._host.files.exists(DROP_IN.path(unit=self._unit.name))
 
     def take_over(self, deadline: Deadline) -> None:
         self._install_drop_in(deadline)
@@ -128,7 +139,7 @@ class SystemdSupervisor(Supervisor):
         if unit["NeedDaemonReload"] == "yes":
             self._reload(deadline)
             unit = self._unit.show(deadline, *properties)
-        path = _drop_in_path(unit["Id"])
+        path = DROP_IN.path(unit=unit["Id"])
         loaded = [unit["FragmentPath"], *unit["DropInPaths"].split()]
         own_files = (each for each in loaded if each != path and files.size(each))
         settings = drop_in.service_settings(files.read(each).decode("utf-8", "replace") for each in own_files)
@@ -166,7 +177,7 @@ class SystemdSupervisor(Supervisor):
         """
         jobs = systemctl(self._host, deadline.at_most(QUERY_TIMEOUT), "list-jobs", "--no-legend", "--full").split()
         blocking = set(self._unit.show(deadline, "After")["After"].split()).intersection(jobs)
-        return bool(blocking) and all(self._host.files.exists(_drop_in_path(name)) for name in blocking)
+        return bool(blocking) and all(self._host.files.exists(DROP_IN.path(unit=name)) for name in blocking)
 
     def exit_status(self, pid: int, deadline: Deadline) -> int | None:
         unit = self._unit.show(deadline, "ExecMainCode", "ExecMainStatus")
@@ -258,7 +269,3 @@ class SystemdSupervisor(Supervisor):
             # This fails if systemd has already unloaded the unit.
             with suppress(OcfError):
                 self._unit.control(deadline, "reset-failed")
-
-
-def _drop_in_path(unit: str) -> str:
-    return f"{RUNTIME_UNIT_DIR}/{unit}.d/{drop_in.NAME}"

@@ -14,6 +14,7 @@ from quorate.admin import recover as recover_command
 from quorate.agents.common import rebuild
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.galera.agent import Galera
+from quorate.lib.ocf import declare
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_GENERIC, SUCCESS, OcfError
 from quorate.lib.system.host import RealHost, Result
@@ -53,7 +54,8 @@ def test_a_failed_copy_removes_nothing(replica: rebuild.Replica) -> None:
 
 
 def test_the_lock_excludes_a_second_holder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rebuild, "RUN_DIR", str(tmp_path))
+    for module in (declare, rebuild):
+        monkeypatch.setattr(module, "RUN_DIR", str(tmp_path))
     with rebuild.data_lock(RealHost(), "db", 0, ""), pytest.raises(OcfError, match="busy"):
         rebuild.data_lock(RealHost(), "db", 0, "busy").__enter__()
     with rebuild.data_lock(RealHost(), "db", 0, ""):

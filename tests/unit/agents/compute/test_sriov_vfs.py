@@ -8,6 +8,7 @@ import pytest
 
 from quorate.agents.compute import setting, sriov_vfs
 from quorate.agents.compute.sriov_vfs import SriovVfs
+from quorate.lib.ocf import declare
 from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, SUCCESS, Rc
 from quorate.lib.system import sriov
 from quorate.lib.system.host import RealHost
@@ -21,7 +22,8 @@ def devices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A network card with one VF, whose interface is down."""
     for module in (sriov, sriov_vfs):
         monkeypatch.setattr(module, "BUS", str(tmp_path))
-    monkeypatch.setattr(setting, "STATE_DIR", str(tmp_path / "run"))
+    for module in (declare, setting):
+        monkeypatch.setattr(module, "RUN_DIR", str(tmp_path / "run"))
     root = tmp_path / "devices"
     (root / PF).mkdir(parents=True)
     (root / VF / "net/eth5").mkdir(parents=True)

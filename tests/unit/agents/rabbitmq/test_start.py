@@ -37,7 +37,7 @@ MEMBERSHIP_ATTRIBUTE = "quorate-rabbitmq-membership"
 
 def is_removed(node: RabbitNode, peer: str) -> bool:
     """Return whether the membership record of *node* lists *peer* as removed."""
-    state = NodeState(node.host, "rabbitmq", "/var/lib/rabbitmq", "quorate-rabbitmq")
+    state = NodeState(node.host, "rabbitmq", "/var/lib/rabbitmq")
     return Membership(node.host, state, PEERS, node.name, f"rabbit@{node.name}").is_removed(peer)
 
 

@@ -5,13 +5,15 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.sentinel.agent import Sentinel, parse_watch
-from quorate.lib.ocf.supervised import RUN_DIR
-from quorate.lib.ocf.watch_records import RECORD_DIR, SOCKET
+from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
+from quorate.lib.ocf.watch_records import SOCKET
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError
 from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeHost, FakeProcess
 
 BINARY = "/usr/sbin/quorate-sentinel"
+
+RECORD_DIR = WATCH_RECORD.directory()
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lib.ocf import daemon, supervised
+from quorate.lib.ocf import daemon, declare, supervised
 from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
@@ -131,6 +131,7 @@ class Node:
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     created = Node(tmp_path)
+    monkeypatch.setattr(declare, "RUN_DIR", str(created.run))
     for module in (daemon, supervised):
         monkeypatch.setattr(module, "RUN_DIR", str(created.run))
         monkeypatch.setattr(module, "LOG_DIR", str(tmp_path / "log"))

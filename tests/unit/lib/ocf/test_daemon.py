@@ -7,7 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.lib.ocf.supervised import LOG_DIR, RUN_DIR
+from quorate.lib.ocf.declare import RUN_DIR
+from quorate.lib.ocf.supervised import LOG_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import Result
 from quorate.lib.system.process import TAG

@@ -13,10 +13,9 @@ from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.lib.ocf import watch_records
-from quorate.lib.ocf.declare import Action
+from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD, Action
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.supervised import RUN_DIR
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -73,7 +72,7 @@ def record(host: FakeHost, path: str = PATH) -> watch_records.WatchRecord:
 
 
 def test_the_paths_are_those_that_the_sentinel_reads() -> None:
-    assert (f"{RUN_DIR}/sentinel", SOCKET) == (watch_records.RECORD_DIR, watch_records.SOCKET)
+    assert (f"{RUN_DIR}/sentinel", SOCKET) == (WATCH_RECORD.directory(), watch_records.SOCKET)
 
 
 # --- register

@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.lib.ocf.declare import WATCH_RECORD
 from quorate.lib.ocf.watch_records import (
     MAX_SIZE,
-    RECORD_DIR,
     SOCKET,
     InvalidRecordError,
     WatchRecord,
@@ -42,7 +42,7 @@ def write(directory: Path, name: str, data: bytes = WATCHED.encode(), mode: int 
 
 
 def test_paths_are_stable() -> None:
-    assert (RECORD_DIR, SOCKET) == ("/run/quorate/sentinel", "/run/quorate/sentinel.sock")
+    assert (WATCH_RECORD.directory(), SOCKET) == ("/run/quorate/sentinel", "/run/quorate/sentinel.sock")
 
 
 def test_a_record_is_read_as_it_was_written() -> None:

@@ -15,7 +15,7 @@ import pytest
 from quorate.agents.openstack.apache.program import LOCK_DIR
 from quorate.agents.registry import CLASSES, SERVICE_CLASSES, load
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.supervised import RUN_DIR
+from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost, Result
 from quorate.lib.system.listeners import Listener

@@ -1,0 +1,21 @@
+"""Find the declarations of all state files and node attributes. Actions never import this module."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator
+from importlib import import_module
+from pkgutil import walk_packages
+
+from quorate.lib.ocf.declare import State
+
+
+def declarations() -> Iterator[tuple[str, str, State]]:
+    """Yield the module name, the constant's name and the value of each declaration. Imports every agent module."""
+    for package in ("quorate.lib.ocf", "quorate.agents"):
+        for found in walk_packages(import_module(package).__path__, f"{package}."):
+            module = import_module(found.name)
+            for name, value in vars(module).items():
+                # The source tells a declaration from an import of it.
+                if isinstance(value, State) and f"\n{name} = " in inspect.getsource(module):
+                    yield found.name, name, value
