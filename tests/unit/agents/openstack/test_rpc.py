@@ -81,6 +81,11 @@ def test_database_outage_never_fails_a_silent_daemon(node: Node) -> None:
     assert node.monitors(*[SILENT] * 4) == [DEGRADED] * 4
 
 
+def test_the_timer_of_the_previous_version_keeps_running(node: Node) -> None:
+    node.files.put("/run/quorate/r1.unresponsive", f"{node.clock.monotonic() - 600:f}")
+    assert node.monitors(SILENT) == [ERR_GENERIC]
+
+
 def test_restart_clears_the_timeout(node: Node) -> None:
     node.monitors(SILENT, SILENT, SILENT)
     node.reply = ANSWERED
@@ -132,6 +137,10 @@ def test_start_leaves_a_silent_daemon_to_the_monitor_which_quotes_its_error() ->
     assert node.clock.monotonic() - began < 20
     rc, reason = node.act("monitor", 10)
     assert (rc, "the cause" in reason) == (DEGRADED, True)
+    # A broker outage restarts the timer, but keeps the error.
+    assert node.monitors(SILENT, NO_BROKER, SILENT, SILENT) == [DEGRADED] * 4
+    rc, reason = node.act("monitor", 10)
+    assert (rc, "the cause" in reason) == (ERR_GENERIC, True)
     assert node.monitors(ANSWERED) == [SUCCESS]
     node.reply = SILENT
     assert "the cause" not in node.act("monitor", 10)[1]
