@@ -1,4 +1,4 @@
-"""Logging to syslog and to the cluster's log file. Debug messages go to ``HA_debuglog`` if that is set.
+"""Logging to syslog and to the cluster's log file.
 
 The ``logging`` package is avoided because importing it costs more than starting the interpreter. Recognisable secrets
 are redacted, because messages quote the logs and error output of services.
@@ -13,8 +13,6 @@ from quorate.lib.system.files import open_log
 
 # Variables that name the log file: the OCF one, the one that Pacemaker 2 sets for agents, and Pacemaker's own.
 NAMES = ("HA_logfile", "HA_LOGFILE", "PCMK_logfile")
-DEBUG_NAMES = ("HA_debuglog", "HA_DEBUGLOG")
-DEBUG = 7
 
 
 class Log:
@@ -35,10 +33,6 @@ class Log:
     def info(self, message: str) -> None:
         self._write(6, "INFO", message)
 
-    def debug(self, message: str) -> None:
-        if self.environ.get("HA_debug", "0") not in ("", "0"):
-            self._write(DEBUG, "DEBUG", message)
-
     def _write(self, level: int, label: str, message: str) -> None:
         import syslog
 
@@ -49,8 +43,7 @@ class Log:
         syslog.openlog(self.name, syslog.LOG_PID, syslog.LOG_DAEMON)
         for line in message.splitlines():
             syslog.syslog(level, f"{label}: {line}")
-        names = (*DEBUG_NAMES, *NAMES) if level == DEBUG else NAMES
-        path = next((self.environ[name] for name in names if self.environ.get(name)), "")
+        path = next((self.environ[name] for name in NAMES if self.environ.get(name)), "")
         if not path or path == "none":
             return
         stamp = time.strftime("%b %d %H:%M:%S")

@@ -72,7 +72,7 @@ class Params:
         ignored: A message for each invalid value that was replaced.
     """
 
-    __slots__ = ("_declared", "_values", "given", "ignored")
+    __slots__ = ("_values", "given", "ignored")
 
     def __init__(
         self, declared: tuple[Parameter, ...], given: dict[str, str], *, lenient: bool = False, tolerant: bool = False
@@ -83,7 +83,6 @@ class Params:
         *tolerant* does that only for reloadable parameters: ERR_CONFIGURED stops the resource on all nodes, which is
         too drastic for a value that can be corrected while it runs.
         """
-        self._declared = {p.name: p for p in declared}
         self._values: dict[str, str] = {}
         self.given: dict[str, str] = {}
         self.ignored: list[str] = []

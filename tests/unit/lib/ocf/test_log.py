@@ -45,14 +45,3 @@ def test_surrogates_are_escaped(tmp_path: Path) -> None:
     log.touch()
     Log("a", {"HA_logfile": str(log)}).error("a record of version \ud800")
     assert log.read_text().endswith("ERROR: a record of version \\ud800\n")
-
-
-def test_debug_goes_to_its_own_file_and_only_when_asked(tmp_path: Path) -> None:
-    usual, debug = tmp_path / "ha.log", tmp_path / "debug.log"
-    usual.touch()
-    debug.touch()
-    Log("a", {"HA_logfile": str(usual), "HA_debuglog": str(debug)}).debug("quiet")
-    Log("a", {"HA_logfile": str(usual), "HA_debuglog": str(debug), "HA_debug": "1"}).debug("loud")
-    assert usual.read_text() == ""
-    assert "quiet" not in debug.read_text()
-    assert "DEBUG: loud" in debug.read_text()
