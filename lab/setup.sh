@@ -11,7 +11,7 @@ set -euo pipefail
 readonly ENGINE_PACKAGES=(docker.io iptables)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
     curl openssh-client)
-readonly UNWANTED_SERVICES=(pacemaker corosync prometheus)
+readonly UNWANTED_SERVICES=(pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
@@ -59,14 +59,17 @@ acquire_lock() {
 }
 
 # Pacemaker's tools can pull in its daemons, which would make this machine a cluster node at its next boot.
+# The tests run their own sshd, which must not make this machine accept logins.
 # Arguments: the services that did not exist before apt ran. All others belong to the administrator.
 disable_new_services() {
     local service
     command -v systemctl >/dev/null || return 0
     for service in "$@"; do
-        installed "$service" || continue
+        installed "${service/#ssh/openssh-server}" || continue
         log "packages: disabling $service.service, just installed as a dependency (undo: systemctl enable $service)"
         systemctl disable --quiet "$service" || log "packages: could not disable $service.service; it may start at boot"
+        # Ubuntu starts sshd through its socket.
+        [ "$service" != ssh ] || systemctl disable --quiet ssh.socket || true
     done
 }
 
@@ -103,7 +106,7 @@ install_missing() {
     fi
     local service absent=()
     for service in "${UNWANTED_SERVICES[@]}"; do
-        installed "$service" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
+        installed "${service/#ssh/openssh-server}" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
     done
     apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-install-recommends install "${missing[@]}" ||
         die "apt-get could not install ${missing[*]}: see the lines above"

@@ -17,10 +17,11 @@ class Problem(Exception):
     exit_code = 2
 
     def __str__(self) -> str:
-        """Return the message without secrets: it may quote bad input or another program's output."""
+        """Return the message without secrets or control characters: it may quote bad input or a node's output."""
         from quorate.lib.redact import redact
+        from quorate.lib.untrusted import printable
 
-        return redact(super().__str__())
+        return printable(redact(super().__str__()), keep="\n")
 
 
 class Failed(Problem):
