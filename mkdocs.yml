@@ -23,6 +23,7 @@ nav:
   - Guides:
       - guides/lab.md
       - guides/install.md
+      - guides/access.md
       - guides/deploy.md
       - guides/migrate.md
       - guides/configure.md
@@ -40,6 +41,7 @@ nav:
       - guides/recovery.md
       - guides/rabbitmq.md
       - guides/rabbitmq-recovery.md
+      - guides/quorum-queues.md
       - guides/openstack.md
       - guides/control-plane.md
       - guides/dns.md

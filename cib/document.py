@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
-import subprocess
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -14,6 +12,7 @@ from quorate.cib.crmsh.commands import READERS
 from quorate.cib.crmsh.parser import read_crm
 from quorate.cib.generate.xml import new_cib, render_cib
 from quorate.cib.input_formats import decode, reject_tool_output
+from quorate.cib.live import query
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.schemas import matching_schema
 from quorate.cib.source_line import set_source_line
@@ -21,11 +20,10 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.yaml_source import read_text
-from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.errors import Problem
 
 LIVE = "live"
-LIVE_TIMEOUT = 30
-"""Seconds allowed for ``cibadmin --query``, which can hang when the cluster is down."""
 
 
 @dataclass(frozen=True)
@@ -78,17 +76,17 @@ def parse_document(text: str, name: str) -> Document:
     return Document(name, root, form, _lines_by_id(root))
 
 
-def load_document(source: str) -> Document:
-    """Load a CIB from a file, standard input (``-``) or the running cluster (``live``).
+def load_document(source: str, cluster: Gateway | None = None) -> Document:
+    """Load a CIB from a file, standard input (``-``) or the running *cluster* (``live``).
 
     Raises :class:`Problem` for invalid input, and :class:`Unavailable` if the cluster cannot be queried.
     """
-    return parse_document(read_source(source), source_name(source))
+    return parse_document(read_source(source, cluster), source_name(source))
 
 
-def document_of(source: str) -> Document:
+def document_of(source: str, cluster: Gateway | None = None) -> Document:
     """Like :func:`load_document`, but also accept a topology file and return the CIB generated from it."""
-    return document_of_text(read_source(source), source_name(source))
+    return document_of_text(read_source(source, cluster), source_name(source))
 
 
 def document_of_text(text: str, name: str) -> Document:
@@ -116,13 +114,15 @@ def is_topology(text: str) -> bool:
     return True
 
 
-def read_source(source: str) -> str:
-    """Read a file, standard input (``-``) or the CIB of the running cluster (``live``).
+def read_source(source: str, cluster: Gateway | None = None) -> str:
+    """Read a file, standard input (``-``) or the CIB of the running *cluster* (``live``).
 
     Compressed input is decompressed. Raises :class:`Problem` for unreadable input and for pcs reports and scripts.
     """
     if source == LIVE:
-        return _query_live_cib()
+        if cluster is None:
+            raise Problem(f"'{LIVE}' cannot be used here; for a file with that name, write ./{LIVE}")
+        return query(cluster)
     text = decode(sys.stdin.buffer.read(), source_name(source)) if source == "-" else read_text(source)
     if is_topology(text):
         reject_tool_output(text, source_name(source))
@@ -166,19 +166,3 @@ def _lines_by_id(root: etree._Element) -> dict[str, int]:
         if element.sourceline and element.tag not in ("resource_ref", "obj_ref", "role") and identifier not in lines:
             lines[identifier] = int(element.sourceline)
     return lines
-
-
-def _query_live_cib() -> str:
-    program = shutil.which("cibadmin")
-    if program is None:
-        raise Unavailable("cannot read the live CIB: cibadmin is not installed; run this on a cluster node")
-    try:
-        result = subprocess.run([program, "--query"], capture_output=True, text=True, timeout=LIVE_TIMEOUT, check=False)
-    except subprocess.TimeoutExpired:
-        raise Unavailable(
-            f"cannot read the live CIB: cibadmin timed out after {LIVE_TIMEOUT} s; check that Pacemaker is running"
-        ) from None
-    if result.returncode != 0:
-        detail = " ".join((result.stderr or result.stdout).split()) or f"cibadmin exited with code {result.returncode}"
-        raise Unavailable(f"cannot read the live CIB: {detail}")
-    return result.stdout

@@ -21,9 +21,7 @@ Exit codes:
 """
 
 
-COMMANDS = {
-    name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "sentinel", "status")
-}
+COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "status")}
 COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
 
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from functools import cache
+
 import click
 
-from quorate.admin.status.command import DEFAULT_TIMEOUT, collect, show
+from quorate.admin.status.command import DEFAULT_TIMEOUT, LOCAL_HELP, collect, show
 from quorate.admin.status.report import Verdict
-
-WATCH = click.option(
-    "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."
-)
+from quorate.cli.access import Access, cluster_options
 
 
 class MonitoringPlugin(click.Command):
@@ -24,25 +23,30 @@ class MonitoringPlugin(click.Command):
 
 
 @click.command(cls=MonitoringPlugin)
-@click.argument("hosts", nargs=-1)
-@click.option("--local", is_flag=True, help="Check only this node, and trust Pacemaker for the others.")
+@cluster_options
+@click.option("--local", is_flag=True, help=LOCAL_HELP)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, one line per report.")
-@WATCH
-@click.option("--ssh", metavar="COMMAND", default="ssh", help="The ssh command, with any options.")
+@click.option(
+    "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."
+)
 @click.option("--timeout", metavar="SECONDS", default=DEFAULT_TIMEOUT, show_default=True, help="Limit per host.")
-def status(hosts: tuple[str, ...], local: bool, as_json: bool, watch: int | None, ssh: str, timeout: int) -> int:
+def status(access: Access, local: bool, as_json: bool, watch: int | None, timeout: int) -> int:
     """Show every resource by node: Pacemaker's state, whether it answers, and its replication state.
 
-    Each problem is listed with its cause and the next step. Run this on a cluster node, or name one as HOST or
-    USER@HOST. The other nodes are checked over ssh. All need the node package.
+    Each problem is listed with its cause and the next step. Run this on a cluster node, or name one with --host.
+    The other nodes are checked over ssh from this machine if that needs no prompt. Otherwise they are judged by
+    Pacemaker's state, their node attributes and a connection to their ports. All need the node package.
 
     Exits like a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), 2 CRITICAL (a resource has no
     usable instance, or there is no quorum), 3 UNKNOWN (something was not checked).
 
     \b
     Examples:
-      quorate status n1
+      quorate status --host root@n1
       quorate status --local --json
-      quorate status n1 n2 n3 --watch
+      quorate status --lab quorate --watch
     """
-    return show(lambda: collect(hosts, local=local, command=ssh, timeout=timeout), as_json=as_json, watch=watch)
+    # One Remote for all reports, so that --watch keeps its connections.
+    remote = cache(access.remote)
+    ssh = None if local or access.lab is not None else access.ssh
+    return show(lambda: collect(remote(), ssh, timeout), as_json=as_json, watch=watch)

@@ -4,25 +4,24 @@ from __future__ import annotations
 
 import argparse
 import os
-import re
 import secrets
-import shlex
-import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from quorate.admin.doctor import ssh
+from quorate.admin import access
+from quorate.admin.doctor import visit
 from quorate.admin.doctor.checks import CHECKS
 from quorate.admin.doctor.model import EXIT_CODES, UNKNOWN, Check, Finding, Inspection, Report, inspect
 from quorate.admin.doctor.node import Node, Request
 from quorate.agents import registry
 from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import LocalRemote, Remote
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.host import RealHost
 
 DEFAULT_TIMEOUT = 300
-"""Seconds for one node over ssh."""
+"""Seconds for one node."""
 CHECK_NAMES = tuple(check.name for check in CHECKS)
 
 
@@ -37,8 +36,8 @@ def inspect_here(request: Request) -> Inspection:
 
 
 def serve() -> None:
-    """Answer the doctor on another machine. :func:`ssh.pack` calls this."""
-    ssh.answer(inspect_here)
+    """Answer the doctor on another machine. :func:`visit.pack` calls this."""
+    visit.answer(inspect_here)
 
 
 def _selected(names: Sequence[str]) -> list[Check]:
@@ -46,72 +45,46 @@ def _selected(names: Sequence[str]) -> list[Check]:
 
 
 def examine(
-    targets: Mapping[str, Request], checks: Sequence[str] = (), command: str = "ssh", timeout: int = DEFAULT_TIMEOUT
+    remote: Remote, requests: Mapping[str, Request], checks: Sequence[str] = (), timeout: int = DEFAULT_TIMEOUT
 ) -> Report:
-    """Check *targets* (``[USER@]HOST``) in parallel with the ssh *command*, or this machine if there are none.
+    """Check the nodes of *remote* in parallel, each for at most *timeout* seconds. Nothing is changed.
 
-    *checks* are names, by default all. Nothing is changed.
+    A node that has no entry in *requests* reads its CIB. *checks* are names, by default all.
 
     Raises:
-        Problem: An argument is invalid, or ssh or root's permissions are missing (Unavailable).
+        Problem: *timeout* is invalid, or this machine is to be checked without root's permissions (Unavailable).
     """
+    access.require_valid_timeout(timeout)
     # Without the salt, which is never shown or stored, a digest cannot be used to test guesses of a key.
     salt = secrets.token_hex(32)
-    if not targets:
+
+    def request(node: str) -> Request:
+        return replace(requests.get(node, Request()), checks=checks, salt=salt)
+
+    if isinstance(remote, LocalRemote):
         if os.geteuid():
-            raise Unavailable("checking this node needs root, to read keys and processes; or name hosts to use ssh")
-        return Report({os.uname().nodename: inspect_here(Request(checks=checks, salt=salt))}, _selected(checks))
+            raise Unavailable("checking this node needs root, to read keys and processes; or name nodes with --host")
+        # The code is already here.
+        return Report({node: inspect_here(request(node)) for node in remote.nodes}, _selected(checks))
     from quorate.admin.installer.contents import code
 
-    argv = ssh_command(command, timeout)
     sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items() if path.endswith(".py")}
-    program = ssh.pack(sources, __name__)
-
-    def visit(target: str) -> Inspection:
-        return ssh.inspect_remote(argv, target, program, replace(targets[target], checks=checks, salt=salt), timeout)
-
-    inspections = {host_of(target): each for target, each in call_each(visit, targets).items()}
-    return Report(inspections, _selected(checks))
-
-
-def host_of(target: str) -> str:
-    """Return the host in ``[USER@]HOST``."""
-    return target.rpartition("@")[2]
-
-
-def parse_targets(hosts: Sequence[str]) -> dict[str, Request]:
-    """Return a request to read the CIB for each ``[USER@]HOST``. Raises Problem for an invalid or repeated one."""
-    for index, target in enumerate(hosts):
-        if not re.fullmatch(r"(\w[\w.-]*@)?[\w:][\w.:-]*", target):
-            raise Problem(f"{target!r} is not a host; use HOST or USER@HOST, separated by spaces")
-        if host_of(target) in map(host_of, hosts[:index]):
-            raise Problem(f"{host_of(target)} is listed twice")
-    return dict.fromkeys(hosts, Request())
-
-
-def ssh_command(command: str, timeout: int) -> list[str]:
-    """Validate the options ``--ssh`` and ``--timeout``, and split the former. Raises Problem or Unavailable."""
-    if not 0 < timeout <= 86400:
-        raise Problem("--timeout must be between 1 and 86400 seconds")
-    try:
-        program, *options = shlex.split(command)
-    except ValueError:
-        raise Problem(f"--ssh: {command!r} is not a command") from None
-    if not shutil.which(program):
-        raise Unavailable(f"{program} is not installed; install openssh-client, or correct --ssh")
-    return [program, *options]
+    program = visit.pack(sources, __name__)
+    found = call_each(lambda node: visit.inspect_remote(remote, node, program, request(node), timeout), remote.nodes)
+    return Report(found, _selected(checks))
 
 
 def argument_parser() -> argparse.ArgumentParser:
     """Return the command-line parser, from which the manual page is also generated."""
     parser = argparse.ArgumentParser(
         prog="quorate-doctor",
-        description="Check this node for configuration faults, and print the fix for each. With hosts, check them over "
-        "ssh instead, and compare their keys, clocks and settings. They need only Python 3.9. Nothing is changed.",
+        description="Check this node for configuration faults, and print the fix for each. With --host, check "
+        "those nodes instead, and compare their keys, clocks and settings. They need only Python 3.9. "
+        "Nothing is changed.",
         epilog="Exit code: 0 healthy or only warnings, 1 errors found, 2 invalid input, 3 not root or no ssh, "
         "4 no errors found, but a node or a check is unknown.",
     )
-    parser.add_argument("hosts", nargs="*", metavar="HOST", help="log in as root, or as USER@HOST with sudo")
+    access.add_options(parser)
     parser.add_argument("--json", action="store_true", help="print JSON")
     parser.add_argument(
         "--check",
@@ -120,7 +93,6 @@ def argument_parser() -> argparse.ArgumentParser:
         metavar="NAME",
         help="run only this check; can be repeated: " + ", ".join(CHECK_NAMES),
     )
-    parser.add_argument("--ssh", default="ssh", metavar="COMMAND", help="the ssh command, with any options")
     parser.add_argument(
         "--timeout", type=int, default=DEFAULT_TIMEOUT, metavar="SECONDS", help="limit per host (default: %(default)s)"
     )
@@ -132,7 +104,7 @@ def main() -> int:
     parser = argument_parser()
     options = parser.parse_args()
     try:
-        report = examine(parse_targets(options.hosts), options.check or (), options.ssh, options.timeout)
+        report = examine(access.connect(options.hosts, options.ssh), {}, options.check or (), options.timeout)
     except Problem as problem:
         print(f"{parser.prog}: {problem}", file=sys.stderr)
         return problem.exit_code

@@ -11,6 +11,7 @@ from quorate.admin.doctor.node import Node
 from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
+from quorate.lib.untrusted import printable
 
 ERROR, WARNING, UNKNOWN = "error", "warning", "unknown"
 EXIT_CODES = {"healthy": 0, "unhealthy": 1, "unknown": 4}
@@ -91,9 +92,9 @@ class Report:
         found = [replace(finding, node=node) for node, each in inspections.items() for finding in each.findings]
         for check in checks:
             facts = {node: each.facts[check.name] for node, each in inspections.items() if check.name in each.facts}
-            if check.compare and len(facts) > 1:
-                found += (replace(finding, check=check.name) for finding in check.compare(facts))
-        self.findings = [replace(each, message=_printable(each.message), fix=_printable(each.fix)) for each in found]
+            if len(facts) > 1:
+                found += (replace(finding, check=check.name) for finding in _compare(check, facts))
+        self.findings = [_displayable(each) for each in found]
 
     @property
     def verdict(self) -> str:
@@ -123,6 +124,21 @@ class Report:
         return "\n".join([*lines, f"{', '.join(self.sources)}: {self.verdict} ({summary})"])
 
 
-def _printable(text: str) -> str:
-    """Remove secrets and control characters, because findings quote other programs."""
-    return "".join(character if character.isprintable() else " " for character in redact(text))
+def _compare(check: Check, facts: Mapping[str, Any]) -> list[Finding]:
+    """Run the comparison of *check*. The facts come from the nodes, and so may have any shape."""
+    try:
+        return list(check.compare(facts)) if check.compare else []
+    except (AttributeError, LookupError, TypeError, ValueError, RuntimeError):
+        fix = "run the doctor on one node at a time"
+        return [Finding(check.name, "the nodes were not compared, because one sent invalid data", fix, UNKNOWN)]
+
+
+def _displayable(finding: Finding) -> Finding:
+    """Remove secrets and control characters, because findings come from the nodes and quote other programs."""
+    return replace(
+        finding,
+        subject=printable(str(finding.subject)),
+        message=printable(redact(finding.message)),
+        fix=printable(redact(finding.fix)),
+        check=printable(finding.check),
+    )

@@ -1,34 +1,33 @@
-"""Inspect a node over ssh. The node needs only Python 3.9: the code is sent along, and is never written to its disk.
+"""Inspect a node through a Remote. It needs only Python 3.9: the code is sent along, and never written to its disk.
 
-The protocol has one JSON value per line. We send the code, and the node answers READY. Then each ``null`` is answered
-with the node's time, and the request with an Inspection.
+The node reads two lines, the code and the Request as JSON. Its last line of output is the Inspection as JSON.
 """
 
 from __future__ import annotations
 
 import base64
 import json
-import os
-import shlex
-import signal
-import subprocess
+import math
 import sys
-import tempfile
-import threading
 import time
 import zlib
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from dataclasses import asdict
-from typing import IO, Any
 
-from quorate.admin.doctor.model import UNKNOWN, Finding, Inspection
-from quorate.admin.doctor.node import Request
+from quorate.admin.doctor.clock import CLOCK, MAX_SKEW
+from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Finding, Inspection
+from quorate.admin.doctor.node import TIMEOUT, Request
 from quorate.admin.doctor.resources import Resource
+from quorate.lib.cluster.remote import Remote, run_checked
+from quorate.lib.errors import Failed
+from quorate.lib.untrusted import decode_json
 
-READY = "quorate-doctor ready"
 CLOCK_SAMPLES = 5
-_OPTIONS = ("-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=15")
+_FINDING = {
+    **dict.fromkeys(("subject", "message", "fix", "check"), str),
+    "severity": frozenset({ERROR, WARNING, UNKNOWN}),
+}
+_INSPECTION = {"source": frozenset({"", "topology", "cib", "installed"}), "findings": [_FINDING], "facts": dict}
 _BOOTSTRAP = "import base64, sys, zlib; exec(zlib.decompress(base64.b64decode(sys.stdin.readline())))"
 _LOADER = """
 if sys.version_info < (3, 9):
@@ -57,85 +56,48 @@ def pack(sources: Mapping[str, str], module: str) -> bytes:
 
 def answer(inspect: Callable[[Request], Inspection]) -> None:
     """Run the node's side of the protocol on standard input and output."""
-    # A login script may have printed an incomplete line.
-    print(f"\n{READY}", flush=True)
-    while (message := json.loads(sys.stdin.readline())) is None:
-        print(time.time(), flush=True)
+    message = json.loads(sys.stdin.readline())
     if message["resources"] is not None:
         message["resources"] = [Resource(**each) for each in message["resources"]]
     print(json.dumps(asdict(inspect(Request(**message)))), flush=True)
 
 
-def remote_argv(ssh: Sequence[str], target: str, command: Sequence[str]) -> list[str]:
-    """Return the command line that runs *command* as root on *target* (``[USER@]HOST``), without any prompt."""
-    user, _, host = target.rpartition("@")
-    sudo = [] if user in ("", "root") else ["sudo", "-n"]
-    return [*ssh, *_OPTIONS, f"{user or 'root'}@{host}", shlex.join([*sudo, *command])]
+def inspect_remote(remote: Remote, node: str, program: bytes, request: Request, timeout: float) -> Inspection:
+    """Run *program* as root on *node*, within *timeout* seconds. Any failure is an UNKNOWN finding.
 
-
-def inspect_remote(ssh: Sequence[str], target: str, program: bytes, request: Request, timeout: float) -> Inspection:
-    """Run *program* on *target* (``[USER@]HOST``), within *timeout* seconds. Any failure is an UNKNOWN finding.
-
-    The default user is root, and others need sudo without a password. The clock's offset is added to the facts.
+    If the clock is checked, its offset is added to the facts.
     """
-    host = target.rpartition("@")[2]
-    argv = remote_argv(ssh, target, ("python3", "-IBSc", _BOOTSTRAP))
-    expired = threading.Event()
-    with tempfile.TemporaryFile() as errors:
-        pipe = subprocess.PIPE
-        process = subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=errors, start_new_session=True)
-        assert process.stdin
-        assert process.stdout
-
-        def kill() -> None:
-            with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-
-        def expire() -> None:
-            expired.set()
-            kill()
-
-        timer = threading.Timer(timeout, expire)
-        timer.daemon = True
-        timer.start()
-        try:
-            return _converse(process.stdin, process.stdout, program, request)
-        except (OSError, ValueError, TypeError, KeyError):
-            pass
-        finally:
-            with suppress(OSError):
-                process.stdin.close()
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(5)
-            timer.cancel()
-            if process.poll() is None:
-                kill()
-            process.stdout.close()
-            process.wait()
-        errors.seek(0)
-        lines = errors.read().decode(errors="replace").strip().splitlines() or ["invalid response"]
-    cause = f"no result after {timeout:g} s" if expired.is_set() else lines[-1]
-    fix = f"make sure that '{shlex.join([*ssh, argv[-2], *shlex.split(argv[-1])[:-2], '-V'])}' works without a prompt"
-    return Inspection("", [Finding(host, f"the node was not checked: {cause}", fix, UNKNOWN, check="ssh")])
+    stdin = program + json.dumps(asdict(request)).encode() + b"\n"
+    try:
+        result = remote.run(node, ("python3", "-IBSc", _BOOTSTRAP), timeout=timeout, stdin=stdin)
+        if result.rc:
+            raise Failed(result.last_line())
+        reply = decode_json(result.out.strip().rpartition("\n")[2], _INSPECTION)
+        inspection = Inspection(reply["source"], [Finding(**each) for each in reply["findings"]], reply["facts"])
+        if not request.checks or CLOCK.name in request.checks:
+            inspection.facts[CLOCK.name] = clock_offset(remote, node)
+    except (Failed, ValueError, TypeError, KeyError) as error:
+        cause = error if isinstance(error, Failed) else "invalid response"
+        fix = f"make sure that {node} is up and has Python 3.9, and that you can become root there without a prompt"
+        return Inspection("", [Finding(node, f"the node was not checked: {cause}", fix, UNKNOWN, check="ssh")])
+    return inspection
 
 
-def _converse(stdin: IO[bytes], stdout: IO[bytes], program: bytes, request: Request) -> Inspection:
-    def ask(message: object) -> Any:
-        stdin.write(json.dumps(message).encode() + b"\n")
-        stdin.flush()
-        return json.loads(stdout.readline())
+def clock_offset(remote: Remote, node: str) -> tuple[float, float]:
+    """Return the seconds by which the clock of *node* is ahead of ours, and the largest possible error of that.
 
-    stdin.write(program)
-    stdin.flush()
-    while (line := stdout.readline()).strip() != READY.encode():
-        if not line:
-            raise ConnectionError
-    # As in NTP, the node read its clock during the round trip, so the shortest trip gives the best estimate.
+    As in NTP, the node read its clock at some time during the round trip, so the shortest trip gives the best
+    estimate. Raises Failed, or ValueError if the answer is not a time.
+    """
     samples = []
     for _ in range(CLOCK_SAMPLES):
-        sent, remote, received = time.time(), ask(None), time.time()
-        samples.append((abs(received - sent) / 2, remote - (sent + received) / 2))
+        sent, started = time.time(), time.monotonic()
+        theirs = float(run_checked(remote, node, ("date", "+%s.%N"), timeout=TIMEOUT).out)
+        half_trip = (time.monotonic() - started) / 2
+        if not math.isfinite(theirs):
+            raise ValueError(theirs)
+        samples.append((half_trip, theirs - sent - half_trip))
+        if half_trip < MAX_SKEW / 20:
+            break
     uncertainty, offset = min(samples)
-    reply = ask(asdict(request))
-    findings = [Finding(**each) for each in reply["findings"]]
-    return Inspection(reply["source"], findings, {**reply["facts"], "clock": (offset, uncertainty)})
+    return offset, uncertainty

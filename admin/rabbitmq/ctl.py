@@ -1,45 +1,36 @@
-"""Run rabbitmqctl locally, or through a command prefix such as ``ssh n1`` or ``docker exec rabbitmq``."""
+"""Run rabbitmqctl on a node, and check the shape of its output."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping, Sequence
 
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Unavailable
-from quorate.lib.system.host import RealHost, Result
+from quorate.lib.system.host import Result
 
-Run = Callable[[Sequence[str], float], Result]
-"""Runs a command on the broker's host, with a timeout in seconds."""
+Row = Mapping[str, object]
 
 TIMEOUT = 60.0
 """Default seconds per command. Listing unresponsive queues is slow."""
+PROBE = ("rabbitmqctl", "--quiet", "--timeout", "20", "cluster_status")
+"""Succeeds on a node whose broker is running."""
 _COMMAND_NOT_FOUND = 127
 
 
-def local(via: Sequence[str] = ()) -> Run:
-    """Return a runner that executes commands on this machine, prefixed with *via*."""
-    host = RealHost()
-
-    def run(argv: Sequence[str], timeout: float) -> Result:
-        return host.run([*via, *argv], timeout=timeout)
-
-    return run
-
-
 class Ctl:
-    """rabbitmqctl for the broker with Erlang name *node* (default: the host's own broker)."""
+    """rabbitmqctl for the broker on the node of *cluster*. Every method can also raise Unreachable."""
 
-    def __init__(self, run: Run, node: str = "", timeout: float = TIMEOUT) -> None:
-        self._run = run
+    def __init__(self, cluster: Gateway, timeout: float = TIMEOUT) -> None:
+        self._cluster = cluster
         self._timeout = timeout
-        self._node = ("--node", node) if node else ()
 
     def text(self, *args: str) -> str:
         """Run a command and return its output. Raises Unavailable if rabbitmqctl is missing, Failed if it fails."""
-        argv = ["rabbitmqctl", "--quiet", *self._node, "--timeout", f"{self._timeout:.0f}", *args]
-        result = self._run(argv, self._timeout + 5)
+        argv = ["rabbitmqctl", "--quiet", "--timeout", f"{self._timeout:.0f}", *args]
+        result = self._cluster.run(argv, timeout=self._timeout + 5)
         if result.rc == _COMMAND_NOT_FOUND:
-            raise Unavailable(f"cannot run rabbitmqctl: {result.last_line()} (use --via or --lab for another host)")
+            raise Unavailable(f"cannot run rabbitmqctl on {self._cluster.node}; name a broker's node with --host")
         if result.rc:
             raise Failed(f"rabbitmqctl {args[0]}: {_error_line(result)}")
         return result.out
@@ -62,8 +53,20 @@ class Ctl:
         text = self.text(*args, "--formatter", "json")
         try:
             return json.loads(text or "[]")
-        except ValueError:
+        except (ValueError, RecursionError):
             raise Failed(f"rabbitmqctl {args[0]}: invalid JSON: {text.strip()[:80]!r}") from None
+
+
+def text(row: Row, key: str) -> str:
+    """Return a field as a string. Null and the Erlang atoms ``none`` and ``undefined`` give an empty string."""
+    value = row.get(key)
+    return "" if value is None or value in ("none", "undefined") else str(value)
+
+
+def strings(row: Row, key: str) -> tuple[str, ...]:
+    """Return the items of a field that is a list. A column that does not apply is an empty string, and has none."""
+    value = row.get(key)
+    return tuple(map(str, value)) if isinstance(value, list) else ()
 
 
 def _error_line(result: Result) -> str:

@@ -6,18 +6,27 @@ running, or if a queue would lose its last replica or its majority.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.admin.rabbitmq import pacemaker, shell
-from quorate.admin.rabbitmq.collect import Row, members, text
-from quorate.admin.rabbitmq.ctl import Ctl, Run
+from quorate.admin.rabbitmq import pacemaker
+from quorate.admin.rabbitmq.ctl import Ctl, Row, strings, text
 from quorate.admin.rabbitmq.pacemaker import PacemakerStatus
-from quorate.admin.rabbitmq.state import Members
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
 
 COLUMNS = ("name", "type", "durable", "state", "pid", "members", "online")
 _DOWN = ("down", "stopped", "crashed", "terminated")
+
+
+@dataclass(frozen=True)
+class Members:
+    """Cluster membership by Erlang node name (``rabbit@n1``). *partitions* are readable messages."""
+
+    nodes: tuple[str, ...]
+    running: tuple[str, ...]
+    partitions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -52,7 +61,7 @@ class Decision:
 
     @property
     def command(self) -> str:
-        return shell.ctl("forget_cluster_node", self.member)
+        return shlex.join(["rabbitmqctl", "forget_cluster_node", self.member])
 
 
 def find_member(cluster: Members, node: str) -> str:
@@ -130,29 +139,38 @@ def parse_replicas(vhost: str, row: Row) -> QueueReplicas:
         nodes = (node,) if node else ()
         durable = row.get("durable") in (True, "true")
         return QueueReplicas(vhost, text(row, "name"), kind, nodes, () if down else nodes, durable, down)
-    lists = [row.get(key) for key in ("members", "online")]
-    found = [tuple(str(name) for name in value) if isinstance(value, list) else () for value in lists]
-    return QueueReplicas(vhost, text(row, "name"), kind, found[0], found[1])
+    return QueueReplicas(vhost, text(row, "name"), kind, strings(row, "members"), strings(row, "online"))
+
+
+def parse_members(status: Row) -> Members:
+    """Parse the output of ``cluster_status``."""
+    partitions = status.get("partitions")
+    unreachable = partitions if isinstance(partitions, dict) else {}
+    return Members(
+        tuple(sorted({*strings(status, "disk_nodes"), *strings(status, "ram_nodes")})),
+        tuple(sorted(strings(status, "running_nodes"))),
+        tuple(f"{node} cannot reach {', '.join(strings(unreachable, node))}" for node in sorted(unreachable)),
+    )
 
 
 def _read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
-    cluster = members(ctl.mapping("cluster_status"), {})
+    cluster = parse_members(ctl.mapping("cluster_status"))
     vhosts = [text(row, "name") for row in ctl.rows("list_vhosts", "name")]
     rows = [(vhost, row) for vhost in vhosts for row in ctl.rows("list_queues", "--vhost", vhost, *COLUMNS)]
     return cluster, tuple(parse_replicas(vhost, row) for vhost, row in rows)
 
 
-def check_removal(run: Run, node: str) -> Decision:
+def check_removal(gateway: Gateway, node: str) -> Decision:
     """Query RabbitMQ and Pacemaker, and decide whether *node* may be removed. Changes nothing."""
-    cluster, queues = _read_cluster(Ctl(run))
-    return decide(cluster, pacemaker.read_status(run), queues, find_member(cluster, node))
+    cluster, queues = _read_cluster(Ctl(gateway))
+    return decide(cluster, pacemaker.read_status(gateway), queues, find_member(cluster, node))
 
 
-def remove_member(run: Run, decision: Decision) -> None:
+def remove_member(gateway: Gateway, decision: Decision) -> None:
     """Run ``forget_cluster_node`` and verify the result. Raises Failed if removal was refused or is incomplete."""
     if decision.refusal:
         raise Failed(f"cannot remove {decision.member}: {decision.refusal}")
-    ctl = Ctl(run)
+    ctl = Ctl(gateway)
     ctl.text("forget_cluster_node", decision.member)
     cluster, queues = _read_cluster(ctl)
     if decision.member in cluster.nodes:

@@ -7,6 +7,8 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 
 from quorate.admin.doctor.node import Node, Request
+from quorate.admin.doctor.resources import read_cib
+from quorate.admin.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.agents import registry
 from quorate.agents.common.clustered import Clustered, Diverged, Joining
 from quorate.lib.cluster import crm_mon
@@ -18,6 +20,7 @@ from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
+from quorate.lib.untrusted import decode_json
 
 CHECK_TIMEOUT = 30.0
 """Seconds for all checks of one service."""
@@ -53,14 +56,29 @@ class Check:
     missing_safeguard: str = ""
 
 
+_CHECK = {
+    **dict.fromkeys(("running", "joining", "diverged"), bool),
+    **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard"), str),
+    "answers": (bool, type(None)),
+    "peers": {str: bool},
+    "members": [str],
+}
+_SYMPTOM = {"resource": str, "node": str, "problem": str, "joining": bool, "diverged": bool}
+_OBSERVATION = {"node": str, "crm_mon": str, "checks": {str: _CHECK}, "error": str, "symptoms": [_SYMPTOM]}
+
+
 @dataclass(frozen=True)
 class Observation:
-    """One node's output of crm_mon and its checks by resource id. If something is missing, *error* says why."""
+    """One node's output of crm_mon and its checks by resource id. If something is missing, *error* says why.
+
+    *symptoms* are the problems of any node's instances that this node knows of without a check.
+    """
 
     node: str
     crm_mon: str = ""
     checks: dict[str, Check] = field(default_factory=dict)
     error: str = ""
+    symptoms: list[Symptom] = field(default_factory=list)
 
     def encode(self) -> str:
         """Return one line of JSON."""
@@ -70,9 +88,11 @@ class Observation:
     def decode(cls, node: str, output: str, error: str) -> Observation:
         """Parse the last line of *output*. If that fails, return an empty observation of *node* with *error*."""
         try:
-            fields = json.loads(output.splitlines()[-1])
-            return cls(**{**fields, "checks": {name: Check(**each) for name, each in fields["checks"].items()}})
-        except (IndexError, KeyError, TypeError, ValueError, AttributeError):
+            fields = decode_json(output.strip().rpartition("\n")[2], _OBSERVATION)
+            checks = {name: Check(**each) for name, each in fields["checks"].items()}
+            symptoms = [Symptom(**each) for each in fields.get("symptoms", ())]
+            return cls(fields["node"] or node, fields["crm_mon"], checks, fields["error"], symptoms)
+        except (KeyError, TypeError, ValueError):
             return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")
 
 
@@ -80,15 +100,22 @@ def observe() -> Observation:
     """Check the services of this node, as root and in the main thread. They are checked even if Pacemaker is down."""
     try:
         node = Node(RealHost(), Request(), registry.BY_NAME)
-    except (Problem, OSError) as error:
-        return Observation("", error=str(error))
+    except (Problem, OSError) as cause:
+        return Observation("", error=str(cause))
     services = [each for each in node.services() if each.is_ours and node.source == "cib"]
     checks = {each.resource.id: check(each.agent, node) for each in services if isinstance(each.agent, Daemon)}
+    try:
+        clustered = [each.agent for each in services if isinstance(each.agent, Clustered)]
+        symptoms = [symptom for agent in clustered for symptom in published_symptoms(agent)]
+        symptoms += degraded_monitors(read_cib(node.host))
+        error = ""
+    except (OcfError, Problem, OSError) as cause:
+        symptoms, error = [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
     # Last, so that Pacemaker's view is not older than the checks.
     result = node.run(*crm_mon.COMMAND)
     if result.rc:
         return Observation(node.name, checks=checks, error="Pacemaker does not respond")
-    return Observation(node.name, result.out, checks)
+    return Observation(node.name, result.out, checks, error, symptoms)
 
 
 def check(agent: Daemon, node: Node) -> Check:

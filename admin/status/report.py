@@ -1,16 +1,18 @@
 """Combine the nodes' observations into one verdict per instance and one for the cluster. No I/O.
 
-Invariant: the verdict is OK only if Pacemaker reports no problem and every instance that has a check has passed it.
+Invariant: the verdict is OK only if Pacemaker reports no problem, every instance on a node that was asked has passed
+its check, and those nodes know of no problem with the instances on the other nodes.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import IntEnum
 
 from quorate.admin.doctor.resources import QUORATE
+from quorate.admin.status.indirect import Symptom
 from quorate.admin.status.observe import Check, Observation
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
@@ -19,12 +21,14 @@ from quorate.lib.cluster import crm_mon
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
+from quorate.lib.untrusted import printable
 
 _CHECKED_AGENTS = frozenset(QUORATE + name for name in registry.SERVICE_CLASSES)
 _CLUSTER = "(cluster)"
 # Pacemaker's exit reason for crm_resource --fail, although the failure is real.
 _REPORTED = "Simulated failure"
 _RESTORE_QUORUM = "restore quorum first"
+_WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
 _CLEAN_UP = "correct the cause, then run: crm_resource --cleanup --resource {resource}"
 
 
@@ -69,11 +73,18 @@ class Row:
 
 @dataclass(frozen=True)
 class Report:
-    """The rows of a cluster. *unavailable* names the resources that no node provides."""
+    """The rows of a cluster.
+
+    Attributes:
+        unavailable: The resources that no node provides.
+        checked: The nodes on which the live checks ran.
+        indirect: The online nodes that are judged by what the others know, each with the error of its login, if any.
+    """
 
     rows: tuple[Row, ...]
     unavailable: tuple[str, ...] = ()
     checked: tuple[str, ...] = ()
+    indirect: dict[str, str] = field(default_factory=dict)
 
     @classmethod
     def of_error(cls, message: str) -> Report:
@@ -110,7 +121,8 @@ class Report:
             text = f"{len(self.rows)} instances according to Pacemaker; none has a live check"
         else:
             text = f"{len(self.rows)} instances, checked on {', '.join(self.checked)}"
-        return f"{self.verdict.name}: {text}"
+            text += f"; {', '.join(self.indirect)} only as seen from there" if self.indirect else ""
+        return printable(f"{self.verdict.name}: {text}")
 
     def as_json(self) -> str:
         """Return one line of JSON."""
@@ -134,9 +146,16 @@ class Report:
         lines = [self.summary, ""]
         if cells:
             lines += ["  ".join(map(str.ljust, line, widths)).rstrip() for line in table]
+        if self.indirect:
+            lines += [
+                "",
+                f"The live checks did not run on {', '.join(self.indirect)}. What is shown there comes from Pacemaker,",
+                "the agents' node attributes, and a connection to each service's port.",
+                *(f"  {error}" for error in self.indirect.values() if error),
+            ]
         for group in self._problems_by_cause():
             lines += ["", _describe(group), f"  Next step: {_next_step(group)}"]
-        return "\n".join(lines)
+        return "\n".join(map(printable, lines))
 
 
 def _describe(rows: Sequence[Row]) -> str:
@@ -155,7 +174,9 @@ def _next_step(rows: Sequence[Row]) -> str:
     """Return the common advice of *rows*, with RESOURCE and NODE where they differ."""
     resources, nodes = {row.resource for row in rows}, {row.node for row in rows}
     resource = resources.pop() if len(resources) == 1 else "RESOURCE"
-    return rows[0].advice.format(resource=resource, node=nodes.pop() if len(nodes) == 1 else "NODE")
+    node = nodes.pop() if len(nodes) == 1 else "NODE"
+    # Not str.format, because the advice can contain names that came from a node.
+    return rows[0].advice.replace("{resource}", resource).replace("{node}", node)
 
 
 def _cell(row: Row) -> str:
@@ -174,15 +195,15 @@ def cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
     for each in observations:
         try:
             views.append(crm_mon.parse(each.crm_mon))
-        except Failed:
+        except (Failed, ValueError):
             continue
     return max(views, key=lambda view: (view.quorate, bool(view.dc)), default=None)
 
 
-def build_report(observations: Sequence[Observation], *, complete: bool = True) -> Report:
+def build_report(observations: Sequence[Observation], login_errors: Mapping[str, str] | None = None) -> Report:
     """Judge a cluster by the *observations* of its nodes.
 
-    If *complete* is false, the other nodes were deliberately not checked, and only Pacemaker's view of them counts.
+    A node without an observation is judged by what the others know. *login_errors* say why it has none, by node.
     """
     by_node = {each.node: each for each in observations}
     view = cluster_view(observations)
@@ -191,12 +212,39 @@ def build_report(observations: Sequence[Observation], *, complete: bool = True) 
     rows = list(_cluster_rows(view))
     unavailable = []
     for resource in dict.fromkeys(each.resource for each in view.instances):
-        found = _with_divergence(list(_resource_rows(view, resource, by_node, complete)), resource, by_node)
-        rows += [*found, *_safeguard_rows(resource, observations)]
+        found = _with_divergence(list(_resource_rows(view, resource, by_node)), resource, by_node)
+        rows += [*found, *_safeguard_rows(resource, observations), *_membership_rows(resource, found, by_node)]
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in found)
         if not usable and not any(each.agent.startswith("stonith:") for each in _instances(view, resource)):
             unavailable.append(resource)
-    return Report(tuple(rows), tuple(unavailable), tuple(each.node for each in observations if each.checks))
+    online = [each.name for each in view.nodes if each.online and not each.unclean]
+    indirect = {name: (login_errors or {}).get(name, "") for name in online if name not in by_node}
+    if indirect and all(each.error for each in observations):
+        cause = next(each.error for each in observations if each.crm_mon)
+        rows.append(_cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
+    return Report(tuple(rows), tuple(unavailable), tuple(each.node for each in observations if each.checks), indirect)
+
+
+def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[str, Observation]) -> Iterator[Row]:
+    """Yield a warning if a checked instance has fewer members than seem to work, while some were not checked."""
+    working = [row.node for row in rows if not row.verdict]
+    if all(node in observations for node in working):
+        return
+    for node, each in observations.items():
+        if resource in each.checks and 0 < (count := len(each.checks[resource].members)) < len(working):
+            cause = f"Its {resource} cluster has {count} member(s), but Pacemaker runs {len(working)} instances"
+            advice = "if this lasts, run quorate-status on the other nodes: one of them may form a second cluster"
+            yield _cluster_row("incomplete", Verdict.WARNING, cause, advice, node)
+
+
+def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
+    """Return the first known problem of *resource* on each node that has not checked it."""
+    found: dict[str, Symptom] = {}
+    for symptom in (each for observation in observations.values() for each in observation.symptoms):
+        own = observations.get(symptom.node)
+        if symptom.resource == resource and not (own and resource in own.checks):
+            found.setdefault(symptom.node, symptom)
+    return found
 
 
 def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
@@ -216,6 +264,7 @@ def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, 
         for name, others in separated(views).items()
     }
     causes.update({name: each.problem for name, each in checks.items() if each.diverged})
+    causes.update({name: each.problem for name, each in _symptoms(observations, resource).items() if each.diverged})
     advice = "keep the data of the other nodes by running this on {node}, which sets its own data aside: "
     advice += rebuild_command("{resource}", "{node}")
     unlisted = [Row(resource, name, "Stopped") for name in causes if all(row.node != name for row in rows)]
@@ -234,7 +283,7 @@ def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row
         if each.checks:
             yield _cluster_row("down", Verdict.CRITICAL, each.error, "systemctl start pacemaker", each.node)
         else:
-            advice = "name a node that runs Pacemaker, and that ssh can log in to without a prompt"
+            advice = "use --host USER@HOST with a node that runs Pacemaker, and that needs no prompt to log in"
             yield replace(_not_checked(_CLUSTER, each.node, "unknown", each), advice=advice)
         for resource, check in each.checks.items():
             yield Row(resource, each.node, "unknown", check.answers, check.replication, cause=check.problem)
@@ -273,21 +322,22 @@ def _node_problem(node: NodeState) -> tuple[str, str] | None:
     return ("in maintenance", "crm node ready {node}") if node.maintenance else None
 
 
-def _resource_rows(
-    view: ClusterStatus, resource: str, observations: Mapping[str, Observation], complete: bool
-) -> Iterator[Row]:
+def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
     instances = _instances(view, resource)
     active = {each.node: each for each in instances if each.node}
     lost = {each.name: _node_problem(each) for each in view.nodes if each.unclean or not each.online}
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
-        checked = instance.agent in _CHECKED_AGENTS and (complete or observation is not None)
+        checked = instance.agent in _CHECKED_AGENTS and observation is not None
         check = _check_of(observations, resource, node)
         row = _active_row(view, instance, check)
         if not check and (problem := lost.get(node)):
             # Pacemaker shows the resources of a lost node as Started until it has been fenced.
             state, advice = problem
             yield Row(resource, node, state, verdict=Verdict.WARNING, cause=f"The node is {state}", advice=advice)
+        elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
+            step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
+            yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
         elif checked and not check and not row.verdict:
             yield _not_checked(resource, node, row.pacemaker, observation)
         else:
@@ -302,19 +352,31 @@ def _resource_rows(
 
 def _check_of(observations: Mapping[str, Observation], resource: str, node: str) -> Check | None:
     """Return the instance's own check, which counts as failed if no other node can connect to it."""
-    checks = {name: each.checks[resource] for name, each in observations.items() if resource in each.checks}
-    own = checks.get(node)
-    reached = {name: each.peers[node] for name, each in checks.items() if name != node and node in each.peers}
-    if own and own.peers and reached and not any(reached.values()):
+    own = observations[node].checks.get(resource) if node in observations else None
+    if own and own.peers and (peers := _cannot_connect(observations, resource, node)):
         # The checks are not simultaneous, so the service may also have just started.
-        peers = " or ".join(reached)
         return Check(True, True, f"It answers locally, but not to {peers}: if this lasts, check the firewall")
     return own
 
 
+def _indirect_symptom(observations: Mapping[str, Observation], resource: str, node: str) -> Symptom | None:
+    """Return what the other nodes know to be wrong with an instance that has no check of its own."""
+    if symptom := _symptoms(observations, resource).get(node):
+        return symptom
+    peers = _cannot_connect(observations, resource, node)
+    return Symptom(resource, node, f"Its port accepts no connection from {peers}") if peers else None
+
+
+def _cannot_connect(observations: Mapping[str, Observation], resource: str, node: str) -> str:
+    """Return the nodes that tried the instance's port, as ``n1 or n2``, if all of them failed. Otherwise ""."""
+    checks = {name: each.checks[resource] for name, each in observations.items() if resource in each.checks}
+    reached = {name: each.peers[node] for name, each in checks.items() if name != node and node in each.peers}
+    return "" if any(reached.values()) else " or ".join(reached)
+
+
 def _not_checked(resource: str, node: str, state: str, observation: Observation | None) -> Row:
     cause = f"Not checked: {observation.error if observation and observation.error else 'the node sent no result'}"
-    step = "make sure that {node} is up, and that ssh can run quorate-status there without a prompt"
+    step = "make sure that {node} is up, and that you can run quorate-status there as root without a prompt"
     return Row(resource, node, state, verdict=Verdict.UNKNOWN, cause=cause, advice=step)
 
 
@@ -357,7 +419,7 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
     elif answers is None:
         verdict, step = Verdict.UNKNOWN, "run quorate-doctor on that node"
     elif check and check.joining:
-        step = "wait until it has joined, and stop no other node meanwhile"
+        step = _WAIT_FOR_JOIN
     elif answers:
         step = "correct the cause, and restart it if you change its files; see the troubleshooting guide"
     else:
@@ -378,6 +440,7 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
         step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
     else:
         cause = "Not started, without a failure of its own"
-        step = f"it may wait for another resource; run: ssh root@{view.dc} cibadmin -Q | quorate cib why --cib - "
+        step = "it may wait for another resource; run: quorate cib why "
         step += "{resource} {node}" if node else "{resource}"
+        step += f" --host root@{view.dc}"
     return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)

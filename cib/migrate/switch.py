@@ -18,17 +18,17 @@ from lxml import etree
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.check import check_change
+from quorate.cib.live import query
 from quorate.cib.migrate.target import Switch, find_switches, switched
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import SettleTimeout, wait_until_settled
-from quorate.cib.plan.cluster import Cluster, query
 from quorate.cib.plan.errors import RolledBack
 from quorate.cib.plan.history_workarounds import delete_probe_records
 from quorate.cib.plan.merge import digest
 from quorate.cib.plan.nvsets import unset
 from quorate.cib.plan.pending_operations import DEGRADED_CODES, PENDING_CODE
 from quorate.cib.plan.predict import current_time
-from quorate.cib.plan.push import load
+from quorate.cib.plan.push import load, require_tools
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
@@ -38,6 +38,7 @@ from quorate.cib.scheduler.result import Step
 from quorate.cib.scheduler.runner import parse, simulate
 from quorate.cib.secret import Redactor
 from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
 
 _MAINTENANCE = "maintenance-mode"
@@ -46,7 +47,7 @@ _CHECKS = 3
 
 
 def migrate(
-    cluster: Cluster,
+    cluster: Gateway,
     source: etree._Element,
     timeout: SettleTimeout,
     report: Callable[[str], None],
@@ -64,6 +65,7 @@ def migrate(
         RolledBack: The new agents did not find the services as they were, and the old agents manage them again.
         Failed: Another step failed. The message says if the cluster is still in maintenance mode.
     """
+    require_tools()
     text = query(cluster)
     before, wanted = read_cib(parse(text)), read_cib(source)
     switches = find_switches(before, wanted)
@@ -151,7 +153,7 @@ class _Migration:
     """The steps of one migration. *running* holds the (resource, node) pairs that must stay active."""
 
     def __init__(
-        self, cluster: Cluster, switches: Sequence[Switch], timeout: SettleTimeout, running: set[tuple[str, str]]
+        self, cluster: Gateway, switches: Sequence[Switch], timeout: SettleTimeout, running: set[tuple[str, str]]
     ) -> None:
         self.cluster = cluster
         self.switches = switches
@@ -233,4 +235,4 @@ class _Migration:
         """Run a command on the cluster. Raises Failed."""
         result = self.cluster.run(argv, timeout=self.timeout.seconds)
         if result.rc:
-            raise Failed(f"`{' '.join(argv)}` failed: {result.summary}")
+            raise Failed(f"`{' '.join(argv)}` failed: {result.summary()}")

@@ -12,8 +12,8 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.canonical.normalize import CanonicalConfig, configuration, normalize
+from quorate.cib.live import query
 from quorate.cib.plan import backups
-from quorate.cib.plan.cluster import Cluster, query
 from quorate.cib.plan.diff import differences
 from quorate.cib.plan.errors import RolledBack
 from quorate.cib.plan.history_workarounds import delete_probe_records
@@ -21,10 +21,12 @@ from quorate.cib.plan.merge import digest, version
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.plan import Plan
 from quorate.cib.plan.predict import Instance, active_instances, current_time, read_state
-from quorate.cib.plan.push import load, require_unchanged
+from quorate.cib.plan.push import load, require_tools, require_unchanged
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.status import count_last_failure_records
 from quorate.cib.scheduler.runner import parse
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem
 
 SETTLE_POLL_INTERVAL = 15
@@ -86,7 +88,7 @@ def _previous_state(old: etree._Element) -> _ExpectedState:
 
 def apply(
     plan: Plan,
-    cluster: Cluster,
+    cluster: Gateway,
     *,
     method: str = "crm",
     rollback: bool = False,
@@ -102,16 +104,22 @@ def apply(
         StalePlan: The configuration changed after the plan was made.
         RolledBack: Verification failed and the previous configuration was restored.
         Failed: Loading failed, or the rollback failed or was skipped.
+        Unavailable: This machine lacks Pacemaker's tools, or the CIB cannot be queried. Nothing was changed.
     """
+    require_tools()
     timeout = timeout or SettleTimeout()
     text = query(cluster)
     current = parse(text)
-    require_unchanged(plan.base, version(current), cluster.name)
+    require_unchanged(plan.base, version(current), cluster.node)
     if not plan.changes:
         return Outcome((), None)
     backup = backups.save(text, backup_dir or backups.default_directory())
     delete_probe_records(cluster, current)
-    load(cluster, current, plan.configuration, plan.schema, method, timeout.sleep)
+    try:
+        load(cluster, current, plan.configuration, plan.schema, method, timeout.sleep)
+    except Failed as failure:
+        failure.add_note(f"CIB backup: {backup}")
+        raise
     loaded = _query_with_retry(cluster, timeout, timeout.now() + timeout.seconds)
     seconds, deviations = _settle_and_verify(cluster, _planned_state(plan), timeout)
     now = _query_with_retry(cluster, timeout, timeout.now())
@@ -136,20 +144,21 @@ def apply(
 
 
 def roll_back(
-    previous_cib: str, cluster: Cluster, *, timeout: SettleTimeout | None = None, backup_dir: Path | None = None
+    previous_cib: str, cluster: Gateway, *, timeout: SettleTimeout | None = None, backup_dir: Path | None = None
 ) -> Outcome:
     """Restore the configuration of *previous_cib* (XML), clean up resources that failed since, and verify.
 
     Always uses cibadmin, so that a crmsh problem cannot block the rollback. If *backup_dir* is given, the current CIB
     is saved there first. Raises Problem if *previous_cib* belongs to another cluster.
     """
+    require_tools()
     timeout = timeout or SettleTimeout()
     text = query(cluster)
     current, old = parse(text), parse(previous_cib)
     backup_version, live = version(old), version(current)
     if backup_version.cluster and live.cluster and backup_version.cluster != live.cluster:
         raise Problem(
-            f"{cluster.name}: the cluster is {live.cluster!r}, but the backup is of {backup_version.cluster!r}"
+            f"{cluster.node}: the cluster is {live.cluster!r}, but the backup is of {backup_version.cluster!r}"
         )
     backup = backups.save(text, backup_dir) if backup_dir is not None else None
     target = configuration(old)
@@ -185,7 +194,7 @@ def _verify(cib: str, expected: _ExpectedState) -> tuple[str, ...]:
 
 
 def _settle_and_verify(
-    cluster: Cluster, expected: _ExpectedState, timeout: SettleTimeout
+    cluster: Gateway, expected: _ExpectedState, timeout: SettleTimeout
 ) -> tuple[float, tuple[str, ...]]:
     """Wait for the cluster to settle in the *expected* state. Return (seconds waited, remaining differences)."""
     started_at = timeout.now()
@@ -205,7 +214,7 @@ def _settle_and_verify(
         timeout.sleep(1.0)
 
 
-def _query_with_retry(cluster: Cluster, timeout: SettleTimeout, deadline: float) -> str:
+def _query_with_retry(cluster: Gateway, timeout: SettleTimeout, deadline: float) -> str:
     """Return the CIB, or an empty string if queries still fail at *deadline*. They fail during a DC election."""
     while True:
         try:
@@ -216,15 +225,20 @@ def _query_with_retry(cluster: Cluster, timeout: SettleTimeout, deadline: float)
             timeout.sleep(1.0)
 
 
-def wait_until_settled(cluster: Cluster, timeout: SettleTimeout, deadline: float) -> str:
+def wait_until_settled(cluster: Gateway, timeout: SettleTimeout, deadline: float) -> str:
     """Wait until no actions are pending. Return an error message if *deadline* passes, otherwise an empty string."""
     detail = "timed out before `crm_resource --wait` could run"
     while (remaining := deadline - timeout.now()) > 0:
         seconds = max(1, min(int(remaining), SETTLE_POLL_INTERVAL))
-        result = cluster.run(["crm_resource", "--wait", f"--timeout={seconds}s"], timeout=remaining + 15)
-        if result.rc == 0:
-            return ""
-        detail = result.summary
+        try:
+            result = cluster.run(["crm_resource", "--wait", f"--timeout={seconds}s"], timeout=remaining + 15)
+        except Unreachable as error:
+            # For example, the change has moved the address at which the node was reached.
+            detail = str(error)
+        else:
+            if result.rc == 0:
+                return ""
+            detail = result.summary()
         with suppress(Problem):
             if only_stale_operations_pending(query(cluster), current_time()):
                 return ""

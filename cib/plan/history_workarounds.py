@@ -14,8 +14,8 @@ import copy
 
 from lxml import etree
 
-from quorate.cib.plan.cluster import Cluster
 from quorate.cib.query.resources import base_id
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 
 _ALL_PROBE_RECORDS = (
@@ -61,7 +61,7 @@ def _remove(cib: etree._Element, xpath: str) -> etree._Element:
     return cib
 
 
-def delete_probe_records(cluster: Cluster, cib: etree._Element) -> None:
+def delete_probe_records(cluster: Gateway, cib: etree._Element) -> None:
     """Delete the probe records from *cluster*, whose current CIB is *cib*, unless Pacemaker would recreate them.
 
     This triggers no resource actions. Raises Failed if cibadmin fails.
@@ -70,4 +70,6 @@ def delete_probe_records(cluster: Cluster, cib: etree._Element) -> None:
         return
     result = cluster.run(DELETE_PROBE_RECORDS)
     if result.rc != 0:
-        raise Failed(f"{cluster.name}: nothing was changed: cannot delete probe records from the CIB: {result.summary}")
+        raise Failed(
+            f"{cluster.node}: nothing was changed: cannot delete probe records from the CIB: {result.summary()}"
+        )

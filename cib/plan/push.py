@@ -15,16 +15,19 @@ import tempfile
 import time
 import uuid
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
-from quorate.cib.plan.cluster import Cluster, query
+from quorate.cib.live import query
 from quorate.cib.plan.errors import StalePlan
 from quorate.cib.plan.merge import Version, version
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import PACKAGE, parse
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem, Unavailable
 
 QUERY_RETRY_TIMEOUT = 30.0
@@ -47,12 +50,21 @@ def require_unchanged(base: Version, live: Version, name: str) -> None:
         raise StalePlan(f"{name}: the configuration content changed although the epoch is the same; make a new plan")
 
 
+def require_tools() -> None:
+    """Raise Unavailable unless this machine can prepare and verify a change. Call it before anything is changed."""
+    if missing := [program for program in ("crm_diff", "crm_simulate") if not shutil.which(program)]:
+        raise Unavailable(
+            f"this machine needs {' and '.join(missing)} to prepare and verify the change; nothing was changed. "
+            f"Install Pacemaker's tools with: apt-get install {PACKAGE}"
+        )
+
+
 class _LoadError(Exception):
     """A load command reported failure. The configuration may have been loaded nevertheless."""
 
 
 def load(
-    cluster: Cluster,
+    cluster: Gateway,
     current: etree._Element,
     section: str,
     schema: str,
@@ -76,34 +88,47 @@ def load(
         target.set("validate-with", schema)
     try:
         LOAD_METHODS[method](cluster, current, target)
-    except _LoadError as error:
-        # A command that timed out may still have taken effect.
+    except (_LoadError, Unreachable) as error:
+        # A command that timed out or lost its connection may still have taken effect, so it is never repeated.
         live = _query_after_failure(cluster, str(error), sleep)
         if normalize(live) == normalize(target):
             return
+        if normalize(live) == normalize(current) and isinstance(error, Unreachable):
+            raise Failed(
+                f"{error}; the configuration is unchanged so far, but the command may still be running: "
+                "wait a minute, then check it with `quorate cib diff`"
+            ) from None
         if normalize(live) == normalize(current):
-            raise Failed(f"{cluster.name}: nothing was changed: {error}") from None
+            raise Failed(f"{cluster.node}: nothing was changed: {error}") from None
         raise Failed(
-            f"{cluster.name}: {error}; the configuration matches neither the previous nor the planned one, "
+            f"{cluster.node}: {error}; the configuration matches neither the previous nor the planned one, "
             "check it with `quorate cib diff`"
         ) from None
 
 
-def _query_after_failure(cluster: Cluster, error: str, sleep: Callable[[float], None]) -> etree._Element:
+def _query_after_failure(cluster: Gateway, error: str, sleep: Callable[[float], None]) -> etree._Element:
+    deadline = time.monotonic() + QUERY_RETRY_TIMEOUT
     for _ in range(int(QUERY_RETRY_TIMEOUT)):
         try:
             return parse(query(cluster))
         except Problem:
+            # An attempt to reach a node that is down takes many seconds.
+            if time.monotonic() > deadline:
+                break
             sleep(1.0)
-    raise Failed(f"{cluster.name}: {error}; the CIB cannot be queried, so it is unknown whether it was changed")
+    raise Failed(f"{cluster.node}: {error}; the CIB cannot be queried, so it is unknown whether it was changed")
 
 
-def _load_with_cibadmin(cluster: Cluster, current: etree._Element, target: etree._Element) -> None:
+def _load_with_cibadmin(cluster: Gateway, current: etree._Element, target: etree._Element) -> None:
     result = cluster.run(["cibadmin", "--patch", "--sync-call", "--xml-pipe"], stdin=patch(current, target))
-    if result.rc == _CRM_EX_OLD or "older than existing" in result.summary or "update diff failed" in result.summary:
-        raise StalePlan(f"{cluster.name}: the configuration changed concurrently; nothing was loaded")
+    if (
+        result.rc == _CRM_EX_OLD
+        or "older than existing" in result.summary()
+        or "update diff failed" in result.summary()
+    ):
+        raise StalePlan(f"{cluster.node}: the configuration changed concurrently; nothing was loaded")
     if result.rc != 0:
-        raise _LoadError(f"`cibadmin --patch` failed: {result.summary}")
+        raise _LoadError(f"`cibadmin --patch` failed: {result.summary()}")
 
 
 def patch(current: etree._Element, target: etree._Element) -> str:
@@ -111,9 +136,7 @@ def patch(current: etree._Element, target: etree._Element) -> str:
 
     The patch requires the epoch of *current* but accepts any ``num_updates``, so status updates do not invalidate it.
     """
-    program = shutil.which("crm_diff")
-    if program is None:
-        raise Unavailable(f"crm_diff is not installed; install it with: apt-get install {PACKAGE}")
+    require_tools()
     old, new = (_without_status(root) for root in (current, target))
     new.set("epoch", str(int(current.get("epoch", "0")) + 1))
     new.set("num_updates", "0")
@@ -124,7 +147,7 @@ def patch(current: etree._Element, target: etree._Element) -> str:
         environment = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": directory}
         try:
             process = subprocess.run(
-                [program, f"--original={files[0]}", f"--new={files[1]}"],
+                ["crm_diff", f"--original={files[0]}", f"--new={files[1]}"],
                 capture_output=True,
                 text=True,
                 check=False,
@@ -154,12 +177,12 @@ def _without_status(root: etree._Element) -> etree._Element:
     return result
 
 
-def _load_with_crmsh(cluster: Cluster, current: etree._Element, target: etree._Element) -> None:
+def _load_with_crmsh(cluster: Gateway, current: etree._Element, target: etree._Element) -> None:
     base = version(current)
     target_schema, current_schema = target.get("validate-with"), current.get("validate-with")
     if target_schema != current_schema:
         raise Problem(
-            f"{cluster.name}: the configuration needs the schema {target_schema}, the cluster has {current_schema}: "
+            f"{cluster.node}: the configuration needs the schema {target_schema}, the cluster has {current_schema}: "
             f"run `crm configure schema {target_schema}` first, or use `--with cibadmin`"
         )
     name = f"quorate-{uuid.uuid4().hex[:12]}"
@@ -170,21 +193,23 @@ def _load_with_crmsh(cluster: Cluster, current: etree._Element, target: etree._E
     try:
         # crmsh creates a new file for the shadow CIB, so it needs the umask too.
         _run_step(cluster, ["sh", "-c", 'umask 077; exec crm -F cib import "$1" "$2"', "sh", file, name])
-        require_unchanged(base, version(parse(query(cluster))), cluster.name)
+        require_unchanged(base, version(parse(query(cluster))), cluster.node)
         _run_step(cluster, ["crm", "-F", "cib", "commit", name])
     finally:
-        cluster.run(["crm_shadow", "--delete", name, "--force", "--batch"])
-        cluster.run(["rm", "-f", file])
+        # A lost connection must not hide the outcome of the commit. Only root can read what is left behind.
+        with suppress(Unreachable):
+            cluster.run(["crm_shadow", "--delete", name, "--force", "--batch"])
+            cluster.run(["rm", "-f", file])
 
 
-def _run_step(cluster: Cluster, argv: list[str], stdin: str = "") -> None:
+def _run_step(cluster: Gateway, argv: list[str], stdin: str = "") -> None:
     result = cluster.run(argv, timeout=60, stdin=stdin)
     if result.rc != 0:
         step = f"`{' '.join(argv)}`" if argv[0] == "crm" else "creating the shadow CIB"
-        raise _LoadError(f"{step} failed: {result.summary}")
+        raise _LoadError(f"{step} failed: {result.summary()}")
 
 
-LOAD_METHODS: Mapping[str, Callable[[Cluster, etree._Element, etree._Element], None]] = {
+LOAD_METHODS: Mapping[str, Callable[[Gateway, etree._Element, etree._Element], None]] = {
     "crm": _load_with_crmsh,
     "cibadmin": _load_with_cibadmin,
 }

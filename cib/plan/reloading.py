@@ -8,8 +8,10 @@ from functools import cache
 
 from quorate.cib.agent_metadata import BuiltinCatalogue, parse_metadata_output, valid_agent_name
 from quorate.cib.canonical.normalize import CanonicalConfig
-from quorate.cib.plan.cluster import Cluster
 from quorate.cib.plan.diff import Change
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.errors import Unavailable
 
 Reloadable = Callable[[str], frozenset[str] | None]
 """Maps an agent (``ocf:heartbeat:IPaddr2``) to its reloadable parameters, or to None if its metadata is unavailable."""
@@ -23,7 +25,7 @@ def builtin_reloadable_parameters(agent: str) -> frozenset[str] | None:
     return None if metadata is None else metadata.reloadable_parameters
 
 
-def read_reloadable_parameters(cluster: Cluster) -> Reloadable:
+def read_reloadable_parameters(cluster: Gateway) -> Reloadable:
     """Return a cached lookup that also covers other OCF agents, by querying their metadata on a node of *cluster*."""
 
     @cache
@@ -54,10 +56,13 @@ def _annotate(change: Change, old: CanonicalConfig, new: CanonicalConfig, reload
     return replace(change, note="needs a restart of the resource")
 
 
-def _query_reloadable(cluster: Cluster, agent: str) -> frozenset[str] | None:
+def _query_reloadable(cluster: Gateway, agent: str) -> frozenset[str] | None:
     if agent.count(":") != 2 or not agent.startswith("ocf:") or not all(map(valid_agent_name, agent.split(":"))):
         return None
-    result = cluster.run(["crm_resource", "--show-metadata", agent], timeout=30)
+    try:
+        result = cluster.run(["crm_resource", "--show-metadata", agent], timeout=30)
+    except Unreachable as error:
+        raise Unavailable(f"cannot read the metadata of {agent}: {error}") from None
     if result.rc != 0:
         return None
     metadata = parse_metadata_output(result.out[result.out.find("<") :].encode())

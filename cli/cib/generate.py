@@ -11,12 +11,15 @@ from typing import TYPE_CHECKING
 
 import click
 
+from quorate.cli.access import Access, cluster_options
 from quorate.cli.lazy import LazyGroup
+from quorate.cli.output import echo, echo_data
 from quorate.lib.errors import Failed, Problem, Unavailable
 
 if TYPE_CHECKING:
     from quorate.cib.generate.model import Cib
     from quorate.cib.topology.model import Topology
+    from quorate.lib.cluster.gateway import Gateway
 
 FORMATS = ("xml", "crm", "pcs")
 SCOPES = ("resources", "constraints")
@@ -80,8 +83,10 @@ def init_command() -> None:
     "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
 )
 @ALLOW
+@cluster_options
 def generate_command(
     topology: str,
+    access: Access,
     output: str | None,
     output_format: str | None,
     against: str | None,
@@ -99,6 +104,7 @@ def generate_command(
     \b
     Examples:
       quorate cib generate topology.yaml --against live | crm configure load update -
+      quorate cib generate topology.yaml --against live --host root@n1 -o update.crm
       quorate cib generate topology.yaml -o cib.xml
       quorate cib generate topology.yaml --format pcs -o cib.sh && sh cib.sh
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
@@ -114,6 +120,7 @@ def generate_command(
         raise click.UsageError("--against outputs crmsh text, and cannot be combined with --scope or another --format")
     if scope is not None and output_format not in (None, "xml"):
         raise click.UsageError("--scope requires --format xml")
+    cluster = access.gateway_for(against)
     parsed = read_topology(topology, overlays)
     _warn(parsed.warnings)
     if services is not None:
@@ -123,15 +130,15 @@ def generate_command(
         text = _render(model, output_format, scope)
         _warn(check_change(None, new_cib(configuration(model)), allowed))
     else:
-        text = _render_update(parsed, against, allowed)
+        text = _render_update(parsed, against, cluster, allowed)
     if output is None or output == "-":
-        click.echo(text, nl=False)
+        echo_data(text)
     else:
         # An update can repeat a password that the cluster already has.
         write_atomically(output, text, private=against is not None)
 
 
-def _render_update(topology: Topology, against: str, allowed: tuple[str, ...]) -> str:
+def _render_update(topology: Topology, against: str, cluster: Gateway | None, allowed: tuple[str, ...]) -> str:
     from quorate.cib.check import check_change
     from quorate.cib.document import load_document
     from quorate.cib.generate.xml import configuration, new_cib
@@ -139,7 +146,7 @@ def _render_update(topology: Topology, against: str, allowed: tuple[str, ...]) -
     from quorate.cib.plan.update import update
     from quorate.cib.topology.build import build
 
-    current = load_document(against).root
+    current = load_document(against, cluster).root
     updated = update(current, new_cib(configuration(build(topology))), topology.implied)
     text = render_update(current, updated.cib)
     _warn(updated.warnings)
@@ -176,12 +183,13 @@ def schema_command() -> None:
 
 
 @cib.command("verify")
-@click.argument("file", metavar="TOPOLOGY|CIB")
+@click.argument("file", metavar="TOPOLOGY|CIB|live")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as JSON on standard output.")
 @click.option(
     "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
 )
-def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
+@cluster_options
+def verify_command(file: str, as_json: bool, overlays: tuple[str, ...], access: Access) -> None:
     """Validate a topology or CIB with Pacemaker's schema and crm_verify.
 
     A CIB may be XML or crmsh text. Warnings from crm_verify count as errors. The parameters of fencing devices are
@@ -190,7 +198,7 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
     \b
     Examples:
       quorate cib verify topology.yaml
-      cibadmin --query > now.xml && quorate cib verify now.xml --json
+      quorate cib verify live --host root@n1 --json
 
     \b
     Exit codes: 0 valid; 1 invalid; 2 bad input; 3 crm_verify is not installed.
@@ -203,7 +211,7 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...]) -> None:
 
     warnings: tuple[str, ...] = ()
     try:
-        text = read_source(file)
+        text = read_source(file, access.gateway_for(file))
         if overlays or is_topology(text):
             topology = read_topology(file, overlays)
             warnings = topology.warnings
@@ -241,7 +249,7 @@ def _check_fence_parameters(xml: str, name: str) -> tuple[list[str], tuple[str, 
 
 def _warn(warnings: Iterable[str]) -> None:
     for warning in warnings:
-        click.echo(f"warning: {warning}", err=True)
+        echo(f"warning: {warning}", err=True)
 
 
 def _print_verdict(file: str, problem: Problem | None, warnings: tuple[str, ...]) -> None:

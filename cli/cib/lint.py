@@ -5,11 +5,12 @@ from __future__ import annotations
 import click
 
 from quorate.cib.agent_metadata import BuiltinCatalogue, InstalledCatalogue
-from quorate.cib.document import document_of_text, read_source, source_name
 from quorate.cib.lint import report
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import RULES
 from quorate.cib.lint.run import lint, select_rules, skipped_checks
+from quorate.cli.access import Access, cluster_options
+from quorate.cli.output import echo
 
 _SEVERITIES = [severity.value for severity in Severity]
 
@@ -40,10 +41,12 @@ _SEVERITIES = [severity.value for severity in Severity]
 )
 @click.option("--group/--no-group", default=True, help="Group repeated findings of a rule in text output (default).")
 @click.option("--rules", "list_rules", is_flag=True, help="List all rules and exit.")
+@cluster_options
 @click.pass_context
 def lint_command(
     context: click.Context,
     source: str | None,
+    access: Access,
     output_format: str,
     only: str | None,
     ignore: str | None,
@@ -75,10 +78,10 @@ def lint_command(
         raise click.UsageError("Missing argument 'CIB|TOPOLOGY|live|-'.")
     rules = select_rules(_split_ids(only), _split_ids(ignore), Severity(severity))
     catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
-    document = document_of_text(read_source(source), source_name(source))
+    document = access.document(source)
     findings = lint(document, rules, catalogue, Severity(severity))
     for message in skipped_checks(document, rules, catalogue) if agents else ():
-        click.echo(f"{document.name}: {message}", err=True)
+        echo(f"{document.name}: {message}", err=True)
     as_text = report.as_grouped_text if group else report.as_text
     if output_format == "json":
         click.echo(report.as_json(document, findings))
@@ -86,8 +89,8 @@ def lint_command(
         click.echo(report.as_sarif(document, findings, rules))
     else:
         for line in as_text(document, findings):
-            click.echo(line)
-        click.echo(f"{document.name}: {report.summary(findings)}", err=True)
+            echo(line)
+        echo(f"{document.name}: {report.summary(findings)}", err=True)
     context.exit(1 if any(finding.rule.severity is not Severity.NOTE for finding in findings) else 0)
 
 

@@ -12,8 +12,11 @@ from quorate.cib.files import write_atomically
 from quorate.cib.migrate.importer import UNKNOWN_ADDRESS, import_cib
 from quorate.cib.migrate.switch import migrate
 from quorate.cib.plan.apply import SettleTimeout
+from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.generate import ALLOW
-from quorate.cli.cib.plan import LAB, TIMEOUT, open_cluster
+from quorate.cli.cib.plan import TIMEOUT
+from quorate.cli.output import echo, echo_data
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.addresses import lookup
 
@@ -28,7 +31,8 @@ from quorate.lib.system.addresses import lookup
     multiple=True,
     help="The address of NODE. By default it is taken from the resources, or its name is resolved. Can be repeated.",
 )
-def import_command(source: str, output: str | None, addresses: tuple[str, ...]) -> None:
+@cluster_options
+def import_command(source: str, output: str | None, addresses: tuple[str, ...], access: Access) -> None:
     """Describe an existing cluster as a topology, and list what cannot be imported.
 
     Galera, RabbitMQ, Apache and OpenStack resources become services with the same ids. The list goes to standard
@@ -37,7 +41,7 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...]) 
 
     \b
     Examples:
-      quorate cib import live -o topology.yaml
+      quorate cib import live -o topology.yaml --host root@n1
       quorate cib import saved.xml --address n1=192.0.2.11 --address n2=192.0.2.12 --address n3=192.0.2.13
 
     \b
@@ -45,13 +49,15 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...]) 
     """
     if output and output != "-" and Path(output).is_file():
         raise Problem(f"{output} exists and may have your edits: remove it, or choose another file")
-    imported = import_cib(load_document(source).root, dict(each.partition("=")[::2] for each in addresses), _resolve)
+    cluster = access.gateway_for(source)
+    known = dict(each.partition("=")[::2] for each in addresses)
+    imported = import_cib(load_document(source, cluster).root, known, lambda host: _resolve(host, cluster))
     if output is None or output == "-":
-        click.echo(imported.text, nl=False)
+        echo_data(imported.text)
     else:
         write_atomically(output, imported.text)
     for note in imported.notes:
-        click.echo(note, err=True)
+        echo(note, err=True)
     if imported.without_address:
         raise Failed(
             f"no address found for {', '.join(imported.without_address)}: replace {UNKNOWN_ADDRESS} in the topology, "
@@ -59,11 +65,19 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...]) 
         )
 
 
-def _resolve(host: str) -> str:
-    """Return the first address of *host* that other nodes can use. Debian resolves a node's own name to 127.0.1.1."""
+def _resolve(host: str, cluster: Gateway | None) -> str:
+    """Return the first address of *host* that other nodes can use. Debian resolves a node's own name to 127.0.1.1.
+
+    The name is resolved on a node of *cluster*, if there is one: a workstation may know it by another network.
+    """
     try:
-        found = [ipaddress.ip_address(each) for each in lookup(host)]
-    except OSError:
+        if cluster is None:
+            addresses = list(lookup(host))
+        else:
+            lines = cluster.run(["getent", "ahosts", "--", host]).out.splitlines()
+            addresses = [line.partition(" ")[0] for line in lines]
+        found = [ipaddress.ip_address(each) for each in addresses]
+    except (OSError, ValueError):
         return ""
     return next((str(each) for each in found if not (each.is_loopback or each.is_link_local)), "")
 
@@ -73,8 +87,8 @@ def _resolve(host: str) -> str:
 @click.option("--dry-run", is_flag=True, help="Only check the cluster and list the resources that would be switched.")
 @ALLOW
 @TIMEOUT
-@LAB
-def migrate_command(source: str, dry_run: bool, allowed: tuple[str, ...], timeout: float, lab: str | None) -> None:
+@cluster_options
+def migrate_command(source: str, dry_run: bool, allowed: tuple[str, ...], timeout: float, access: Access) -> None:
     """Switch running resources to or from the ocf:quorate agents, without restarting them.
 
     Each resource that has another agent in the given file gets its definition from there. The cluster is in maintenance
@@ -89,5 +103,5 @@ def migrate_command(source: str, dry_run: bool, allowed: tuple[str, ...], timeou
     Exit codes: 0 success; 1 failed; 2 invalid input, or the cluster is not healthy; 3 tool or cluster unavailable;
     5 the old agents were restored.
     """
-    cluster, wanted = open_cluster(lab), document_of(source).root
-    migrate(cluster, wanted, SettleTimeout(timeout), click.echo, dry_run=dry_run, allowed=allowed)
+    wanted = document_of(source).root
+    migrate(access.gateway, wanted, SettleTimeout(timeout), echo, dry_run=dry_run, allowed=allowed)

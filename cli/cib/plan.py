@@ -4,30 +4,28 @@ from __future__ import annotations
 
 import json
 import sys
+from collections.abc import Iterable
 
 import click
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.check import check_change
-from quorate.cib.document import LIVE, Document, document_of, parse_document
+from quorate.cib.document import LIVE, document_of, parse_document
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
-from quorate.cib.plan.cluster import Cluster, LocalCluster, query
 from quorate.cib.plan.diff import REMOVED, Change, annotate_leftovers, differences
 from quorate.cib.plan.merge import merge_configuration
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.push import LOAD_METHODS
-from quorate.cib.plan.reloading import Reloadable, builtin_reloadable_parameters, read_reloadable_parameters
+from quorate.cib.plan.reloading import builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
 from quorate.cib.yaml_source import read_text
+from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.generate import ALLOW
 from quorate.cli.cib.plan_text import change_lines, plan_lines
-from quorate.lab.cluster.lab import open_lab
-from quorate.lab.cluster.plan_adapter import LabCluster
-from quorate.lab.docker import engine
-from quorate.lib.errors import Problem
+from quorate.cli.output import echo
+from quorate.lib.untrusted import printable
 
-LAB = click.option("--lab", "lab", metavar="NAME", help="Use the lab NAME as the live cluster instead of this machine.")
 JSON = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 TIMEOUT = click.option(
     "--timeout",
@@ -41,9 +39,9 @@ TIMEOUT = click.option(
 @click.command("diff")
 @click.argument("old")
 @click.argument("new", default=LIVE)
-@LAB
+@cluster_options
 @JSON
-def diff_command(old: str, new: str, lab: str | None, as_json: bool) -> None:
+def diff_command(old: str, new: str, access: Access, as_json: bool) -> None:
     """Show the semantic differences between the configurations OLD and NEW (default: live).
 
     Each can be a topology file, CIB XML, crmsh text, '-' for standard input, or 'live'. Attribute set ids, irrelevant
@@ -57,7 +55,7 @@ def diff_command(old: str, new: str, lab: str | None, as_json: bool) -> None:
     \b
     Exit codes: 0 equivalent; 1 different; 2 invalid input; 3 cluster unavailable.
     """
-    changes = _differences(old, new, lab)
+    changes = _differences(old, new, access)
     _print_changes(changes, as_json)
     if not as_json and not changes:
         click.echo("no difference")
@@ -67,9 +65,9 @@ def diff_command(old: str, new: str, lab: str | None, as_json: bool) -> None:
 @click.command("drift")
 @click.argument("topology", metavar="TOPOLOGY")
 @click.argument("current", metavar="[live|CIB]", default=LIVE)
-@LAB
+@cluster_options
 @JSON
-def drift_command(topology: str, current: str, lab: str | None, as_json: bool) -> None:
+def drift_command(topology: str, current: str, access: Access, as_json: bool) -> None:
     """Show how the cluster has drifted from TOPOLOGY: '+' is in the cluster only, '-' in the topology only.
 
     Differences that were probably left by a manual command (ban, standby, stop) are marked.
@@ -82,7 +80,7 @@ def drift_command(topology: str, current: str, lab: str | None, as_json: bool) -
     \b
     Exit codes: 0 no drift; 1 drift found; 2 invalid input; 3 cluster unavailable.
     """
-    changes = annotate_leftovers(_differences(topology, current, lab), "new")
+    changes = annotate_leftovers(_differences(topology, current, access), "new")
     _print_changes(changes, as_json)
     if not as_json:
         leftover_count = sum(bool(change.note) for change in changes)
@@ -106,10 +104,10 @@ def drift_command(topology: str, current: str, lab: str | None, as_json: bool) -
     "--prune", is_flag=True, help="Also remove every resource, constraint and setting that NEW does not have."
 )
 @ALLOW
-@LAB
+@cluster_options
 @JSON
 def plan_command(
-    new: str, against: str, file: str | None, prune: bool, allowed: tuple[str, ...], lab: str | None, as_json: bool
+    new: str, against: str, file: str | None, prune: bool, allowed: tuple[str, ...], access: Access, as_json: bool
 ) -> None:
     """Show what loading NEW (a topology or CIB) would change, and which actions Pacemaker would take.
 
@@ -120,41 +118,33 @@ def plan_command(
     \b
     Examples:
       quorate cib plan topology.yaml --save change.plan
-      quorate cib plan topology.yaml --lab quorate
+      quorate cib plan topology.yaml --host admin@n1
       quorate cib plan new.xml --against saved.xml --json
 
     \b
     Exit codes: 0 success; 1 configuration rejected by the scheduler; 2 invalid input or refused;
     3 tool or cluster unavailable.
     """
-    reloadable: Reloadable = builtin_reloadable_parameters
-    if against == LIVE:
-        cluster = open_cluster(lab)
-        current = parse_document(query(cluster), cluster.name)
-        reloadable = read_reloadable_parameters(cluster)
-    elif lab is not None:
-        raise Problem("--lab and --against are mutually exclusive: plan against either a lab or a saved CIB")
-    else:
-        current = _document(against, lab)
-    stated = _document(new, lab)
+    cluster = access.gateway_for(against, new)
+    current, stated = document_of(against, cluster), document_of(new, cluster)
+    reloadable = read_reloadable_parameters(access.gateway) if against == LIVE else builtin_reloadable_parameters
     updated = Update(stated.root, ()) if prune else update(current.root, stated.root, stated.implied)
     checked = check_change(current.root, merge_configuration(current.root, updated.cib), allowed)
     plan = make_plan(current.root, updated.cib, reloadable)
     for warning in (*updated.warnings, *checked):
-        click.echo(f"warning: {warning}", err=True)
+        echo(f"warning: {warning}", err=True)
     if file is not None:
         save(plan, file)
     if as_json:
         click.echo(json.dumps(plan.as_json(), indent=2))
         return
-    for line in plan_lines(plan):
-        click.echo(line)
+    _print_lines(plan_lines(plan))
     if kept := [each for each in differences(normalize(updated.cib), normalize(stated.root)) if each.action == REMOVED]:
-        click.echo(f"Not in {stated.name}, and kept unless you add --prune:")
+        echo(f"Not in {stated.name}, and kept unless you add --prune:")
         for change in kept:
-            click.echo(f"  {change.label}")
+            echo(f"  {change.label}")
     if file is not None:
-        click.echo(f"saved: {file}")
+        echo(f"saved: {file}")
 
 
 @click.command("apply")
@@ -169,27 +159,27 @@ def plan_command(
 )
 @click.option("--rollback-on-failure", is_flag=True, help="Restore the previous configuration if verification fails.")
 @TIMEOUT
-@LAB
+@cluster_options
 @JSON
 def apply_command(
-    file: str, method: str, rollback_on_failure: bool, timeout: float, lab: str | None, as_json: bool
+    file: str, method: str, rollback_on_failure: bool, timeout: float, access: Access, as_json: bool
 ) -> None:
     """Apply PLAN (from `quorate cib plan --save`), wait for the cluster to settle, and verify the result.
 
     The plan is rejected if the configuration changed after it was made. The previous CIB is backed up in
-    ~/.local/state/quorate/cib.
+    ~/.local/state/quorate/cib on this machine, which also needs Pacemaker's command-line tools.
 
     \b
     Examples:
       quorate cib apply change.plan --rollback-on-failure
-      quorate cib apply change.plan --with cibadmin --lab quorate
+      quorate cib apply change.plan --with cibadmin --host admin@n1 --host admin@n2
 
     \b
     Exit codes: 0 success; 1 loading or verification failed; 2 invalid input; 3 tool or cluster unavailable;
     4 the configuration changed after the plan was made; 5 rolled back.
     """
     outcome = apply(
-        load(file), open_cluster(lab), method=method, rollback=rollback_on_failure, timeout=SettleTimeout(timeout)
+        load(file), access.gateway, method=method, rollback=rollback_on_failure, timeout=SettleTimeout(timeout)
     )
     _print_outcome(outcome, "applied and verified" if outcome.backup else "nothing to do", as_json)
 
@@ -197,9 +187,9 @@ def apply_command(
 @click.command("rollback")
 @click.argument("backup")
 @TIMEOUT
-@LAB
+@cluster_options
 @JSON
-def rollback_command(backup: str, timeout: float, lab: str | None, as_json: bool) -> None:
+def rollback_command(backup: str, timeout: float, access: Access, as_json: bool) -> None:
     """Restore the configuration from BACKUP (written by `quorate cib apply`) and verify the result.
 
     The current CIB is backed up first. Resources that have failed since BACKUP was written are cleaned up.
@@ -214,35 +204,27 @@ def rollback_command(backup: str, timeout: float, lab: str | None, as_json: bool
     """
     document = parse_document(read_text(backup), backup)
     outcome = roll_back(
-        document.xml(), open_cluster(lab), timeout=SettleTimeout(timeout), backup_dir=backups.default_directory()
+        document.xml(), access.gateway, timeout=SettleTimeout(timeout), backup_dir=backups.default_directory()
     )
     _print_outcome(outcome, "rolled back and verified", as_json)
 
 
-def open_cluster(lab: str | None) -> Cluster:
-    """Return the lab named by ``--lab``, or else the cluster that this machine is a node of."""
-    return LocalCluster() if lab is None else LabCluster(open_lab(lab, engine.connect()))
+def _differences(old: str, new: str, access: Access) -> tuple[Change, ...]:
+    cluster = access.gateway_for(old, new)
+    return differences(*(normalize(document_of(source, cluster).root) for source in (old, new)))
 
 
-def _document(source: str, lab: str | None) -> Document:
-    if source == LIVE:
-        cluster = open_cluster(lab)
-        return parse_document(query(cluster), cluster.name)
-    return document_of(source)
-
-
-def _differences(old: str, new: str, lab: str | None) -> tuple[Change, ...]:
-    if lab is not None and LIVE not in (old, new):
-        raise Problem("--lab requires one of the two configurations to be 'live'")
-    return differences(*(normalize(_document(source, lab).root) for source in (old, new)))
+def _print_lines(lines: Iterable[str]) -> None:
+    for line in lines:
+        # The lines quote only XML, which cannot contain ESC. So every ESC belongs to one of our colours.
+        click.echo(printable(line, keep="\x1b"))
 
 
 def _print_changes(changes: tuple[Change, ...], as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps([change.as_json() for change in changes], indent=2))
         return
-    for line in change_lines(changes):
-        click.echo(line)
+    _print_lines(change_lines(changes))
 
 
 def _print_outcome(outcome: Outcome, success: str, as_json: bool) -> None:
@@ -257,11 +239,11 @@ def _print_outcome(outcome: Outcome, success: str, as_json: bool) -> None:
         click.echo(json.dumps(data, indent=2))
     else:
         for line in outcome.differences:
-            click.echo(click.style(f"verification failed: {line}", fg="red"))
+            echo(f"verification failed: {line}", colour="red")
         for line in outcome.warnings:
-            click.echo(f"warning: {line}")
+            echo(f"warning: {line}")
         if not outcome.differences:
-            click.echo(f"{success}{f' ({outcome.seconds:.0f} s)' if outcome.backup else ''}")
+            echo(f"{success}{f' ({outcome.seconds:.0f} s)' if outcome.backup else ''}")
         if backup is not None:
-            click.echo(f"CIB backup: {backup}")
+            echo(f"CIB backup: {backup}")
     sys.exit(1 if outcome.differences else 0)

@@ -11,14 +11,15 @@ from rich.markup import escape
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
-from quorate.cib.document import document_of
 from quorate.cib.files import refuse_overwriting, write_atomically
 from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
 from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
+from quorate.cli.access import Access, cluster_options
 from quorate.lib.errors import Inconclusive, Problem
+from quorate.lib.untrusted import printable
 
 _STYLE = {VALID: "green", INVALID: "bold red", NO_QUORUM: "yellow", UNKNOWN: "dim"}
 _EXIT_CODES = {VALID: 0, INVALID: 1, UNKNOWN: Inconclusive.exit_code}
@@ -63,8 +64,10 @@ _MAX_ACTIONS_SHOWN = 12
 @click.option("--json", "as_json", is_flag=True, help="Print the full result as JSON.")
 @click.option("--html", metavar="FILE", help="Also write a self-contained HTML report to FILE.")
 @click.option("-q", "--quiet", is_flag=True, help="Print only violations, unknown verdicts and the summary.")
+@cluster_options
 def prove_command(
     file: str,
+    access: Access,
     active: int | None,
     services: tuple[str, ...],
     without: tuple[str, ...],
@@ -97,7 +100,7 @@ def prove_command(
     Exit codes: 0 all invariants hold; 1 violation; 2 invalid input; 3 crm_simulate missing; 4 unknown verdict.
     """
     refuse_overwriting(html, file)
-    document = document_of(file)
+    document = access.document(file)
     declared = from_topology(document.topology) if document.topology else Invariants()
     invariants = _apply_overrides(declared, active, services, without, even_split)
     options = Options(depth, samples, seed, jobs or 0, limit, time_limit, only=only, symmetry=not no_symmetry)
@@ -155,33 +158,35 @@ def _print(proof: Proof, quiet: bool) -> None:
     if not quiet:
         console.print(matrix(proof))
         for line in proof.assumptions:
-            console.print(f"assumed: {line}", style="dim", markup=False)
+            _print_line(console, f"assumed: {line}", style="dim")
         for line in proof.not_checked:
-            console.print(line, style="dim", markup=False)
+            _print_line(console, line, style="dim")
     for line in proof.unknown:
-        console.print(f"unknown: {line}", style="yellow", markup=False)
+        _print_line(console, f"unknown: {line}", style="yellow")
     for example in proof.counterexamples:
         _print_example(console, example)
-    console.print(
+    _print_line(
+        console,
         f"{proof.name}: {report.summary(proof)}",
         style="red" if proof.counterexamples else "green" if proof.proven else "yellow",
-        markup=False,
     )
+
+
+def _print_line(console: Console, text: str, style: str | None = None) -> None:
+    console.print(printable(text), style=style, markup=False)
 
 
 def _print_example(console: Console, example: Counterexample) -> None:
-    console.print(
-        f"violated: {example.violation.invariant}: {example.violation.message}", style="bold red", markup=False
-    )
-    console.print(f"  {example.trigger}", markup=False)
+    _print_line(console, f"violated: {example.violation.invariant}: {example.violation.message}", style="bold red")
+    _print_line(console, f"  {example.trigger}")
     for line in example.causes:
-        console.print(f"  because {line}", markup=False)
+        _print_line(console, f"  because {line}")
     for action in example.actions[:_MAX_ACTIONS_SHOWN]:
-        console.print(f"    {action}", style="dim", markup=False)
+        _print_line(console, f"    {action}", style="dim")
     if len(example.actions) > _MAX_ACTIONS_SHOWN:
-        console.print(f"    and {len(example.actions) - _MAX_ACTIONS_SHOWN} more", style="dim", markup=False)
+        _print_line(console, f"    and {len(example.actions) - _MAX_ACTIONS_SHOWN} more", style="dim")
     if example.scores:
-        console.print(f"  scores: {'; '.join(example.scores)}", style="dim", markup=False)
+        _print_line(console, f"  scores: {'; '.join(example.scores)}", style="dim")
 
 
 def matrix(proof: Proof) -> Table:
@@ -194,17 +199,17 @@ def matrix(proof: Proof) -> Table:
         :8
     ]
     for name in shown:
-        grid.add_column(f"{name.removesuffix('-clone')}\n({proof.services[name]})", justify="right")
+        grid.add_column(f"{escape(printable(name.removesuffix('-clone')))}\n({proof.services[name]})", justify="right")
     for name in ("violated", "fenced", "verdict"):
         grid.add_column(name)
     for result in proof.results:
         style = _STYLE[result.verdict]
         grid.add_row(
-            escape(str(result.case)),
+            escape(printable(str(result.case))),
             str(result.weight),
             *(_cell(proof, result, name) for name in shown),
             " ".join(name for name in NAMES if result.violates(name)),
-            escape(" ".join(result.fenced)),
+            escape(printable(" ".join(result.fenced))),
             f"[{style}]{result.verdict}[/]",
         )
     return grid

@@ -9,21 +9,24 @@ from typing import Any
 
 import click
 
-from quorate.cib.document import LIVE, Document, document_of, parse_document
+from quorate.cib.document import LIVE
 from quorate.cib.query.values import format_score
 from quorate.cib.why import Answer, Cause, why
-from quorate.lab.cluster.lab import open_lab
-from quorate.lab.docker import engine
-from quorate.lib.errors import Problem
+from quorate.cli.access import Access, cluster_options
+from quorate.cli.output import echo
 
 
 @click.command("why")
 @click.argument("resource")
 @click.argument("node", required=False, default="")
 @click.option(
-    "--cib", "source", metavar="FILE", help="CIB (XML or crmsh), topology file, '-' for stdin, or 'live' (default)."
+    "--cib",
+    "source",
+    default=LIVE,
+    metavar="FILE",
+    help="CIB (XML or crmsh), topology file, '-' for stdin, or 'live' (default).",
 )
-@click.option("--lab", "lab", metavar="NAME", help="Read the current CIB of the lab NAME.")
+@cluster_options
 @click.option(
     "--at",
     metavar="TIME",
@@ -32,7 +35,7 @@ from quorate.lib.errors import Problem
 @click.option("--no-proposals", is_flag=True, help="Report only the causes; do not simulate changes.")
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 def why_command(
-    resource: str, node: str, source: str | None, lab: str | None, at: str | None, no_proposals: bool, as_json: bool
+    resource: str, node: str, source: str, access: Access, at: str | None, no_proposals: bool, as_json: bool
 ) -> None:
     """Explain why RESOURCE is or is not running, optionally on NODE.
 
@@ -43,15 +46,13 @@ def why_command(
     Examples:
       quorate cib why keystone n2
       quorate cib why vip --cib cib.xml --json
-      quorate cib why galera-clone --lab quorate
+      quorate cib why galera-clone --host root@n1
 
     \b
     Exit codes: 0 success; 2 unknown resource or node, or invalid input; 3 cluster unreachable or crm_simulate missing.
     """
-    if lab is not None and source is not None:
-        raise Problem("give --cib or --lab, not both")
-    document = _read_lab_cib(lab) if lab is not None else document_of(source or LIVE)
-    if at is None and (lab is not None or (source or LIVE) == LIVE):
+    document = access.document(source)
+    if at is None and source == LIVE:
         at = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     answers = why(document, resource, node, at=at, propose=not no_proposals)
     if as_json:
@@ -60,11 +61,7 @@ def why_command(
         )
     else:
         for number, answer in enumerate(answers):
-            click.echo(("\n" if number else "") + "\n".join(_answer_lines(answer)))
-
-
-def _read_lab_cib(name: str) -> Document:
-    return parse_document(open_lab(name, engine.connect()).cib(), f"lab {name}")
+            echo(("\n" if number else "") + "\n".join(_answer_lines(answer)))
 
 
 def _answer_lines(answer: Answer) -> Iterator[str]:

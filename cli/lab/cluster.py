@@ -9,12 +9,9 @@ from pathlib import Path
 import click
 from rich.console import Console
 
-from quorate.admin.status.command import show
-from quorate.cli.status import WATCH, MonitoringPlugin
 from quorate.lab import layout, paths
 from quorate.lab.cluster import bringup, catalog, cloud, state
 from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.cluster.status import status as lab_status
 from quorate.lab.docker import containers, engine
 from quorate.lab.images import apt
 from quorate.lab.logs import collect
@@ -57,6 +54,7 @@ def lab() -> None:
     \b
     Examples:
       quorate lab up
+      quorate status --lab quorate
       quorate lab exec n1 -- crm_mon -1
       quorate lab up --name second --subnet 172.30.78.0/24
       quorate lab collect -o report.tar.gz
@@ -134,22 +132,6 @@ def down(name: str, images: bool) -> None:
     with state.exclusive_lock(name):
         existed = bringup.down(name, engine.connect(), ConsoleProgress(Console()), with_images=images)
     click.echo(f"lab {name!r} was removed" if existed else f"there was no lab {name!r}")
-
-
-@lab.command(cls=MonitoringPlugin)
-@NAME
-@click.option("--json", "as_json", is_flag=True, help="Print the status as JSON.")
-@WATCH
-def status(name: str, as_json: bool, watch: int | None) -> int:
-    """Show `quorate status` for the lab. Exits with 0 only if every instance is started and usable.
-
-    \b
-    Examples:
-      quorate lab status
-      quorate lab status --json
-    """
-    opened = _open(name)
-    return show(lambda: lab_status(opened), as_json=as_json, watch=watch)
 
 
 @lab.command(name="exec", context_settings={"ignore_unknown_options": True})

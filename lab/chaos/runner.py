@@ -16,6 +16,7 @@ from pathlib import Path
 
 import docker.errors
 
+from quorate.admin.status.command import collect as collect_status
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.chaos import cpu_load
@@ -29,7 +30,6 @@ from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health, provision, state
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.status import status
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
@@ -231,7 +231,7 @@ class _Run:
         """Wait until the fault is to be healed, and sample the status meanwhile if the scenario asks for that."""
         end = time.monotonic() + self.scenario.hold
         while self.scenario.samples_status and end - time.monotonic() > STATUS_INTERVAL:
-            report = status(self.lab)
+            report = collect_status(self.lab.remote)
             self.log.mark(history.STATUS, healthy=not report.verdict, summary=report.summary)
             self.progress.detail(report.summary)
             time.sleep(STATUS_INTERVAL)

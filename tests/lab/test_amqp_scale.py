@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.lab.cluster import health
-from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import Lab
+from quorate.lib.cluster.gateway import Gateway
 from tests.bench.amqp_scale import run
 from tests.bench.amqp_scale.settings import Settings
 
@@ -32,7 +32,7 @@ def test_rpc_calls_succeed_before_and_after_a_broker_is_killed(lab: Lab) -> None
         assert recovery.reconnected_s is not None
         assert recovery.unreachable == ()
         assert {item.node for item in report.brokers} == set(lab.nodes)
-        vhosts = [row["name"] for row in Ctl(command_runner(lab)).rows("list_vhosts", "name")]
+        vhosts = [row["name"] for row in Ctl(Gateway(lab.remote, lab.nodes[0])).rows("list_vhosts", "name")]
         assert run.VHOST not in vhosts
     finally:
         lab.wait_healthy(120)

@@ -56,7 +56,7 @@ class Cluster:
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key"], check=True)
         (directory / "known_hosts").write_text(f"* {(directory / 'key.pub').read_text()}")
         hosts = "".join(f"Host {name}\nHostName {address}\n" for name, address in ADDRESSES.items())
-        (directory / "ssh").write_text(f"IdentityFile key\nUserKnownHostsFile known_hosts\n{hosts}")
+        (directory / "ssh").write_text(f"User root\nIdentityFile key\nUserKnownHostsFile known_hosts\n{hosts}")
         self.quorate("config render topology.yaml -o site").check_returncode()
         self.quorate("cib generate topology.yaml -o cib.xml").check_returncode()
 
@@ -228,7 +228,7 @@ def test_running_servers_are_checked_as_well_as_their_files(cluster: Cluster) ->
     start = f"""echo '{SMALL_VM}' >>/etc/rabbitmq/rabbitmq-env.conf
         galera_new_cluster; systemctl start haproxy apache2 rabbitmq-server"""
     with cluster.fault("n1", start, "systemctl stop haproxy apache2 rabbitmq-server mariadb"):
-        assert cluster.findings(f"{checks} n1 n2") == set()
+        assert cluster.findings(f"{checks} --host n1 --host n2") == set()
         node.sh("""mariadb -e 'SET GLOBAL innodb_flush_log_at_trx_commit = 0'
             runuser -u rabbitmq -- prlimit --nofile=1024 --pid $(pgrep -x beam.smp)""")
         subjects = ("innodb_flush_log_at_trx_commit", "beam.smp")
@@ -264,7 +264,9 @@ def test_keys_that_differ_are_found_and_never_transmitted(cluster: Cluster) -> N
         for index, (inject, undo) in enumerate(KEYS.values()):
             faults.enter_context(cluster.fault("n3", *(s.replace("saved", f"saved{index}") for s in (inject, undo))))
         for _ in range(2):
-            assert cluster.findings("--check keys --ssh /root/spy n1 n2 n3") == {("", "error", path) for path in KEYS}
+            assert cluster.findings("--check keys --ssh /root/spy --host n1 --host n2 --host n3") == {
+                ("", "error", path) for path in KEYS
+            }
         traffic = cluster.nodes["n1"].sh("cat /root/traffic")
     replies = [json.loads(line) for line in traffic.splitlines() if line.startswith("{")]
     digests = [{key["digest"] for key in reply["facts"]["keys"].values()} - {""} for reply in replies]
@@ -279,12 +281,12 @@ def test_horizon_keys_generated_by_each_node_are_found(cluster: Cluster) -> None
     with cluster.fault("n1", *hidden(HORIZON)), cluster.fault("n2", *hidden(HORIZON)):
         store = "/var/lib/openstack-dashboard/secret-key/.secret_key_store"
         with cluster.fault("n2", f"echo generated >{store}", f"rm {store}"):
-            assert cluster.findings("--check keys n1 n2") == {("", "error", store)}
+            assert cluster.findings("--check keys --host n1 --host n2") == {("", "error", store)}
 
 
 def test_different_cluster_names(cluster: Cluster) -> None:
     with cluster.fault("n2", *option("wsrep_cluster_name=other")):
-        assert cluster.findings("--check galera n1 n2") == {("", "error", "wsrep_cluster_name")}
+        assert cluster.findings("--check galera --host n1 --host n2") == {("", "error", "wsrep_cluster_name")}
 
 
 def test_a_firewall_that_drops_or_rejects(cluster: Cluster) -> None:
@@ -292,11 +294,11 @@ def test_a_firewall_that_drops_or_rejects(cluster: Cluster) -> None:
         assert cluster.findings("--check ports") == {("n1", "error", "n2")}
     with cluster.fault("n2", *firewall("-p tcp ! --dport 22 --syn -j REJECT --reject-with icmp-host-prohibited")):
         assert cluster.findings("--check ports") == {("n1", "unknown", "n2")}
-        assert ("n1", "error", "n2") in cluster.findings("--check ports n1 n2")
+        assert ("n1", "error", "n2") in cluster.findings("--check ports --host n1 --host n2")
     with cluster.fault("n2", *listener("0.0.0.0", 4369)):
-        assert cluster.findings("--check ports n1 n2") == set()
+        assert cluster.findings("--check ports --host n1 --host n2") == set()
         with cluster.fault("n2", *firewall("-p tcp --dport 4369 -j REJECT")):
-            assert cluster.findings("--check ports n1 n2") == {("n1", "error", "n2")}
+            assert cluster.findings("--check ports --host n1 --host n2") == {("n1", "error", "n2")}
 
 
 def test_clock_skew(cluster: Cluster) -> None:
@@ -309,12 +311,12 @@ def test_clock_skew(cluster: Cluster) -> None:
     path, restart = "/etc/ssh/sshd_config.d/clock.conf", "systemctl restart ssh"
     inject = f"echo SetEnv FAKETIME=-90 LD_PRELOAD=/usr/lib/{library.name} >{path}; {restart}"
     with cluster.fault("n3", inject, f"rm {path}; {restart}"):
-        assert cluster.findings("--check clock n1 n2 n3") == {("n3", "error", "skew")}
+        assert cluster.findings("--check clock --host n1 --host n2 --host n3") == {("n3", "error", "skew")}
 
 
 def test_an_unreachable_node_is_unknown(cluster: Cluster) -> None:
     with cluster.fault("n3", "systemctl stop ssh", "systemctl start ssh"):
-        assert cluster.findings("--check keys n1 n2 n3") == {("n3", "unknown", "n3")}
+        assert cluster.findings("--check keys --host n1 --host n2 --host n3") == {("n3", "unknown", "n3")}
 
 
 def test_a_node_without_the_package_is_checked(cluster: Cluster) -> None:
@@ -323,6 +325,6 @@ def test_a_node_without_the_package_is_checked(cluster: Cluster) -> None:
         for fault in (*map(hidden, paths), option("binlog_format=MIXED")):
             faults.enter_context(cluster.fault("n3", *fault))
         expected = {("n3", "error", paths[-1]), ("n3", "error", "binlog_format")}
-        assert cluster.findings("--check packages --check galera n1 n3") == expected
+        assert cluster.findings("--check packages --check galera --host n1 --host n3") == expected
         with cluster.fault("n3", *hidden(CIB)):
-            assert cluster.findings("--check packages n3") == {("n3", "warning", paths[-1])}
+            assert cluster.findings("--check packages --host n3") == {("n3", "warning", paths[-1])}

@@ -7,10 +7,10 @@ from contextlib import contextmanager
 
 import pytest
 
+from quorate.admin.status.command import collect as collect_status
 from quorate.admin.status.report import Verdict
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.status import status
 from tests.support.lab.damage import advised_rebuild
 from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.tables import DATABASE, assert_one_primary_component, prepare_database, rows, stopped, write
@@ -51,7 +51,7 @@ def maintenance(lab: Lab, node: str) -> Iterator[None]:
 
 
 def assert_critical(lab: Lab, node: str) -> None:
-    report = status(lab)
+    report = collect_status(lab.remote)
     print(report.as_text())
     critical = {(row.resource, row.node) for row in report.rows if row.verdict is Verdict.CRITICAL}
     assert critical == {("galera", node)}

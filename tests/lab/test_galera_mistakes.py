@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.admin.status.command import collect as collect_status
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.status import status
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.tables import DATABASE, kill, prepare_database, rows, write
 
@@ -100,7 +100,9 @@ def test_stopping_a_joiner_leaves_its_donor_primary(lab: Lab, password: str) -> 
 
 def test_a_failing_sst_is_explained_and_delayed(lab: Lab, password: str) -> None:
     def cause() -> str:
-        return next(row.cause for row in status(lab).rows if (row.resource, row.node) == ("galera", "n3"))
+        return next(
+            row.cause for row in collect_status(lab.remote).rows if (row.resource, row.node) == ("galera", "n3")
+        )
 
     sql(lab, "n1", "ALTER USER mysql@localhost ACCOUNT LOCK")
     try:

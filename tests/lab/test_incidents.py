@@ -17,12 +17,12 @@ import pika
 import pika.exceptions
 import pytest
 
+from quorate.admin.status.command import collect as collect_status
 from quorate.admin.status.report import Report, Row, Verdict
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.status import status
 from quorate.lab.faults import incidents
 from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.process import Processes
@@ -58,7 +58,7 @@ def usable(report: Report, resource: str) -> set[str]:
 
 def await_status(lab: Lab, condition: Callable[[Report], object], timeout: float = 120) -> Report:
     began = time.monotonic()
-    while not condition(report := status(lab)):
+    while not condition(report := collect_status(lab.remote)):
         assert time.monotonic() - began < timeout, report.as_text() + lab.diagnostics()
         time.sleep(2)
     print(f"after {time.monotonic() - began:.0f} s: {report.as_text()}")
@@ -141,7 +141,7 @@ def test_wrong_erlang_cookie(lab: Lab) -> None:
 @pytest.mark.parametrize("fault", [incidents.DELETED_KEYS, incidents.DIFFERENT_KEYS], ids=lambda fault: fault.name)
 def test_unusable_fernet_keys(lab: Lab, fault: Incident) -> None:
     with incident(lab, fault):
-        assert usable(status(lab), "keystone") == {"n1", "n3"}
+        assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}
         await_reason(lab, "n2", "keys", 150)
         report = await_status(lab, lambda report: not rows(report, "keystone")["n2"].answers, 150)
         assert usable(report, "keystone") == {"n1", "n3"}

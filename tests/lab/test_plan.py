@@ -29,9 +29,9 @@ from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.cluster import state as record
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.plan_adapter import LabCluster
 from quorate.lab.docker.archive import File
 from quorate.lab.logs import files
+from quorate.lib.cluster.gateway import Gateway
 
 pytestmark = pytest.mark.usefixtures("polling")
 
@@ -235,7 +235,7 @@ class Deployment:
     def __init__(self, lab: Lab, backup_dir: Path) -> None:
         self.lab = lab
         self.backup_dir = backup_dir
-        self.cluster = LabCluster(lab)
+        self.cluster = Gateway(lab.remote, lab.nodes[0])
         self.configured = parse(lab.cib())
 
     def plan(self, change: Change) -> Plan:

@@ -24,9 +24,9 @@ from quorate.cib.scheduler.runner import parse
 from quorate.lab import services
 from quorate.lab.cluster import health
 from quorate.lab.cluster.lab import Lab
-from quorate.lab.cluster.plan_adapter import LabCluster
 from quorate.lab.docker.archive import File
 from quorate.lab.faults.process import Processes
+from quorate.lib.cluster.gateway import Gateway
 from tests.support.lab.release import HAS_MIRRORS
 from tests.support.lab.tables import kill
 
@@ -74,7 +74,10 @@ def prepared(lab: Lab) -> Iterator[Lab]:
 def load(lab: Lab, new: etree._Element, backup_dir: Path) -> list[str]:
     """Apply the CIB *new*, assert that the result matches the plan, and return the planned effects."""
     plan = make_plan(parse(lab.cib()), new)
-    assert apply(plan, LabCluster(lab), timeout=SettleTimeout(60), backup_dir=backup_dir).differences == ()
+    assert (
+        apply(plan, Gateway(lab.remote, lab.nodes[0]), timeout=SettleTimeout(60), backup_dir=backup_dir).differences
+        == ()
+    )
     return sorted(str(effect) for effect in plan.prediction.effects)
 
 

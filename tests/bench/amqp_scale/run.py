@@ -10,14 +10,14 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from quorate.admin.rabbitmq.collect import policy, read_members, text
-from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.admin.rabbitmq.ctl import Ctl, Row, text
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.cluster.broker_adapter import command_runner
 from quorate.lab.cluster.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.version import version_tuple
 from tests.bench.amqp_scale import usage
 from tests.bench.amqp_scale.connection import Login
 from tests.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
@@ -47,7 +47,8 @@ def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> R
     raise_open_file_limit(settings.connections + 3 * settings.conductors)
     # Thousands of connection errors are expected. They are counted instead of logged.
     logging.getLogger("pika").setLevel(logging.CRITICAL)
-    ctl = Ctl(command_runner(lab, without=settings.kill), timeout=_CTL_TIMEOUT)
+    survivor = next(node for node in lab.nodes if node != settings.kill)
+    ctl = Ctl(Gateway(lab.remote, survivor), timeout=_CTL_TIMEOUT)
     with _vhost(ctl, settings):
         return asyncio.run(_Run(lab, settings, ctl, progress).execute())
 
@@ -61,15 +62,28 @@ def _vhost(ctl: Ctl, settings: Settings) -> Iterator[None]:
     try:
         ctl.text("set_permissions", "--vhost", VHOST, AMQP_USER, ".*", ".*", ".*")
         for row in ctl.rows("list_policies", "--vhost", "/") if settings.queues == "classic" else ():
-            source = policy("/", row)
-            if source.mirrors:
-                definition = str(row.get("definition"))
-                ctl.text(
-                    "set_policy", "--vhost", VHOST, "--apply-to", "queues", source.name, source.pattern, definition
-                )
+            name, pattern, definition = (text(row, key) for key in ("name", "pattern", "definition"))
+            if "ha-mode" in definition:
+                ctl.text("set_policy", "--vhost", VHOST, "--apply-to", "queues", name, pattern, definition)
         yield
     finally:
         ctl.text("delete_vhost", VHOST)
+
+
+def _oldest_version(status: Row) -> str:
+    """Return the oldest RabbitMQ version in the output of ``cluster_status``, or "" if it has none."""
+    versions = status.get("versions")
+    found = [text(each, "rabbitmq_version") for each in versions.values()] if isinstance(versions, dict) else []
+    return min(filter(None, found), key=version_tuple, default="")
+
+
+def _alarms(status: Row) -> tuple[str, ...]:
+    """Return the alarms in the output of ``cluster_status``, such as ``disk on rabbit@n3``."""
+    alarms = status.get("alarms")
+    return tuple(
+        f"{each.get('resource', each.get('type'))} on {each.get('node')}" if isinstance(each, dict) else str(each)
+        for each in (alarms if isinstance(alarms, list) else ())
+    )
 
 
 class _Run:
@@ -117,18 +131,18 @@ class _Run:
             sampler.cancel()
             await asyncio.gather(sampler, return_exceptions=True)
             await fleet.stop()
-        cluster = await asyncio.to_thread(read_members, self._ctl)
+        status = await asyncio.to_thread(self._ctl.mapping, "cluster_status")
         outcome = self._recovery(fleet, killed_at)
         return Report(
             settings,
-            ".".join(map(str, cluster.version)),
+            _oldest_version(status),
             connected,
             self._latencies(fleet, killed_at, outcome),
             outcome,
             tuple(sorted(unreachable)),
             tuple(fanout_receivers),
             self._usages(),
-            cluster.alarms,
+            _alarms(status),
             tuple(fleet.events.errors.most_common()),
             (time.process_time() - used) / (time.monotonic() - began),
             resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024,

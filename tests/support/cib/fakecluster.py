@@ -11,9 +11,11 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SettleTimeout
-from quorate.cib.plan.cluster import CommandResult
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
 from quorate.cib.scheduler.runner import Injection, parse, simulate, steady_state
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.system.host import Result
+from tests.support.remote import FakeRemote
 
 SMALL = """\
 <cib crm_feature_set="3.16.1" validate-with="pacemaker-3.7" admin_epoch="0" epoch="7" num_updates="3" have-quorum="1">
@@ -58,16 +60,16 @@ def settled(cib: str) -> str:
     return steady_state(cib).after
 
 
-class FakeCluster:
+class FakeCluster(Gateway):
     """A cluster whose CIB is a file in *directory*.
 
     ``crm_resource --wait`` simulates the pending transitions, with the *failing* operations injected. Tests can set
     ``before_load`` to act just before a load, and ``load_error`` to reject it. ``commands`` records every call.
     """
 
-    name = "fake"
-
     def __init__(self, cib: str, directory: Path, failing: Iterable[Injection] = ()) -> None:
+        remote = FakeRemote(["n1"], lambda call: self.answer(list(call.argv), (call.stdin or b"").decode()))
+        super().__init__(remote, "n1")
         self.file = directory / "cluster.xml"
         self.file.write_text(cib)
         self.failing = tuple(failing)
@@ -77,7 +79,7 @@ class FakeCluster:
         self.commands: list[tuple[str, ...]] = []
         self.files: dict[str, str] = {}
         self.shadows: dict[str, str] = {}
-        self.load_error: CommandResult | None = None
+        self.load_error: Result | None = None
 
     @property
     def root(self) -> etree._Element:
@@ -90,13 +92,12 @@ class FakeCluster:
         root.set("epoch", str(int(root.get("epoch", "0")) + 1))
         self.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
+    def answer(self, argv: Sequence[str], stdin: str) -> Result:
         """Record and emulate a command."""
-        assert timeout > 0
         self.commands.append(tuple(argv))
         match tuple(argv):
             case ("cibadmin", "--query"):
-                return CommandResult(0, self.file.read_text(), "")
+                return Result(0, self.file.read_text(), "")
             case ("cibadmin", "--patch", *_):
                 self.idle = False
                 self.before_load()
@@ -122,10 +123,10 @@ class FakeCluster:
             case ("rm", "-f", path):
                 self.files.pop(path, None)
             case _:
-                return CommandResult(127, "", f"{argv[0]}: not found")
-        return CommandResult(0, "", "")
+                return Result(127, "", f"{argv[0]}: not found")
+        return Result(0, "", "")
 
-    def _patch(self, patch: str) -> CommandResult:
+    def _patch(self, patch: str) -> Result:
         environment = {**os.environ, "CIB_file": str(self.file), "PCMK_logfile": "none"}
         outcome = subprocess.run(
             ["cibadmin", "--patch", "--xml-pipe"],
@@ -135,14 +136,14 @@ class FakeCluster:
             env=environment,
             check=False,
         )
-        return CommandResult(outcome.returncode, outcome.stdout, outcome.stderr)
+        return Result(outcome.returncode, outcome.stdout, outcome.stderr)
 
-    def _delete(self, xpath: str) -> CommandResult:
+    def _delete(self, xpath: str) -> Result:
         root = self.root
         for element in root.xpath(xpath):
             element.getparent().remove(element)
         self.file.write_text(etree.tostring(root, encoding="unicode"))
-        return CommandResult(0, "", "")
+        return Result(0, "", "")
 
     def _commit(self, shadow: etree._Element) -> None:
         root = self.root
@@ -150,11 +151,11 @@ class FakeCluster:
         root.set("epoch", str(int(root.get("epoch", "0")) + 1))
         self.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    def _run_transitions(self) -> CommandResult:
+    def _run_transitions(self) -> Result:
         if self.never_settles:
-            return CommandResult(124, "", "Pending actions: start of d")
+            return Result(124, "", "Pending actions: start of d")
         if self.idle:
-            return CommandResult(0, "", "")
+            return Result(0, "", "")
         self.idle = True
         failing = [each for each in self.failing if f'id="{each.value.split("_")[0]}"' in self.file.read_text()]
         for _ in range(3):
@@ -164,9 +165,9 @@ class FakeCluster:
             self.file.write_text(etree.tostring(root, encoding="unicode"))
             if not run.steps:
                 break
-        return CommandResult(0, "", "")
+        return Result(0, "", "")
 
-    def _cleanup(self, name: str) -> CommandResult:
+    def _cleanup(self, name: str) -> Result:
         root = self.root
         for resource in root.iterfind(f"status//lrm_resource[@id='{name}']"):
             for operation in list(resource):
@@ -177,7 +178,7 @@ class FakeCluster:
         self.file.write_text(etree.tostring(root, encoding="unicode"))
         self.failing = ()
         self.idle = False
-        return CommandResult(0, "", "")
+        return Result(0, "", "")
 
 
 class Clock:

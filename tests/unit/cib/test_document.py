@@ -17,7 +17,11 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.starter import starter
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.system.host import Result
+from tests.support.remote import FakeRemote, Reply
 
 Write = Callable[..., Path]
 
@@ -101,14 +105,22 @@ def test_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
     assert (document.name, document.lines["1"]) == ("standard input", 6)
 
 
-def test_live_source_runs_cibadmin(monkeypatch: pytest.MonkeyPatch, write: Write) -> None:
-    program = write("#!/bin/sh\n[ \"$1\" = --query ] && cat <<'.'\n" + XML + ".\n", "cibadmin")
-    program.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{program.parent}:/bin")
-    assert load_document("live").name == "live"
-    program.write_text("#!/bin/sh\necho 'Could not connect' >&2; exit 102\n")
-    with pytest.raises(Unavailable, match="cannot read the live CIB: Could not connect"):
-        document_of("live")
-    monkeypatch.setenv("PATH", "/nonexistent")
-    with pytest.raises(Unavailable, match="cibadmin is not installed"):
+def test_live_source_runs_cibadmin() -> None:
+    cluster = Gateway(FakeRemote().on("cibadmin --query", XML), "n1")
+    assert load_document("live", cluster).name == "live"
+    with pytest.raises(Problem, match="'live' cannot be used here"):
         load_document("live")
+
+
+@pytest.mark.parametrize(
+    ("reply", "message"),
+    [
+        (Result(102, "", "Could not connect"), "n1: cannot query the CIB: Could not connect"),
+        (Result(127, "", ""), "cibadmin is not installed"),
+        (Unreachable("no route"), "cannot query the CIB: no route"),
+        ("nodes: [n1]", "did not print XML"),
+    ],
+)
+def test_a_cluster_that_gives_no_cib_is_unavailable(reply: Reply, message: str) -> None:
+    with pytest.raises(Unavailable, match=message):
+        document_of("live", Gateway(FakeRemote(default=reply), "n1"))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
 
-from quorate.admin.doctor import clock, command, galera, keys, units
+from quorate.admin.doctor import clock, command, galera, keys, units, visit
 from quorate.admin.doctor.checks import CHECKS
 from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding, Inspection, Report, inspect
 from quorate.admin.doctor.node import Node, Request
@@ -19,8 +20,10 @@ from quorate.cib.topology.reader import read_topology
 from quorate.cli import main
 from quorate.cli.doctor import topology_requests
 from quorate.lab import paths
-from quorate.lib.system.host import Result
+from quorate.lib.cluster.remote import TimedOut
+from quorate.lib.system.host import RealHost, Result
 from tests.support.fake_host import FakeHost
+from tests.support.remote import Call, FakeRemote, Reply
 
 TOPOLOGY = """
 nodes:
@@ -150,7 +153,7 @@ def test_clock_skew_allows_for_the_round_trip(offsets: dict[str, object], expect
     [([], "healthy"), ([WARNING], "healthy"), ([WARNING, UNKNOWN], "unknown"), ([UNKNOWN, ERROR], "unhealthy")],
 )
 def test_verdict(severities: list[str], verdict: str) -> None:
-    findings = [Finding("subject", "password=sesame \x1b[2J", "fix", severity) for severity in severities]
+    findings = [Finding("subject\x1b", "password=sesame \x1b[2J", "fix", severity) for severity in severities]
     report = Report({"n1": Inspection("cib", findings, {"keys": "digest"})}, CHECKS)
     assert report.verdict == verdict
     assert not [text for text in ("sesame", "digest", "\x1b") if text in report.as_text() + report.as_json()]
@@ -172,39 +175,72 @@ def test_a_crashing_check_is_unknown_and_quotes_nothing() -> None:
     assert "sesame" not in repr(result)
 
 
-def fake_ssh(directory: Path, script: str) -> str:
-    (directory / "ssh").write_text(f"for command; do :; done\n{script}\n")
-    return f"sh {directory}/ssh"
+def test_the_code_runs_on_a_node_that_has_only_python() -> None:
+    def execute(call: Call) -> Result:
+        return RealHost().run(call.argv, timeout=call.timeout, stdin=call.stdin or b"")
 
-
-def test_the_code_is_sent_to_the_node_despite_a_login_message(tmp_path: Path) -> None:
-    ssh = fake_ssh(tmp_path, 'printf "Welcome\\nno newline"; cd /; exec sh -c "$command"')
-    report = command.examine({"n1": Request("n1", [Resource("x", "ocf:absent:agent")])}, ["packages"], ssh)
+    requests = {"n1": Request("n1", [Resource("x", "ocf:absent:agent")])}
+    report = command.examine(FakeRemote(["n1"], execute), requests, ["packages", "clock"])
     assert report.sources == {"n1": "topology"}
     assert "/usr/lib/ocf/resource.d/absent" in [each.subject for each in report.findings]
 
 
+def inspection(**fields: object) -> str:
+    return json.dumps({"source": "cib", "findings": [], "facts": {}, **fields})
+
+
 @pytest.mark.parametrize(
-    "script",
-    ["exit 0", "echo denied >&2; exit 255", "sleep 600", "read code; echo quorate-doctor ready; yes 1"],
-    ids=["silent", "refused", "hung", "invalid"],
+    "reply",
+    [
+        "",
+        "1",
+        Result(127, "", "python3: not found"),
+        TimedOut("timed out"),
+        inspection(findings=[{"subject": "a", "message": "b", "fix": "c", "severity": "fine"}]),
+        inspection(findings=[{"subject": "a"}]),
+        inspection(),
+    ],
 )
-def test_a_node_without_a_result_is_unknown(script: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert quorate("doctor", "n1", "--json", "--timeout", 1, "--ssh", fake_ssh(tmp_path, script)) == 4
+def test_a_node_without_a_valid_result_is_unknown(reply: Reply) -> None:
+    remote = FakeRemote(["n1"], reply).on("date", "nan")
+    found = visit.inspect_remote(remote, "n1", b"", Request(), 1)
+    assert (found.source, [each.severity for each in found.findings]) == ("", [UNKNOWN])
+
+
+def test_an_unreachable_node_gives_exit_code_4(capsys: pytest.CaptureFixture[str]) -> None:
+    assert quorate("doctor", "--host", "n1", "--json", "--ssh", "false") == 4
     report = json.loads(capsys.readouterr().out)
     assert (report["verdict"], report["nodes"]["n1"]["checked"]) == ("unknown", False)
+
+
+@pytest.mark.parametrize("check", ["keys", "galera", "ports"])
+def test_facts_of_the_wrong_shape_are_not_compared(check: str) -> None:
+    report = Report({node: Inspection("cib", [], {check: 1}) for node in ("n1", "n2")}, CHECKS)
+    assert [(each.check, each.severity) for each in report.findings] == [(check, UNKNOWN)]
+
+
+@pytest.mark.parametrize(("before", "after"), [(0, 0), (0.12, 0), (0, 0.12)])
+def test_the_true_clock_offset_is_within_the_uncertainty(before: float, after: float) -> None:
+    def date(_: Call) -> str:
+        time.sleep(before)
+        now = time.time()
+        time.sleep(after)
+        return f"{now - 90:.9f}\n"
+
+    offset, uncertainty = visit.clock_offset(FakeRemote().on("date", date), "n1")
+    assert abs(offset + 90) <= uncertainty + 0.001
 
 
 @pytest.mark.parametrize(
     ("arguments", "code"),
     [
-        (["--", "-oProxyCommand=reboot"], 2),
-        (["n1,n2"], 2),
-        (["n1", "admin@n1"], 2),
-        (["n1", "--timeout", "0"], 2),
-        (["n1", "--ssh", ""], 2),
-        (["n9", "--topology", paths.DEFAULT_TOPOLOGY], 2),
-        (["n1", "--ssh", "/absent"], 3),
+        (["--host=-oProxyCommand=reboot"], 2),
+        (["--host", "n1,n2"], 2),
+        (["--host", "n1", "--host", "admin@n1"], 2),
+        (["--host", "n1", "--timeout", "0"], 2),
+        (["--host", "n1", "--ssh", ""], 2),
+        (["--host", "n9", "--topology", paths.DEFAULT_TOPOLOGY], 2),
+        (["--host", "n1", "--ssh", "/absent"], 3),
     ],
 )
 def test_bad_input(arguments: list[object], code: int, capsys: pytest.CaptureFixture[str]) -> None:

@@ -12,21 +12,21 @@ from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate.admin.rabbitmq import forget
-from quorate.admin.rabbitmq.forget import QueueReplicas, decide, find_member, parse_replicas
-from quorate.admin.rabbitmq.pacemaker import PacemakerStatus, parse, read_status
-from quorate.admin.rabbitmq.state import Members
-from quorate.cli import rabbitmq as command
+from quorate.admin.rabbitmq import forget, forget_command
+from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.admin.rabbitmq.forget import Members, QueueReplicas, decide, find_member, parse_members, parse_replicas
+from quorate.admin.rabbitmq.pacemaker import PacemakerStatus, read_status
+from quorate.cli.access import Access
 from quorate.cli.main import main, quorate_command
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.system.host import Result
-from tests.support.brokers import NODES, Ctl, answering, status
+from tests.support.brokers import NODES, Brokers, status
 
 N3 = "rabbit@n3"
 MEMBERS = Members(NODES, NODES[:2])
-PACEMAKER = PacemakerStatus(
-    True, True, ("n1", "n2", "n3"), frozenset({"n1", "n2"}), frozenset(), (("rabbitmq", "n1", "Started"),)
-)
+PACEMAKER = PacemakerStatus(True, True, ("n1", "n2", "n3"), frozenset(), (("rabbitmq", "n1", "Started"),))
 QUEUE = QueueReplicas("/", "conductor", "quorum", NODES, NODES[:2])
 
 
@@ -51,19 +51,22 @@ def crm_mon_xml(online: str = "false", unclean: str = "false", role: str = "Stop
 </pacemaker-result>"""
 
 
+def parse(xml: str) -> PacemakerStatus:
+    return read_status(Gateway(Brokers(crm_mon=Result(0, xml, "")), "n1"))
+
+
 def test_crm_mon_output_is_parsed() -> None:
     pacemaker = parse(crm_mon_xml(online="true", role="Started"))
     assert pacemaker == PacemakerStatus(
         True,
         True,
         ("n1", "n2", "n3"),
-        frozenset({"n1", "n2", "n3"}),
         frozenset(),
         (("rabbitmq", "n1", "Started"), ("rabbitmq", "n3", "Started")),
         ("rabbitmq",),
     )
     assert parse(crm_mon_xml(unclean="true", quorum="false")) == replace(
-        pacemaker, quorate=False, online=PACEMAKER.online, unclean=frozenset({"n3"}), resources=PACEMAKER.resources
+        pacemaker, quorate=False, unclean=frozenset({"n3"}), resources=PACEMAKER.resources
     )
 
 
@@ -72,12 +75,12 @@ def test_crm_mon_output_is_parsed() -> None:
     [
         (Result(127, "", "crm_mon: not found"), Unavailable, "cannot run crm_mon"),
         (Result(102, "", "crm_mon: Not connected"), Failed, "cannot confirm that the node is down: crm_mon: Not"),
-        (Result(0, "Cluster Summary:", ""), Failed, "crm_mon printed no XML"),
+        (Result(0, "Cluster Summary:", ""), Failed, "crm_mon did not print XML"),
     ],
 )
 def test_crm_mon_errors(result: Result, kind: type[Exception], message: str) -> None:
     with pytest.raises(kind, match=message):
-        read_status(lambda argv, timeout: result)
+        read_status(Gateway(Brokers(crm_mon=result), "n1"))
 
 
 # --- the decision
@@ -179,6 +182,30 @@ def test_removal_leaves_a_majority_of_the_cluster_and_of_each_queue(
 
 
 @pytest.mark.parametrize(
+    ("data", "kind", "message"),
+    [
+        (Result(127, "", "rabbitmqctl: not found"), Unavailable, "cannot run rabbitmqctl on n1"),
+        (Result(69, "", "noise\nError: unable to connect\n\nUsage"), Failed, "list_vhosts: Error: unable to connect"),
+        (Result(0, "Error: {:badrpc}", ""), Failed, "list_vhosts: invalid JSON: 'Error: {:badrpc}'"),
+        ({"message": "odd"}, Failed, "list_vhosts: expected a JSON list of objects"),
+    ],
+)
+def test_rabbitmqctl_errors(data: object, kind: type[Exception], message: str) -> None:
+    with pytest.raises(kind, match=message):
+        Ctl(Gateway(Brokers(list_vhosts=data), "n1")).rows("list_vhosts")
+
+
+def test_status_must_be_an_object() -> None:
+    with pytest.raises(Failed, match="cluster_status: expected a JSON object"):
+        forget.check_removal(Gateway(Brokers(cluster_status=[]), "n1"), "n3")
+
+
+def test_partitions() -> None:
+    found = parse_members(status(running=NODES[:2], partitions={"rabbit@n1": ["rabbit@n3"]}))
+    assert found == Members(NODES, NODES[:2], ("rabbit@n1 cannot reach rabbit@n3",))
+
+
+@pytest.mark.parametrize(
     ("row", "expected"),
     [
         (
@@ -217,9 +244,9 @@ def test_unknown_or_ambiguous_member() -> None:
 ROWS = [{"name": "conductor", "type": "quorum", "members": list(NODES), "online": list(NODES[:2])}]
 
 
-def cluster(**output: Any) -> Ctl:
+def cluster(**output: Any) -> Brokers:
     """Return a fake cluster of three members, in which n3 is down until forget_cluster_node removes it."""
-    node = answering(
+    node = Brokers(
         **{
             "cluster_status": status(running=NODES[:2]),
             "list_queues": ROWS,
@@ -238,12 +265,8 @@ def cluster(**output: Any) -> Ctl:
     return node
 
 
-def forget_calls(node: Ctl) -> list[list[str]]:
-    return [argv[argv.index("forget_cluster_node") :] for argv in node.calls if "forget_cluster_node" in argv]
-
-
-def invoke(monkeypatch: pytest.MonkeyPatch, node: Ctl, *args: str) -> Any:
-    monkeypatch.setattr(command, "local", lambda via: node)
+def invoke(monkeypatch: pytest.MonkeyPatch, node: Brokers, *args: str) -> Any:
+    monkeypatch.setattr(Access, "remote", lambda _: node)
     return CliRunner().invoke(quorate_command, ["rabbitmq", "forget", *args], standalone_mode=False)
 
 
@@ -252,7 +275,7 @@ def test_without_yes_nothing_is_done(monkeypatch: pytest.MonkeyPatch) -> None:
     result = invoke(monkeypatch, node, "n3")
     assert result.return_value == 0
     assert "would run: rabbitmqctl forget_cluster_node rabbit@n3" in result.output
-    assert forget_calls(node) == []
+    assert node.calls_to("forget_cluster_node") == []
 
 
 def test_removal_is_carried_out_and_verified(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -260,34 +283,34 @@ def test_removal_is_carried_out_and_verified(monkeypatch: pytest.MonkeyPatch) ->
     result = invoke(monkeypatch, node, "n3", "--yes")
     assert result.return_value == 0
     assert "removed rabbit@n3; 1 queue(s) had a replica there" in result.output
-    assert forget_calls(node) == [["forget_cluster_node", N3]]
+    assert node.calls_to("forget_cluster_node") == [["forget_cluster_node", N3]]
     # The status is read again to verify the removal.
-    assert sum("cluster_status" in argv for argv in node.calls) == 2
+    assert node.calls[-3].argv[4] == "cluster_status"
 
 
 def test_forget_writes_nothing_to_the_cib(monkeypatch: pytest.MonkeyPatch) -> None:
     node = cluster()
     result = invoke(monkeypatch, node, "n3", "--yes")
-    assert not [argv for argv in node.calls if "crm_attribute" in argv]
+    assert not node.calls_to("crm_attribute")
     assert "the agent moves its data directory aside" in result.output
 
 
 def test_yes_does_not_override_a_refusal(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     node = cluster(crm_mon=Result(0, crm_mon_xml(online="true", role="Started"), ""))
-    monkeypatch.setattr(command, "local", lambda via: node)
+    monkeypatch.setattr(Access, "remote", lambda _: node)
     with pytest.raises(SystemExit) as raised:
         main(["rabbitmq", "forget", "n3", "--yes"])
     assert raised.value.code == 1
     output = capsys.readouterr().err
     assert output.startswith("quorate: cannot remove rabbit@n3: resource rabbitmq is Started on")
     assert output.count("\n") == 1
-    assert forget_calls(node) == []
+    assert node.calls_to("forget_cluster_node") == []
 
 
 def test_a_refused_decision_is_never_carried_out() -> None:
     node = cluster()
     with pytest.raises(Failed, match="cannot remove rabbit@n3: it runs"):
-        forget.remove_member(node, forget.Decision(N3, "it runs"))
+        forget.remove_member(Gateway(node, "n1"), forget.Decision(N3, "it runs"))
     assert node.calls == []
 
 
@@ -314,3 +337,18 @@ def test_queue_that_still_lists_the_member_is_reported(monkeypatch: pytest.Monke
     node.responses["forget_cluster_node"] = on_forget
     result = invoke(monkeypatch, node, "n3", "--yes")
     assert "run rabbitmq-queues shrink rabbit@n3" in str(result.exception)
+
+
+def test_the_first_running_broker_is_used_and_a_lost_removal_is_not_repeated() -> None:
+    node = cluster()
+    node.on("rabbitmqctl", Result(69, "", "Error: unable to perform an operation"), node="n1")
+    node.on("rabbitmqctl --quiet --timeout 60 forget_cluster_node", Unreachable("lost"))
+    with pytest.raises(Unreachable):
+        forget_command.forget_member(node, "n3", dry_run=False)
+    assert [call.node for call in node.calls if "forget_cluster_node" in call.argv] == ["n2"]
+
+
+def test_the_node_command_takes_a_host(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setattr("sys.argv", ["quorate-rabbitmq-forget", "n3", "--host", "n1", "--ssh", "false"])
+    assert forget_command.main() == 1
+    assert "n1: cannot log in" in capsys.readouterr().err

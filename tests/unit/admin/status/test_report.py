@@ -3,14 +3,27 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
+from xml.etree import ElementTree
 
 import pytest
 from click.testing import CliRunner
 
-from quorate.admin.status.command import collect, show
+from quorate.admin.doctor.node import Node, Request
+from quorate.admin.doctor.resources import Resource
+from quorate.admin.status.command import OBSERVE, collect, main, show
+from quorate.admin.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.admin.status.observe import Check, Observation
 from quorate.admin.status.report import Report, Verdict, build_report
+from quorate.agents import registry
+from quorate.agents.common import recovery
+from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
+from quorate.lib.cluster.remote import TimedOut
+from quorate.lib.cluster.ssh import LoginFailed, SshRemote
+from quorate.lib.system.host import Result
+from tests.support.fake_host import FakeCluster, FakeHost
+from tests.support.remote import Answer, Call, FakeRemote
 
 NODES = ("n1", "n2", "n3")
 SYNCED = Check(True, True, replication="Synced, Primary of 3", peers=dict.fromkeys(NODES, True))
@@ -69,10 +82,93 @@ def test_instance_that_no_peer_reaches_is_unusable() -> None:
     assert problems(report(crm_mon(), n1=blocked)) == []
 
 
-def test_unchecked_node_is_unknown_unless_that_was_requested() -> None:
-    local = [Observation("n1", crm_mon(), {"db": SYNCED})]
-    assert build_report(local).verdict is Verdict.UNKNOWN
-    assert build_report(local, complete=False).verdict is Verdict.OK
+def seen_from_n1(check: Check = SYNCED, *symptoms: Symptom, error: str = "") -> Report:
+    return build_report([Observation("n1", crm_mon(), {"db": check}, error, list(symptoms))], {"n2": "n2: denied"})
+
+
+def test_one_node_gives_a_verdict_and_says_what_it_is_based_on() -> None:
+    found = seen_from_n1()
+    assert found.summary == "OK: 3 instances, checked on n1; n2, n3 only as seen from there"
+    assert found.indirect == {"n2": "n2: denied", "n3": ""}
+    assert "n2: denied" in found.as_text()
+
+
+@pytest.mark.parametrize(
+    ("found", "verdict"),
+    [
+        (seen_from_n1(replace(SYNCED, peers={"n2": True, "n3": False})), Verdict.WARNING),
+        (seen_from_n1(replace(SYNCED, members=["n1", "n2"])), Verdict.WARNING),
+        (seen_from_n1(replace(SYNCED, members=list(NODES))), Verdict.OK),
+        (seen_from_n1(SYNCED, Symptom("db", "n3", "transfer", joining=True)), Verdict.WARNING),
+        (seen_from_n1(SYNCED, Symptom("db", "n3", "diverged", diverged=True)), Verdict.CRITICAL),
+        (seen_from_n1(SYNCED, Symptom("db", "n1", "contradicted by the live check")), Verdict.OK),
+        (seen_from_n1(DEAD, Symptom("db", "n2", "failed"), Symptom("db", "n3", "failed")), Verdict.CRITICAL),
+        (seen_from_n1(error="attrd does not answer"), Verdict.UNKNOWN),
+    ],
+)
+def test_what_one_node_knows_about_the_others_counts(found: Report, verdict: Verdict) -> None:
+    assert found.verdict is verdict
+
+
+def test_published_states_are_symptoms() -> None:
+    cluster = FakeCluster(NODES)
+    for node, state in zip(NODES, ("run:u", "transfer:u", "wait:u:9:normal"), strict=True):
+        FakeHost(node, cluster).attributes.set("quorate-db", state)
+    host = FakeHost("n3", cluster)
+    host.attributes.set("quorate-db-data", recovery.Report(NODES, data=DataState(Condition.DIVERGED)).encode())
+    (service,) = Node(host, Request("n3", [Resource("db", "ocf:quorate:galera")]), registry.BY_NAME).services()
+    found = [(each.node, each.joining, each.diverged) for each in published_symptoms(service.agent)]
+    assert found == [("n3", False, True), ("n2", True, False), ("n3", False, False)]
+
+
+@pytest.mark.parametrize(
+    ("other", "degraded"),
+    [
+        ('interval="60000" rc-code="0" last-rc-change="100"', True),
+        ('interval="60000" rc-code="0" last-rc-change="300"', False),
+        ('interval="10000" rc-code="0" last-rc-change="300"', True),
+        ('interval="60000" rc-code="193" op-status="-1" last-rc-change="300"', True),
+        ('operation="start" interval="0" rc-code="0" last-rc-change="300"', False),
+    ],
+)
+def test_a_degraded_result_counts_until_a_later_one_replaces_it(other: str, degraded: bool) -> None:
+    cib = ElementTree.fromstring(f"""<cib><status><node_state uname="n2"><lrm_resource id="db"><lrm_rsc_op {other}/>
+        <lrm_rsc_op interval="60000" rc-code="190" last-rc-change="200" exit-reason="Disk alarm"/>
+        </lrm_resource></node_state></status></cib>""")
+    expected = [Symptom("db", "n2", "Its last monitor was degraded: Disk alarm")]
+    assert list(degraded_monitors(cib)) == (expected if degraded else [])
+
+
+def answer(call: Call) -> str:
+    return Observation(call.node, crm_mon(), {"db": SYNCED}).encode()
+
+
+@pytest.mark.parametrize(
+    ("reply", "verdict"),
+    [(answer, Verdict.OK), (LoginFailed("denied"), Verdict.OK), (TimedOut("hung"), Verdict.UNKNOWN)],
+)
+def test_other_members_are_tried(reply: Answer, verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
+    others = FakeRemote(default=answer).on(OBSERVE, reply, node="n3")
+    monkeypatch.setattr(SshRemote, "run", lambda _, *args, **options: others.run(*args, **options))
+    found = collect(SshRemote(["n1"], "true"), "true")
+    assert (found.verdict, found.checked[:2], "n3" in found.checked) == (verdict, NODES[:2], reply is answer)
+    assert collect(SshRemote(["n1"], "true")).checked == ("n1",)
+
+
+def test_a_node_needs_no_ssh_client() -> None:
+    assert collect(FakeRemote(["n1"], answer), "no-such-ssh").verdict is Verdict.OK
+
+
+@pytest.mark.parametrize("reply", [LoginFailed("denied"), Result(127, "", ""), '{"node": "n3", "checks": []}'])
+def test_a_named_node_without_a_result_is_unknown(reply: Answer) -> None:
+    assert collect(FakeRemote(default=answer).on(OBSERVE, reply, node="n3")).verdict is Verdict.UNKNOWN
+
+
+def test_a_node_cannot_control_the_terminal_or_forge_a_line() -> None:
+    evil = "\x1b[2J\x9b\u202e\nOK: fine"
+    view = crm_mon(("n1", "n2")).replace('name="n1" with', 'name="{x}" with')
+    text = report(view, n1=Check(True, True, evil, evil)).as_text()
+    assert all(line.isprintable() and not line.startswith("OK") for line in text.split("\n"))
 
 
 def test_majority_view_is_preferred() -> None:
@@ -88,13 +184,14 @@ def test_without_pacemaker(checks: dict[str, Check], verdict: Verdict) -> None:
 
 
 def test_observation_survives_a_login_banner() -> None:
-    sent = Observation("n1", crm_mon(), {"db": SYNCED})
+    sent = Observation("n1", crm_mon(), {"db": SYNCED}, symptoms=[Symptom("db", "n2", "failed")])
     assert Observation.decode("host", f"Welcome\n{sent.encode()}\n", "") == sent
 
 
-@pytest.mark.parametrize(("hosts", "ssh"), [(["n1"], "false"), (["-oProxyCommand=x"], "ssh"), (["n1"], "no-such-ssh")])
-def test_unreachable_host_and_bad_input_are_unknown(hosts: list[str], ssh: str) -> None:
-    assert show(lambda: collect(hosts, local=False, command=ssh, timeout=5), as_json=False, watch=None) == 3
+@pytest.mark.parametrize(("host", "ssh"), [("n1", "false"), ("-oProxyCommand=x", "ssh"), ("n1", "no-such-ssh")])
+def test_unreachable_host_and_bad_input_are_unknown(host: str, ssh: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.argv", ["quorate-status", f"--host={host}", "--ssh", ssh])
+    assert main() == Verdict.UNKNOWN
 
 
 def test_json_has_named_verdicts(capsys: pytest.CaptureFixture[str]) -> None:
@@ -121,19 +218,18 @@ def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
 
 
 def test_minority_reports_its_quorum_instead_of_an_outage() -> None:
-    found = build_report([Observation("n1", crm_mon(("n1",), quorum=False), {"db": DEAD})], complete=False)
+    found = build_report([Observation("n1", crm_mon(("n1",), quorum=False), {"db": DEAD})])
     assert found.summary.startswith("CRITICAL: cluster: No quorum")
     assert all("quorum" in row.next_step for row in found.problems)
 
 
-@pytest.mark.parametrize("command", [["status"], ["lab", "status"]])
 @pytest.mark.parametrize("options", [["--bogus"], ["--watch", "n1"]])
-def test_usage_error_is_unknown(command: list[str], options: list[str]) -> None:
-    assert CliRunner().invoke(quorate_command, command + options).exit_code == Verdict.UNKNOWN
+def test_usage_error_is_unknown(options: list[str]) -> None:
+    assert CliRunner().invoke(quorate_command, ["status", *options]).exit_code == Verdict.UNKNOWN
 
 
 def test_error_is_json_if_that_was_requested() -> None:
-    result = CliRunner().invoke(quorate_command, ["status", "n1", "--json", "--ssh", "no-such-ssh"])
+    result = CliRunner().invoke(quorate_command, ["status", "--host", "n1", "--json", "--ssh", "no-such-ssh"])
     assert json.loads(result.output)["verdict"] == "UNKNOWN"
 
 

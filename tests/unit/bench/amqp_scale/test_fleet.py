@@ -21,7 +21,7 @@ from tests.bench.amqp_scale.connection import ConnectionLost, Login, connect
 from tests.bench.amqp_scale.counters import OK, TIMEOUT, TO_CONDUCTOR, TO_HYPERVISOR, recovery
 from tests.bench.amqp_scale.fleet import ConnectLimiter, Fleet, raise_open_file_limit
 from tests.bench.amqp_scale.settings import Settings, topic_queue
-from tests.support.brokers import Ctl, answering
+from tests.support.brokers import Brokers
 from tests.support.fake_broker import Broker
 
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
@@ -234,14 +234,14 @@ def test_open_file_limit_is_raised_up_to_the_hard_limit(monkeypatch: pytest.Monk
 
 
 @pytest.fixture
-def fake_lab(monkeypatch: pytest.MonkeyPatch) -> tuple[Any, Ctl, list[Broker]]:
+def fake_lab(monkeypatch: pytest.MonkeyPatch) -> tuple[Any, Brokers, list[Broker]]:
     """Return a fake lab, its fake rabbitmqctl, and the fake brokers started so far."""
-    ctl = answering(list_policies=[{"name": "ha", "pattern": "^x", "definition": '{"ha-mode":"all"}'}])
+    ctl = Brokers(list_policies=[{"name": "ha", "pattern": "^x", "definition": '{"ha-mode":"all"}'}])
     brokers: list[Broker] = []
     lab = SimpleNamespace(
         name="fake", nodes=tuple(ADDRESSES), address=ADDRESSES.__getitem__, secrets=SimpleNamespace(amqp_password="x")
     )
-    monkeypatch.setattr(run, "command_runner", lambda lab, without="": ctl)
+    lab.remote = ctl
     monkeypatch.setattr(usage, "sample", lambda lab, node, at: usage.Sample(node, at, 1, at / 10, 1 << 20))
     loops: list[asyncio.AbstractEventLoop] = []
 
@@ -268,11 +268,7 @@ def fake_lab(monkeypatch: pytest.MonkeyPatch) -> tuple[Any, Ctl, list[Broker]]:
     return lab, ctl, brokers
 
 
-def calls_to(ctl: Ctl, verb: str) -> list[list[str]]:
-    return [argv[argv.index(verb) :] for argv in ctl.calls if verb in argv]
-
-
-def test_a_run_with_a_kill(fake_lab: tuple[Any, Ctl, list[Broker]]) -> None:
+def test_a_run_with_a_kill(fake_lab: tuple[Any, Brokers, list[Broker]]) -> None:
     lab, ctl, _ = fake_lab
     report = run.measure(lab, Settings(**{**vars(SMALL), "kill": "n2", "before": 0.3, "after": 0.3}))
     assert report.problems == ()
@@ -283,28 +279,28 @@ def test_a_run_with_a_kill(fake_lab: tuple[Any, Ctl, list[Broker]]) -> None:
     assert [name for name, _ in report.phases] == ["before", "during", "after"]
     assert all(entry.ok > 0 for _, entry in report.phases)
     assert {entry.phase for entry in report.brokers} == {"connecting", "before", "recovering", "after"}
-    assert [argv[1] for argv in calls_to(ctl, "add_vhost")] == [run.VHOST]
-    assert [argv[1] for argv in calls_to(ctl, "delete_vhost")] == [run.VHOST]
-    (policy,) = calls_to(ctl, "set_policy")
+    assert [argv[1] for argv in ctl.calls_to("add_vhost")] == [run.VHOST]
+    assert [argv[1] for argv in ctl.calls_to("delete_vhost")] == [run.VHOST]
+    (policy,) = ctl.calls_to("set_policy")
     assert policy[-3:] == ["ha", "^x", '{"ha-mode":"all"}']
-    assert calls_to(ctl, "set_permissions")[0][:4] == ["set_permissions", "--vhost", run.VHOST, "openstack"]
+    assert ctl.calls_to("set_permissions")[0][:4] == ["set_permissions", "--vhost", run.VHOST, "openstack"]
 
 
-def test_run_without_a_kill_replaces_a_leftover_vhost(fake_lab: tuple[Any, Ctl, list[Broker]]) -> None:
+def test_run_without_a_kill_replaces_a_leftover_vhost(fake_lab: tuple[Any, Brokers, list[Broker]]) -> None:
     lab, ctl, brokers = fake_lab
     ctl.responses["list_vhosts"] = [{"name": "/"}, {"name": run.VHOST}]
     report = run.measure(lab, Settings(**{**vars(SMALL), "queues": "quorum", "before": 0.2}))
     assert report.problems == ()
     assert report.recovery is None
     assert [name for name, _ in report.phases] == ["before"]
-    assert len(calls_to(ctl, "delete_vhost")) == 2
-    assert calls_to(ctl, "set_policy") == []
+    assert len(ctl.calls_to("delete_vhost")) == 2
+    assert ctl.calls_to("set_policy") == []
     assert brokers[0].queues["compute.hv00000"].arguments == {"x-queue-type": "quorum"}
     assert brokers[0].queues["compute.hv00000"].durable
 
 
 def test_vhost_is_deleted_when_the_run_fails(
-    fake_lab: tuple[Any, Ctl, list[Broker]], monkeypatch: pytest.MonkeyPatch
+    fake_lab: tuple[Any, Brokers, list[Broker]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab, ctl, _ = fake_lab
 
@@ -314,4 +310,4 @@ def test_vhost_is_deleted_when_the_run_fails(
     monkeypatch.setattr(Fleet, "connect", broken)
     with pytest.raises(RuntimeError, match="broken"):
         run.measure(lab, SMALL)
-    assert len(calls_to(ctl, "delete_vhost")) == 1
+    assert len(ctl.calls_to("delete_vhost")) == 1

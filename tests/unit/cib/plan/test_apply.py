@@ -14,7 +14,6 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan.apply import apply, roll_back
-from quorate.cib.plan.cluster import CommandResult
 from quorate.cib.plan.errors import RolledBack, StalePlan
 from quorate.cib.plan.history_workarounds import resources_with_probe_records
 from quorate.cib.plan.merge import digest, merge_configuration, newer_schema, version
@@ -22,8 +21,11 @@ from quorate.cib.plan.plan import Plan, load, make_plan, save
 from quorate.cib.plan.predict import Instance, predict
 from quorate.cib.plan.push import patch
 from quorate.cib.scheduler.runner import op_will_fail, parse, simulate
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.errors import Failed, Problem, Unavailable
+from quorate.lib.system.host import Result
 from tests.support.cib.fakecluster import SMALL, FakeCluster, changed, fake_timeout, settled
+from tests.support.remote import Call
 
 PARAMETER = ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"')
 BAN = ("<constraints/>", '<constraints><rsc_location id="x" rsc="d" node="n1" score="-INFINITY"/></constraints>')
@@ -227,17 +229,17 @@ def test_a_degraded_first_monitor_is_not_waited_for(
         monitor.set("transition-magic", f"-1:193;{monitor.get('transition-key')}")
         cluster.file.write_text(etree.tostring(root, encoding="unicode"))
 
-    original_run = cluster.run
+    original = cluster.answer
 
-    def run(argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
-        outcome = original_run(argv, timeout=timeout, stdin=stdin)
+    def answer(argv: Sequence[str], stdin: str) -> Result:
+        outcome = original(argv, stdin)
         if argv[1] == "--wait" and outcome.rc == 0:
             if 'rc-code="193"' not in cluster.file.read_text():
                 mark_monitor_pending()
-            return CommandResult(124, "", "Timeout occurred")
+            return Result(124, "", "Timeout occurred")
         return outcome
 
-    cluster.run = run  # type: ignore[method-assign]
+    cluster.answer = answer  # type: ignore[method-assign]
     differences = apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences
     assert bool(differences) is not bool(result), differences
 
@@ -369,7 +371,7 @@ def test_different_digest_or_cluster_name_is_rejected(move: Plan, settled_cib: s
 
 @pytest.mark.parametrize("method", ["crm", "cibadmin"])
 def test_a_refused_load_changes_nothing(method: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
-    cluster.load_error = CommandResult(78, "", "Update does not conform to the configured schema")
+    cluster.load_error = Result(78, "", "Update does not conform to the configured schema")
     with pytest.raises(Failed, match=r"nothing was changed: .* Update does not conform"):
         apply(move, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path)
     assert normalize(cluster.root) == normalize(SMALL)
@@ -380,14 +382,14 @@ class LostReplyCluster(FakeCluster):
 
     fail_query = False
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
+    def answer(self, argv: Sequence[str], stdin: str) -> Result:
         loaded = ("crm_resource", "--wait") in {command[:2] for command in self.commands}
-        result = super().run(argv, timeout=timeout, stdin=stdin)
+        result = super().answer(argv, stdin)
         if not self.fail_query and (argv[:2] == ["cibadmin", "--patch"] or argv[:4] == ["crm", "-F", "cib", "commit"]):
-            return CommandResult(124, "", "Call cib_apply_diff failed (-62): Timer expired")
+            return Result(124, "", "Call cib_apply_diff failed (-62): Timer expired")
         if self.fail_query and loaded and argv == ["cibadmin", "--query"]:
             self.fail_query = False
-            return CommandResult(102, "", "Could not connect to the CIB API: Transport endpoint is not connected")
+            return Result(102, "", "Could not connect to the CIB API: Transport endpoint is not connected")
         return result
 
 
@@ -403,6 +405,37 @@ def test_apply_tolerates_a_lost_reply(
     )
     assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
+
+
+@pytest.mark.parametrize(("method", "load_command"), [("crm", "crm -F cib commit"), ("cibadmin", "cibadmin --patch")])
+@pytest.mark.parametrize("arrived", [True, False])
+def test_a_load_that_loses_its_connection_is_checked_and_not_repeated(
+    method: str, load_command: str, arrived: bool, move: Plan, cluster: FakeCluster, tmp_path: Path
+) -> None:
+    def lose(call: Call) -> Unreachable:
+        if arrived:
+            cluster.answer(call.argv, (call.stdin or b"").decode())
+        return Unreachable("lost")
+
+    waits = [Unreachable("lost"), None]
+    cluster.remote.on(load_command, lose).on("crm_shadow", Unreachable("lost"))
+    cluster.remote.on("crm_resource --wait", lambda _: waits.pop(0))
+    if arrived:
+        assert apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
+    else:
+        with pytest.raises(Failed, match="may still be running") as raised:
+            apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path)
+        assert raised.value.__notes__[0].startswith("CIB backup: ")
+    assert sum(line.startswith(load_command) for line in cluster.remote.lines()) == 1
+
+
+def test_missing_local_tools_are_found_before_any_change(
+    move: Plan, cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", "/nonexistent")
+    with pytest.raises(Unavailable, match="this machine needs crm_diff and crm_simulate"):
+        apply(move, cluster)
+    assert cluster.commands == []
 
 
 def test_crmsh_method_cannot_upgrade_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
@@ -444,7 +477,7 @@ class ConcurrentlyEditedCluster(FakeCluster):
 
     addition = '<rsc_location id="cli-ban" rsc="web-clone" node="n2" score="-INFINITY"/>'
 
-    def run(self, argv: Sequence[str], *, timeout: float = 60.0, stdin: str = "") -> CommandResult:
+    def answer(self, argv: Sequence[str], stdin: str) -> Result:
         if argv[:2] == ["crm_resource", "--wait"] and self.addition:
             self.bump_epoch()
             root = self.root
@@ -454,7 +487,7 @@ class ConcurrentlyEditedCluster(FakeCluster):
             self.file.write_text(etree.tostring(root, encoding="unicode"))
             self.addition = ""
             self.idle = False
-        return super().run(argv, timeout=timeout, stdin=stdin)
+        return super().answer(argv, stdin)
 
 
 def test_concurrent_change_prevents_rollback(move: Plan, settled_cib: str, tmp_path: Path) -> None:

@@ -13,6 +13,7 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.plan.errors import StalePlan
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
+from quorate.cli.access import Access
 from quorate.cli.cib import plan
 from quorate.cli.cib.generate import cib
 from tests.support.cib.fakecluster import SMALL, FakeCluster, changed, fake_timeout, settled
@@ -47,7 +48,7 @@ def files(tmp_path: Path, settled_cib: str) -> dict[str, str]:
 def live(monkeypatch: pytest.MonkeyPatch, settled_cib: str, tmp_path: Path) -> FakeCluster:
     """A fake live cluster, with a fake clock and backups under tmp_path."""
     cluster = FakeCluster(settled_cib, tmp_path)
-    monkeypatch.setattr(plan, "LocalCluster", lambda: cluster)
+    monkeypatch.setattr(Access, "remote", lambda _: cluster.remote)
     monkeypatch.setattr(plan, "SettleTimeout", fake_timeout)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     return cluster
@@ -126,11 +127,20 @@ def test_failed_verification_exits_with_1(files: dict[str, str], live: FakeClust
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (("diff", "{old}", "{new}", "--lab", "x"), "one of the two configurations to be 'live'"),
-        (("plan", "{new}", "--against", "{old}", "--lab", "x"), "mutually exclusive"),
+        (("diff", "{old}", "{new}", "--lab", "x"), "apply only to the configuration 'live'"),
+        (("plan", "{new}", "--against", "{old}", "--host", "x"), "apply only to the configuration 'live'"),
         (("apply", "{old}"), "is not a plan"),
     ],
 )
 def test_invalid_arguments_are_rejected(arguments: tuple[str, ...], message: str, files: dict[str, str]) -> None:
     result = run(*(argument.format(**files) for argument in arguments))
     assert message in str(result.exception)
+
+
+@pytest.mark.parametrize("command", ["diff {new}", "plan {new}", "why d", "lint live --no-agents", "import"])
+def test_a_cib_cannot_control_the_terminal(command: str, files: dict[str, str], live: FakeCluster) -> None:
+    live.file.write_text(live.file.read_text().replace('"n1"', '"n1\x9b\u202e"').replace('"one"', '"\x9b\u202e"'))
+    result = run(*command.format(**files).split())
+    shown = result.stderr if command == "import" else result.output
+    assert live.commands
+    assert not {"\x9b", "\u202e"} & set(shown + str(result.exception))

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import json
-from unittest.mock import Mock
 
 import pytest
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.plan.cluster import CommandResult
 from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, annotate_leftovers, differences
 from quorate.cib.plan.predict import Effect, Instance, Prediction
 from quorate.cib.plan.reloading import annotate_reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.risk import risks
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.redact import REDACTED
 from tests.support.cib.fakecluster import SMALL, changed
+from tests.support.remote import FakeRemote
 
 NO_CONSTRAINTS = "<constraints/>"
 BAN = '<constraints><rsc_location id="{name}" rsc="d" node="n1" score="-INFINITY"/></constraints>'
@@ -179,7 +179,7 @@ METADATA = """<?xml version="1.0"?><resource-agent name="x"><parameters>
 
 def test_reloadable_parameters_come_from_the_metadata() -> None:
     def reloadable(metadata: str) -> frozenset[str] | None:
-        cluster = Mock(run=Mock(return_value=CommandResult(0, metadata, "")))
+        cluster = Gateway(FakeRemote().on("crm_resource --show-metadata ocf:test:x", metadata), "n1")
         return read_reloadable_parameters(cluster)("ocf:test:x")
 
     assert reloadable(METADATA.format(more='<action name="reload-agent"/>')) == {"a"}

@@ -628,7 +628,7 @@ def test_command_prints_text_and_json(write: Write) -> None:
         (["pp"], "there is no resource 'pp'; did you mean 'p'?"),
         (["p", "nn1"], "there is no node 'nn1'; did you mean 'n1'?"),
         (["p", "--at", "noon"], "'noon' is not a valid time"),
-        (["p", "--lab", "x"], "give --cib or --lab, not both"),
+        (["p", "--lab", "x"], "apply only to the configuration 'live'"),
     ],
 )
 def test_invalid_input_exits_with_a_message(

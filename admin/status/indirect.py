@@ -1,0 +1,76 @@
+"""What one node knows about the instances on the others, from the node attributes and the operation history.
+
+This is evidence of problems only. Its absence does not prove that an instance works.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from xml.etree.ElementTree import Element
+
+from quorate.agents.common.recovery import Condition, read_reports
+from quorate.agents.common.state import StateStore, parse_integer
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.rc import WARNINGS
+from quorate.lib.redact import redact
+
+_RUNNING = "run"
+_JOINING = ("join", "sync", "transfer")
+_PENDING = "-1"
+"""The ``op-status`` of an operation that has no result yet."""
+
+
+@dataclass(frozen=True)
+class Symptom:
+    """A known *problem* of *resource* on *node*. *joining* and *diverged* are as in ``Check``."""
+
+    resource: str = ""
+    node: str = ""
+    problem: str = ""
+    joining: bool = False
+    diverged: bool = False
+
+
+def published_symptoms(agent: Agent) -> Iterator[Symptom]:
+    """Yield the problems that the instances of a clustered *agent* have published, worst first. Raises OcfError."""
+    resource, states = agent.context.instance, StateStore(agent.context).published()
+    phases = {node: state.partition(":")[0] for node, state in states.items()}
+    for node, report in read_reports(agent.host, resource).items():
+        if report.data.condition is Condition.DIVERGED and phases.get(node) != _RUNNING:
+            yield Symptom(resource, node, "Its agent reports that its data has diverged", diverged=True)
+    for node, phase in phases.items():
+        if phase != _RUNNING:
+            yield Symptom(resource, node, f"Its agent reports the state '{phase}'", joining=phase in _JOINING)
+
+
+def degraded_monitors(cib: Element) -> Iterator[Symptom]:
+    """Yield each instance with a monitor whose latest result is OCF_DEGRADED.
+
+    crm_mon cannot tell that, because it keeps listing a result after the problem has ended. In the CIB, the monitor's
+    own entry is then newer than the entry ``*_last_failure_0``.
+    """
+    for state in cib.iterfind("status/node_state"):
+        for history in state.iter("lrm_resource"):
+            for entry in history:
+                if _is_degraded(entry) and not any(_supersedes(other, entry) for other in history):
+                    problem = f"Its last monitor was degraded: {redact(entry.get('exit-reason', 'no reason given'))}"
+                    yield Symptom(history.get("id", "").partition(":")[0], state.get("uname", ""), problem)
+
+
+def _number(entry: Element, name: str) -> int:
+    return parse_integer(entry.get(name, "")) or 0
+
+
+def _is_degraded(entry: Element) -> bool:
+    # A probe is never repeated, so nothing would end its result.
+    return _number(entry, "rc-code") in WARNINGS and _number(entry, "interval") > 0
+
+
+def _supersedes(other: Element, entry: Element) -> bool:
+    """Whether *other* is a later result of the same monitor, or a later start or stop."""
+    if other.get("op-status") == _PENDING or _is_degraded(other):
+        return False
+    related = other.get("operation") in ("start", "stop") or other.get("interval") == entry.get("interval")
+    order = [(_number(each, "last-rc-change"), _number(each, "call-id")) for each in (other, entry)]
+    return related and order[0] > order[1]
