@@ -66,5 +66,5 @@ def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
         systemctl() { [ "$1" = disable ] && echo "${@:3}" >>disabled; }
     """
     output = subprocess.check_output(["bash", "-c", stubs + script, "setup", "packages"], cwd=tmp_path, text=True)
-    assert (tmp_path / "disabled").read_text() == "pacemaker\nprometheus\n"
+    assert (tmp_path / "disabled").read_text() == "pacemaker\nprometheus\nssh\nssh.socket\n"
     assert "pacemaker.service" in output
