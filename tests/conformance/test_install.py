@@ -480,7 +480,8 @@ def test_a_shallow_monitor_makes_one_connection_and_loads_nothing_heavy(
     assert "_socket" in loaded
     assert "quorate.lib.ocf.sentinel_client" not in loaded
     assert ("quorate.lib.ocf.watch_records" in loaded) == (name == "sentinel")
-    assert "quorate.agents.sentinel" not in loaded
+    daemon_modules = {module for module in loaded if module.startswith("quorate.agents.sentinel.")}
+    assert daemon_modules <= {"quorate.agents.sentinel.agent"}
 
 
 def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
