@@ -33,8 +33,8 @@ class Access:
         if self.hosts or self.ssh != "ssh":
             raise Problem("--lab cannot be combined with --host or --ssh")
         try:
-            from quorate.lab.cluster.lab import open_lab
             from quorate.lab.docker import engine
+            from quorate.lab.docker.lab import open_lab
         except ModuleNotFoundError as error:
             raise Unavailable(f"--lab needs the Python package {error.name}; install it, or use --host") from None
         return open_lab(self.lab, engine.connect()).remote

@@ -15,9 +15,8 @@ from quorate.cli.lab.cluster import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads
 from quorate.lab.chaos import scenarios, schedule, suite
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.cluster import bringup, state
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
+from quorate.lab.docker import bringup, engine, state
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import ConsoleProgress

@@ -10,9 +10,9 @@ import click
 from rich.console import Console
 
 from quorate.lab import layout, paths
-from quorate.lab.cluster import bringup, catalog, cloud, state
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import containers, engine
+from quorate.lab.cluster import catalog, cloud
+from quorate.lab.docker import bringup, containers, engine, state
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt
 from quorate.lab.logs import collect
 from quorate.lab.progress import ConsoleProgress
@@ -166,7 +166,7 @@ def shell(name: str, node: str) -> None:
     Examples:
       quorate lab shell n2
     """
-    from quorate.lab.cluster.terminal import interactive
+    from quorate.lab.docker.terminal import interactive
 
     opened = _open(name)
     sys.exit(interactive(opened, node or opened.nodes[0], ["bash", "-l"]))

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from lxml import etree
 
+from quorate.admin.cluster_health import Health, clones_of, parse_crm_mon
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.audits.evidence import RUNNING, Assessment, Audit, Evidence, Query, Response
-from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon
 from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, PROMOTED
 from quorate.lib.errors import Failed
 

@@ -17,7 +17,7 @@ from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 RUNNING = "running"
 TIMED_OUT = -1

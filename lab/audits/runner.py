@@ -18,7 +18,7 @@ from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 AUDITS: tuple[Audit, ...] = (*cluster.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
 SETTLE_TIMEOUT = 10.0

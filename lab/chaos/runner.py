@@ -28,8 +28,9 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, run_ch
 from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
-from quorate.lab.cluster import health, provision, state
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.cluster import health, provision
+from quorate.lab.docker import state
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Fault
 from quorate.lab.layout import HYPERVISOR
 from quorate.lab.workloads.base import LoadProfile

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import Power

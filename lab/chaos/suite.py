@@ -7,13 +7,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from quorate.lab.chaos import runner
-from quorate.lab.chaos.restore import LabRestorer
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import state
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import state
+from quorate.lab.docker.lab import Lab
+from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
 

@@ -14,8 +14,8 @@ import yaml
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster import catalog
 from quorate.lab.cluster.config import REGION
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
+from quorate.lab.docker.lab import Lab
 from quorate.lab.layout import HYPERVISOR
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed

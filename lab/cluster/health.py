@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from quorate.lab.cluster import database, ndb
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.services import SERVICES, service
 from quorate.lib.errors import Failed
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 
 CHAIN = "QUORATE-CHAOS"
 REMOVE = f"""\

@@ -16,7 +16,7 @@ from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.admin.ndb_schema.convert import Conversion
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 SOCKET = "/run/mysqld/mysqld.sock"
 _DATADIR = "/var/lib/quorate-plain"

@@ -16,7 +16,7 @@ from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.nodeconfig.site import Site
 from quorate.lab.cluster import catalog, ndb
 from quorate.lab.cluster.config import DATABASE_PORT, REGION, with_lab_settings
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed

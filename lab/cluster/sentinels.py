@@ -10,12 +10,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from quorate.admin.cluster_health import clones_of
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
-from quorate.lab.cluster import health, state
-from quorate.lab.cluster.crm_mon import clones_of
+from quorate.lab.cluster import health
+from quorate.lab.docker import state
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import Progress
@@ -23,7 +24,7 @@ from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 PROGRAM = "/usr/sbin/quorate-sentinel"
 RESOURCE = "sentinel"

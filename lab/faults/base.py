@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.logs.events import Event
 
 

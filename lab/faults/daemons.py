@@ -16,7 +16,7 @@ from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 _COROSYNC = "corosync"
 PACEMAKER = (

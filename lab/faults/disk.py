@@ -17,7 +17,7 @@ from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 _FULL_THRESHOLD = 65536
 """A disk with at most this many free bytes counts as full."""

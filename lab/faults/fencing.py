@@ -20,7 +20,7 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from docker.models.containers import Container
 
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 _OBSERVATION_PERIOD = 12.0
 """Seconds the node must stay off to confirm the fault. Fencing normally reboots it within 6 s."""

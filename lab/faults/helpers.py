@@ -12,7 +12,7 @@ from quorate.lab.healing import HEALING_TIMEOUT, retry
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 NodeSelection = int | tuple[int, ...]
 """A number of randomly chosen nodes, or a tuple of 1-based positions in ``lab.nodes``."""

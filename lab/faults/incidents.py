@@ -17,7 +17,7 @@ from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 _SCRIPT_TIMEOUT = 300.0
 """Seconds allowed for the script that causes or corrects an incident."""

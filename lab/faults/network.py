@@ -13,7 +13,7 @@ from quorate.lab.faults.firewall import Drops, Port, dropping
 from quorate.lab.faults.partitions import Shape, all_pairs
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 
 @dataclass(frozen=True)

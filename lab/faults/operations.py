@@ -19,7 +19,7 @@ from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 _ACTION_TIMEOUT = 120.0
 """Seconds to wait for the cluster to carry out a command."""

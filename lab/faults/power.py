@@ -18,7 +18,7 @@ from quorate.lab.healing import ENGINE_ERRORS, healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 KINDS = {
     "power-off": "power off {nodes}{apart}, until fencing or healing restores power",

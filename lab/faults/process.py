@@ -17,7 +17,7 @@ from quorate.lab.healing import healed_by
 from quorate.lab.services import Service, service
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 SIGNALS = {"KILL": 9, "TERM": 15, "STOP": 19}
 _EXIT_TIMEOUT = 30.0

@@ -17,7 +17,7 @@ from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, with_notes
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from quorate.lab.logs import events, files
 from quorate.lab.logs.events import FAILED, FENCED, PACEMAKER, Event
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 RECOVERING = ("stop", "demote", "start", "promote")
 """Actions that can begin a recovery. Notifications do not count."""

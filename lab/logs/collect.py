@@ -12,8 +12,8 @@ from pathlib import Path
 
 from quorate.agents.openstack.oslo_service import OsloService
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import is_safe_path, regular_files
+from quorate.lab.docker.lab import Lab
 from quorate.lab.logs import files
 from quorate.lab.logs.events import PACEMAKER
 from quorate.lab.progress import Progress

@@ -18,7 +18,7 @@ from quorate.lib.errors import Failed
 from quorate.lib.rc import WARNINGS
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 LOST, JOINED = "membership-lost", "membership-joined"
 FENCING, FENCED, FAILED, DEGRADED = "fencing", "fenced", "failed", "degraded"

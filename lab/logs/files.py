@@ -13,7 +13,7 @@ from quorate.lab.docker.archive import regular_files
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 _COMMAND_TIMEOUT = 20.0
 _COMPRESSED = (".gz", ".xz")

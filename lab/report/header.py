@@ -16,7 +16,7 @@ from lxml import etree
 import quorate
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.runner import CIB_BEFORE, Outcome
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.report.model import Entry, Header, Machine
 from quorate.lib.errors import Failed
 

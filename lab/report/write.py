@@ -8,7 +8,7 @@ from pathlib import Path
 from types import TracebackType
 
 from quorate.lab.chaos.runner import Outcome
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.history import INJECTED, History, read_history
 from quorate.lab.report import header, metrics, model
 from quorate.lab.report.html import render_report

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.history import Op
 
 CONNECT_TIMEOUT = 1.0

@@ -16,7 +16,7 @@ from quorate.lab.workloads.http import Http, Reply
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.history import Op
 
 PORT = 80

@@ -11,7 +11,7 @@ from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
 PORT = 5000
 TOKENS = "/v3/auth/tokens"

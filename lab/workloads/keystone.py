@@ -19,7 +19,7 @@ from quorate.lab.workloads.identity import PORT, TOKENS, issue, service_token
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.history import Op
 
 _CYCLE = ("issue", "validate", "validate", "revoke", "validate", "validate revoked")

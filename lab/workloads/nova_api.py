@@ -19,7 +19,7 @@ from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.history import Op
 
 PORT = 8774

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from openstack.connection import Connection
 
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.history import Op
 
 PREFIX = "chaos-"

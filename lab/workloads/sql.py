@@ -15,7 +15,7 @@ from quorate.lab.workloads.base import Endpoint, Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
 
 if TYPE_CHECKING:
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
 
     _Connection = pymysql.connections.Connection[pymysql.cursors.Cursor]
 else:

@@ -24,7 +24,7 @@ from quorate.lab.workloads.sql import (
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.cluster.lab import Lab
+    from quorate.lab.docker.lab import Lab
     from quorate.lab.history import Op
 
 _DATABASE = "chaos_bank"

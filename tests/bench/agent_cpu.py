@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from quorate.agents.registry import AGENTS
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench.results import Table

@@ -16,8 +16,8 @@ from rich.console import Console
 
 from quorate.cli.lab.cluster import NAME
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.lab import Lab, open_lab
 from quorate.lab.docker import engine
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.progress import ConsoleProgress
 from quorate.lab.services import service
 from quorate.lib.errors import Problem

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by

@@ -22,7 +22,7 @@ from pathlib import Path
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import helpers, operations
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog

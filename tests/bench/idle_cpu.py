@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.daemons import DAEMONS
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.errors import Failed
 
 # Runs on the node. See proc(5) for the fields of /proc/PID/stat.

@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from quorate.admin.cluster_health import clones_of
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import paths
-from quorate.lab.chaos.restore import reset_brokers
 from quorate.lab.cluster import health, ndb, sentinels
-from quorate.lab.cluster.bringup import remove_clones
-from quorate.lab.cluster.crm_mon import clones_of
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.bringup import remove_clones
+from quorate.lab.docker.lab import Lab
+from quorate.lab.docker.restore import reset_brokers
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by, retry

@@ -14,8 +14,8 @@ from click.testing import CliRunner
 
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.disks import Disk
+from quorate.lab.docker.lab import Lab
 from quorate.lab.services import service
 from tests.support.lab.queues import assert_one_broker_cluster, await_leader, fill, members, message_count, publish
 from tests.support.lab.release import REPLICATED_TYPE

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 import pytest
 
 from quorate.agents.registry import BY_NAME
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.services import BASE_SERVICES
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.lab.agent_actions import (

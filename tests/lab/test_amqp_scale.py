@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.cluster.gateway import Gateway
 from tests.bench.amqp_scale import run
 from tests.bench.amqp_scale.settings import Settings

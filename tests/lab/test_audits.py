@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorate.lab.audits.runner import AUDITS, audit
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.logs import collect
 from quorate.lab.logs.events import cluster_events
 

@@ -27,8 +27,8 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN
 from quorate.lab.cluster import iptables
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import engine
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.process import Signal
 

@@ -17,10 +17,10 @@ from click.testing import CliRunner, Result
 
 from quorate.cli.main import quorate_command
 from quorate.lab import layout
-from quorate.lab.cluster import bringup, config, state
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import containers, engine
+from quorate.lab.cluster import config
+from quorate.lab.docker import bringup, containers, engine, state
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
 from quorate.lab.layout import state_dir
 from quorate.lab.logs import collect

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from tests.support.lab import queues
 from tests.support.lab.damage import assert_rejoins

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from quorate.lab import paths
-from quorate.lab.cluster import bringup, health
+from quorate.lab.cluster import health
 from quorate.lab.cluster.config import gateway_files
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import archive, containers, engine, fence_gateway, systemd
+from quorate.lab.docker import archive, bringup, containers, engine, fence_gateway, systemd
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt, layers
 from tests.support.lab.guides import Workstation, commands
 from tests.support.lab.release import RELEASE

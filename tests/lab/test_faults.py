@@ -9,8 +9,8 @@ import pytest
 
 from quorate.lab import services
 from quorate.lab.cluster import iptables
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import disks
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import firewall, helpers
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.disk import DiskFull

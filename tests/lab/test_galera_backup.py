@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.progress import Progress
 from tests.support.lab import downtime
 from tests.support.lab.tables import (

@@ -10,7 +10,7 @@ import pytest
 from quorate.admin.status.command import collect as collect_status
 from quorate.admin.status.report import Verdict
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.damage import advised_rebuild
 from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.tables import DATABASE, assert_one_primary_component, prepare_database, rows, stopped, write

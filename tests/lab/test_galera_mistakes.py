@@ -9,7 +9,7 @@ import pytest
 
 from quorate.admin.status.command import collect as collect_status
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.tables import DATABASE, kill, prepare_database, rows, write
 

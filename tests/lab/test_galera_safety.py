@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.tables import (
     assert_one_primary_component,

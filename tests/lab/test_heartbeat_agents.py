@@ -9,7 +9,7 @@ import pytest
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, UNKNOWN
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.services import BASE_SERVICES
 
 pytestmark = pytest.mark.heartbeat

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import assert_one_broker_cluster, fill, message_count
 
 pytestmark = pytest.mark.usefixtures("polling")

@@ -22,7 +22,7 @@ from quorate.admin.status.report import Report, Row, Verdict
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import incidents
 from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.process import Processes

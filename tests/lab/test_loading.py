@@ -15,10 +15,9 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lab import layout
-from quorate.lab.cluster import bringup
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
+from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
 pytestmark = pytest.mark.core

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS
 from tests.support.lab.agent_actions import exit_reason, run_action
 from tests.support.lab.queues import fill

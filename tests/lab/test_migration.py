@@ -19,7 +19,7 @@ from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.history import OK, Op
 from quorate.lab.services import service

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.lab.agent_actions import exit_reason, pid_of, run_action
 from tests.support.lab.queues import assert_one_broker_cluster, fill, members, message_count, mirrors, publish

@@ -8,7 +8,7 @@ from typing import cast
 
 from quorate.agents.rabbitmq.ctl import Control
 from quorate.agents.rabbitmq.queue_repair import unblock_queues
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.ocf.log import Log
 from tests.support.lab.queues import channel, fill, message_count
 from tests.support.lab.release import needs_mirrors

@@ -22,10 +22,10 @@ from quorate.cib.nodeconfig import durable
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import bringup, health, ndb
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
+from quorate.lab.cluster import health, ndb
+from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service

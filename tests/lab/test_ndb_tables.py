@@ -14,7 +14,7 @@ from quorate.admin.ndb_schema.reading import read_schema
 from quorate.admin.ndb_schema.rules import COLLATION, Severity
 from quorate.admin.ndb_schema.schema import Column, Schema
 from quorate.admin.ndb_schema.source import read_source
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 
 EXPECTED_ERRORS = {
     "keystone": [

@@ -9,9 +9,8 @@ import pytest
 from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import bringup
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine, systemd
+from quorate.lab.docker import bringup, engine, systemd
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.progress import Progress
 from tests.support.lab.release import RELEASE, TOPOLOGY
 

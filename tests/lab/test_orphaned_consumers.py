@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from pika import exceptions
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import SUCCESS
 from tests.support.lab.agent_actions import NODE, run_action
 from tests.support.lab.queues import channel

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.agent_actions import pid_of
 from tests.support.lab.queues import assert_one_broker_cluster, fill, message_count, publish
 from tests.support.lab.release import needs_mirrors

@@ -27,9 +27,9 @@ from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.scheduler.runner import parse
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
-from quorate.lab.cluster import state as record
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker import state as record
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab
 from quorate.lab.logs import files
 from quorate.lib.cluster.gateway import Gateway
 

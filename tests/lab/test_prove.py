@@ -13,7 +13,7 @@ from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss
 from quorate.cib.prove.engine import predict_event
 from quorate.cib.prove.proof import Placement, Result
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.errors import Failed
 from tests.support.lab.tables import kill_service
 

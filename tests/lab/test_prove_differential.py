@@ -24,9 +24,8 @@ from quorate.cib.prove.proof import UNKNOWN
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import layout
-from quorate.lab.cluster import bringup
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import engine
+from quorate.lab.docker import bringup, engine
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.errors import Inconclusive
 from tests.support.cib import random_clusters
 from tests.support.cib.random_clusters import Instance

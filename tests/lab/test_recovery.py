@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cli.main import quorate_command
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.services import service
 from tests.bench import recovery_time
 from tests.support.lab.queues import (

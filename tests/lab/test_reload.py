@@ -23,8 +23,8 @@ from quorate.cib.plan.plan import make_plan
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import services
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lib.cluster.gateway import Gateway
 from tests.support.lab.release import HAS_MIRRORS

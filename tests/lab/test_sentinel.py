@@ -10,7 +10,7 @@ import pytest
 
 from quorate.cib.canonical.exact import difference
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.firewall import Drops, dropping
 from quorate.lab.faults.partitions import bridge, isolate
 from quorate.lab.logs import actions

@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from quorate.admin.status.report import Verdict
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import GUEST, OPERATOR, SshWorkstation, ssh_workstation
 
 pytestmark = pytest.mark.core

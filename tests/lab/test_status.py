@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from quorate.admin.status.report import Verdict
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import ssh_workstation
 
 

@@ -10,7 +10,7 @@ from threading import Event
 import pika
 import pytest
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import kill_service

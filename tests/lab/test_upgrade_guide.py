@@ -19,8 +19,8 @@ from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import archive
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.images.layers import PACKAGE_FILE
 from quorate.lab.logs import events

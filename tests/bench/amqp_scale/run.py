@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from quorate.admin.rabbitmq.ctl import Ctl, Row, text
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service

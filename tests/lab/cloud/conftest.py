@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab import layout, paths
-from quorate.lab.cluster import bringup, cloud, health
-from quorate.lab.cluster.lab import Lab, open_lab
-from quorate.lab.docker import archive, engine
+from quorate.lab.cluster import cloud, health
+from quorate.lab.docker import archive, bringup, engine
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
 from tests.lab.conftest import NAME, SUBNET
 from tests.support.lab.release import RELEASE

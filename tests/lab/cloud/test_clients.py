@@ -15,8 +15,8 @@ import pytest
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import cloud
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker import archive
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.operations import await_state
 from tests.support.lab.sandbox import Sandbox
 

@@ -12,7 +12,7 @@ import pytest
 from quorate.agents import registry
 from quorate.agents.openstack.rpc import RpcService
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.operations import active_nodes
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import BASE_SERVICES, SERVICES, Service, service

@@ -6,10 +6,10 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
+from quorate.admin.cluster_health import pending_operations
 from quorate.agents.registry import BY_NAME
 from quorate.lab.cluster import health
-from quorate.lab.cluster.crm_mon import pending_operations
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 

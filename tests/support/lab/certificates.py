@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pymysql
 
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.tables import DATABASE
 
 TLS_DIR = "/etc/mysql/tls"

@@ -13,7 +13,7 @@ from threading import Event
 from sqlalchemy import create_engine
 from sqlalchemy.exc import DBAPIError
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.workloads.sql import code_of, make_database
 
 DATABASE = "commits"

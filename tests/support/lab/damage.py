@@ -7,7 +7,7 @@ import re
 import time
 
 from quorate.lab.cluster import health
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.incidents import Incident
 
 COPIES = ("find", "/var/lib", "-maxdepth", "3", "-name", "*.set-aside-*", "-prune")

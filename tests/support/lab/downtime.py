@@ -9,7 +9,7 @@ from contextlib import suppress
 from itertools import pairwise
 
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service
 from quorate.lab.workloads.base import Endpoint

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 from quorate.lab import paths
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab
 
 _KEY = "/root/guide-key"
 

@@ -10,7 +10,7 @@ import pika
 from pika.adapters.blocking_connection import BlockingChannel
 
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from tests.support.lab.release import REPLICATED_TYPE
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 
 
 def wait_until(what: str, condition: Callable[[], object], timeout: float = 180) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 
 OPERATOR = "quorate-operator"
 """An account that may use sudo without a password."""

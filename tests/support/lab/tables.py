@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 
 import pymysql
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import operations
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from quorate.admin.cluster_health import Health
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.crm_mon import Health
 from quorate.lab.logs.events import Event
 from quorate.lib.cluster.crm_mon import Instance
 from quorate.lib.errors import Failed

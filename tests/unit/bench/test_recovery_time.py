@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.admin.cluster_health import clones_of
 from quorate.lab import paths
-from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.sentinels import CLONE
 from quorate.lab.layout import make_layout, read_topology
 from quorate.lab.services import service

@@ -16,7 +16,7 @@ from quorate.lab import faults, paths, workloads
 from quorate.lab.chaos import scenarios, suite
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.cluster import state
+from quorate.lab.docker import state
 from quorate.lab.report import header, write
 from quorate.lab.report.model import Report, read_report
 from quorate.lib.errors import Failed, Problem

@@ -10,11 +10,11 @@ from typing import Any
 import docker
 import pytest
 
+from quorate.admin.cluster_health import parse_crm_mon
 from quorate.lab import paths
 from quorate.lab.audits import cluster, galera, machine, rabbitmq, runner
 from quorate.lab.audits.evidence import TIMED_OUT, Assessment, Audit, Evidence, Machine, Query, Response
-from quorate.lab.cluster.crm_mon import parse_crm_mon
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.layout import read_topology
 from quorate.lab.services import service
 

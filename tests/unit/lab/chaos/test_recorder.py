@@ -14,7 +14,7 @@ import pytest
 
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.checkers.base import Checker
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, History, HistoryLog, Op, read_history
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected, Session, Uncertain
 

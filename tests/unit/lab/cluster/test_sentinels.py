@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from quorate.admin.cluster_health import Health
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.crm_mon import Health
 from quorate.lab.cluster.sentinels import FailureReport, Watch
 from quorate.lab.services import SERVICES
 from quorate.lib.cluster.crm_mon import Instance

@@ -9,6 +9,7 @@ import pytest
 import yaml
 from lxml import etree
 
+from quorate.admin.cluster_health import clones_of
 from quorate.agents.registry import SERVICE_CLASSES
 from quorate.agents.sentinel.agent import parse_watch
 from quorate.cib.generate.xml import render_cib
@@ -18,9 +19,8 @@ from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
 from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.bringup import remove_clones
-from quorate.lab.cluster.crm_mon import clones_of
 from quorate.lab.cluster.provision import STATEFUL
+from quorate.lab.docker.bringup import remove_clones
 from quorate.lab.profiles import profile_of
 from quorate.lab.services import BASE_SERVICES, PROFILES, SERVICES
 

@@ -9,7 +9,7 @@ import docker.errors
 from quorate.lab.audits import runner
 from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health, provision
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
 from quorate.lab.workloads.queue import delete_old_queues

@@ -12,20 +12,20 @@ import docker
 import docker.errors
 from lxml import etree
 
+from quorate.admin.cluster_health import clones_of
 from quorate.cib.canonical.exact import difference
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
-from quorate.lab.cluster import cloud, health, iptables, provision, state
+from quorate.lab.cluster import cloud, health, iptables, provision
 from quorate.lab.cluster.config import PEM, gateway_files, node_files, server_files, with_certificates
-from quorate.lab.cluster.crm_mon import clones_of
-from quorate.lab.cluster.lab import Lab
 from quorate.lab.cluster.secrets import PLACEHOLDERS, save_certificates
-from quorate.lab.cluster.state import Record
-from quorate.lab.docker import archive, containers, disks, engine, systemd
+from quorate.lab.docker import archive, containers, disks, engine, state, systemd
 from quorate.lab.docker.archive import File
+from quorate.lab.docker.lab import Lab
+from quorate.lab.docker.state import Record
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.layout import DNS, HYPERVISOR, read_topology
 from quorate.lab.progress import Progress

@@ -12,6 +12,7 @@ import docker
 import docker.errors
 from lxml import etree
 
+from quorate.admin.cluster_health import Health, clones_of, parse_crm_mon, pending_operations
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SETTLE_POLL_INTERVAL
 from quorate.cib.plan.crmsh_update import render_update
@@ -21,10 +22,8 @@ from quorate.cib.plan.predict import current_time
 from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
-from quorate.lab.cluster import state
-from quorate.lab.cluster.crm_mon import Health, clones_of, parse_crm_mon, pending_operations
 from quorate.lab.cluster.secrets import CA_FILE, Secrets, load_or_generate
-from quorate.lab.docker import archive, containers, engine
+from quorate.lab.docker import archive, containers, engine, state
 from quorate.lab.docker import exec as remote
 from quorate.lab.docker.archive import File
 from quorate.lab.docker.remote import DockerRemote
@@ -46,7 +45,7 @@ _REPROBE_TIMEOUT = 30.0
 
 
 class Lab:
-    """A named lab, which need not be running. :mod:`quorate.lab.cluster.bringup` creates and removes it."""
+    """A named lab, which need not be running. :mod:`quorate.lab.docker.bringup` creates and removes it."""
 
     def __init__(self, name: str, topology: Topology, client: docker.DockerClient) -> None:
         self.name = name

@@ -8,7 +8,8 @@ from typing import cast
 import docker
 import pytest
 
-from quorate.lab.cluster import bringup, secrets, state
+from quorate.lab.cluster import secrets
+from quorate.lab.docker import bringup, state
 from quorate.lab.layout import state_dir
 from quorate.lab.logs import collect
 from quorate.lib.errors import Failed, Problem

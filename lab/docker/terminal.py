@@ -15,7 +15,7 @@ from typing import cast
 
 import docker.errors
 
-from quorate.lab.cluster.lab import Lab
+from quorate.lab.docker.lab import Lab
 from quorate.lib.errors import Failed, Problem
 
 

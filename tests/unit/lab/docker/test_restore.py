@@ -15,11 +15,12 @@ import pytest
 from quorate.lab import services
 from quorate.lab.audits import runner
 from quorate.lab.audits.runner import Finding
-from quorate.lab.chaos import restore, suite
 from quorate.lab.chaos import runner as run
+from quorate.lab.chaos import suite
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
-from quorate.lab.cluster import health, state
+from quorate.lab.cluster import health
+from quorate.lab.docker import restore, state
 from quorate.lab.faults.base import Injected
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Problem

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lab.cluster.crm_mon import clones_of, parse_crm_mon, pending_operations
+from quorate.admin.cluster_health import clones_of, parse_crm_mon, pending_operations
 from quorate.lib.errors import Failed
 
 NODE = '<node name="{}" online="{}" standby="false" maintenance="false" pending="false" unclean="{}"/>'
