@@ -1,50 +1,49 @@
-"""List a lab's health problems and pending operations, from Pacemaker's status. No I/O."""
+"""List a cluster's health problems and pending operations, from Pacemaker's status. No I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
 from lxml import etree
 
+from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.safe_xml import parse_xml
-from quorate.lab.services import SERVICES
-from quorate.lib.cluster.crm_mon import PROMOTED, ClusterStatus, NodeState, parse
+from quorate.lib.cluster.crm_mon import PROMOTED, ClusterStatus, NodeState
 
-_ACTIVE_PASSIVE = frozenset(service.clone for service in SERVICES if service.active_passive)
+_ACTIVE_PASSIVE = frozenset(f"{agent.name}-clone" for agent in SERVICE_AGENTS if ("clone-max", "1") in agent.meta)
 
 
-@dataclass(frozen=True)
-class Health(ClusterStatus):
-    """A snapshot of a lab's cluster status."""
+def membership_problems(status: ClusterStatus, nodes: Iterable[str]) -> tuple[str, ...]:
+    """Return a message for each of *nodes* that cannot run resources, for a missing DC, and for lost quorum."""
+    states = {state.name: state for state in status.nodes}
+    problems = [f"node {name} is {problem}" for name in nodes if (problem := _node_problem(states.get(name)))]
+    problems += [] if status.dc else ["no DC"]
+    problems += [] if status.quorate else ["no quorum"]
+    return tuple(problems)
 
-    def health_problems(self, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
-        """Return one message per health problem.
 
-        A healthy cluster has a DC and quorum, all *nodes* online, every active/active clone on every node, and all
-        other resources active. *clones* maps clone ids to their promoted-max (0 if not promotable).
-        """
-        wanted = tuple(nodes)
-        states = {state.name: state for state in self.nodes}
-        problems = [
-            f"node {name} is {_node_problem(states.get(name))}" for name in wanted if _node_problem(states.get(name))
-        ]
-        problems += [] if self.dc else ["no DC"]
-        problems += [] if self.quorate else ["no quorum"]
-        for clone, promoted in clones.items():
-            running = {each.node: each.role for each in self.instances if each.clone == clone and each.healthy}
-            absent = [name for name in wanted if name not in running]
-            if absent and not (running and clone in _ACTIVE_PASSIVE):
-                problems.append(f"{clone} is not Started on {', '.join(absent)}")
-            promoted_count = sum(running.get(name) == PROMOTED for name in wanted)
-            if promoted_count < min(promoted, len(wanted)):
-                problems.append(f"{clone} is {PROMOTED} on {promoted_count} of {min(promoted, len(wanted))} nodes")
-        for each in self.instances:
-            if not each.clone and not each.healthy:
-                problems.append(f"{each.resource} is {each.role}{' (failed)' if each.failed else ''}")
-            elif each.failed or each.blocked:
-                problems.append(f"{each.resource} is {'blocked' if each.blocked else 'failed'} on {each.node or '?'}")
-        return tuple(dict.fromkeys(problems))
+def health_problems(status: ClusterStatus, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
+    """Return one message per health problem.
+
+    A healthy cluster has a DC and quorum, all *nodes* online, every active/active clone on every node, and all
+    other resources active. *clones* maps clone ids to their promoted-max (0 if not promotable).
+    """
+    wanted = tuple(nodes)
+    problems = list(membership_problems(status, wanted))
+    for clone, promoted in clones.items():
+        running = {each.node: each.role for each in status.instances if each.clone == clone and each.healthy}
+        absent = [name for name in wanted if name not in running]
+        if absent and not (running and clone in _ACTIVE_PASSIVE):
+            problems.append(f"{clone} is not Started on {', '.join(absent)}")
+        promoted_count = sum(running.get(name) == PROMOTED for name in wanted)
+        if promoted_count < min(promoted, len(wanted)):
+            problems.append(f"{clone} is {PROMOTED} on {promoted_count} of {min(promoted, len(wanted))} nodes")
+    for each in status.instances:
+        if not each.clone and not each.healthy:
+            problems.append(f"{each.resource} is {each.role}{' (failed)' if each.failed else ''}")
+        elif each.failed or each.blocked:
+            problems.append(f"{each.resource} is {'blocked' if each.blocked else 'failed'} on {each.node or '?'}")
+    return tuple(dict.fromkeys(problems))
 
 
 def _node_problem(state: NodeState | None) -> str:
@@ -104,8 +103,3 @@ def _promoted_max(clone: etree._Element) -> int:
     # Pacemaker still accepts the legacy name master-max. The default is 1.
     promoted_max = meta.get("promoted-max") or meta.get("master-max") or "1"
     return int(promoted_max) if promoted_max.isdigit() else 1
-
-
-def parse_crm_mon(text: str) -> Health:
-    """Parse the output of :data:`quorate.lib.cluster.crm_mon.COMMAND`. Raises Failed if it is not XML."""
-    return Health(**vars(parse(text)))

@@ -17,6 +17,7 @@ from quorate.lab.chaos import scenarios, schedule, suite
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import ConsoleProgress
@@ -166,7 +167,9 @@ def _run(
 
     interrupted = False
     with terminable(), write.ReportWriter(folder, lab) as writer:
-        outcomes = suite.run_all(runs, lab, folder, seed=seed, progress=progress, recreate=rebuild_lab)
+        outcomes = suite.run_all(
+            runs, lab, folder, LabRestorer(lab, rebuild_lab, progress), seed=seed, progress=progress
+        )
         for number, outcome in enumerate(outcomes, 1):
             chaos_report.print_outcome(console, outcome, number, len(runs))
             writer.add(outcome)

@@ -6,26 +6,21 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
-import docker.errors
-import requests.exceptions
-
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Unavailable
 
 _RETRY_INTERVAL = 0.5
-ENGINE_ERRORS = (docker.errors.APIError, requests.exceptions.RequestException)
-"""Exceptions raised when Docker rejects a request or is unreachable."""
 HEALING_TIMEOUT = 20.0
 """Seconds to retry a healing step. Longer than a restart of the Docker engine takes."""
 
 
 def retry(step: Callable[[], object], timeout: float = HEALING_TIMEOUT) -> None:
-    """Call *step* until it raises neither Failed nor a Docker error. Re-raises after *timeout* seconds."""
+    """Call *step* until it raises neither Failed nor Unavailable. Re-raises after *timeout* seconds."""
     deadline = time.monotonic() + timeout
     while True:
         try:
             step()
             return
-        except (Failed, *ENGINE_ERRORS):
+        except (Failed, Unavailable):
             if time.monotonic() > deadline:
                 raise
             time.sleep(_RETRY_INTERVAL)

@@ -103,7 +103,7 @@ def layout_of(name: str, topology: Topology) -> Layout:
     layout = make_layout(name, topology.nodes)
     subnet = ipaddress.IPv4Network(layout.subnet)
     servers = {DNS: topology.frontend.dns.server} if topology.frontend.dns else {}
-    if {"nova-conductor", "nova-scheduler", "glance-api", "neutron-rpc-server"} <= {s.name for s in topology.services}:
+    if has_hypervisor(topology):
         servers[HYPERVISOR] = str(subnet[_HYPERVISOR_HOST])
     taken = {layout.bridge, *layout.hosts.values(), *dict(topology.frontend.addresses).values()}
     for server, address in servers.items():
@@ -113,6 +113,17 @@ def layout_of(name: str, topology: Topology) -> Layout:
     return replace(layout, servers=servers)
 
 
+def has_hypervisor(topology: Topology) -> bool:
+    """Return whether *topology* has the services that boot servers. Its lab then gets a hypervisor."""
+    needed = {"nova-conductor", "nova-scheduler", "glance-api", "neutron-rpc-server"}
+    return needed <= {service.name for service in topology.services}
+
+
+def subnet_of(nodes: Sequence[Node]) -> str:
+    """Return the /24 of the first of *nodes* in CIDR notation. Raises Problem unless it has an IPv4 address."""
+    return str(ipaddress.IPv4Network((_address(nodes[0]), _PREFIX), strict=False))
+
+
 def topology_text(path: Path, subnet: str | None = None, profile: str = "default") -> str:
     """Return the text of the topology file with the additions of *profile*, moved to *subnet* (a /24) if given.
 
@@ -120,8 +131,7 @@ def topology_text(path: Path, subnet: str | None = None, profile: str = "default
     """
     nodes = reader.read_topology(path).nodes
     text = path.read_text(encoding="utf-8")
-    own_subnet = str(ipaddress.IPv4Network((_address(nodes[0]), _PREFIX), strict=False))
-    additions = [readdress(each, [_PROFILE_NODE], own_subnet) for each in profiles.overlays(profile)]
+    additions = [readdress(each, [_PROFILE_NODE], subnet_of(nodes)) for each in profiles.overlays(profile)]
     text = profiles.merged(text, additions)
     return text if subnet is None else readdress(text, nodes, subnet)
 

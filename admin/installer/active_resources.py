@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from xml.etree import ElementTree
-
+from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
@@ -20,15 +19,11 @@ def active_resources() -> list[str]:
         Failed: Pacemaker is running but does not answer.
     """
     host = RealHost()
-    status = host.run(["crm_mon", "--output-as=xml"], timeout=_TIMEOUT, env=ENVIRONMENT)
+    status = host.run(crm_mon.COMMAND, timeout=_TIMEOUT, env=ENVIRONMENT)
     if status.rc in _NO_CLUSTER:
         return []
     name = host.run(["crm_node", "--name"], timeout=_TIMEOUT, env=ENVIRONMENT)
     if status.rc or name.rc:
         raise Failed("Pacemaker does not report which resources run on this node: retry, or stop Pacemaker first")
-    return sorted(
-        resource.attrib["id"]
-        for resource in ElementTree.fromstring(status.out).iter("resource")
-        if ":quorate:" in resource.get("resource_agent", "")
-        and any(node.get("name") == name.out.strip() for node in resource.iter("node"))
-    )
+    instances = crm_mon.parse(status.out).instances
+    return sorted(each.resource for each in instances if ":quorate:" in each.agent and each.node == name.out.strip())

@@ -11,7 +11,7 @@ from rich.console import Console
 
 from quorate.lab import layout, paths
 from quorate.lab.cluster import catalog, cloud
-from quorate.lab.docker import bringup, containers, engine, state
+from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt
 from quorate.lab.logs import collect
@@ -172,30 +172,6 @@ def shell(name: str, node: str) -> None:
     sys.exit(interactive(opened, node or opened.nodes[0], ["bash", "-l"]))
 
 
-@lab.command()
-@NAME
-@click.argument("node", default="")
-@click.option("-n", "--lines", default=50, show_default=True, help="Number of lines to show from each log.")
-@click.option(
-    "--service",
-    default="pacemaker",
-    show_default=True,
-    help="Log to show: pacemaker, corosync, journal, mysql, nova, …",
-)
-def logs(name: str, node: str, lines: int, service: str) -> None:
-    """Show the last log lines of NODE, or of every node.
-
-    \b
-    Examples:
-      quorate lab logs n1
-      quorate lab logs --service rabbitmq -n 20
-    """
-    opened = _open(name)
-    for each in [node] if node else opened.nodes:
-        for line in collect.tail(opened, each, service, lines):
-            click.echo(f"{each}: {line}")
-
-
 @lab.command(name="collect")
 @NAME
 @click.option(
@@ -214,13 +190,6 @@ def collect_(name: str, output: Path | None) -> None:
     """
     target = output or Path(f"quorate-{name}.tar.gz")
     click.echo(collect.collect(_open(name), target, ConsoleProgress(Console())))
-
-
-@lab.command(name="list")
-def list_() -> None:
-    """List the labs on this Docker engine."""
-    for name in containers.names(engine.connect()):
-        click.echo(name)
 
 
 def _open(name: str) -> Lab:

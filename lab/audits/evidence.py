@@ -7,19 +7,14 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-import docker.errors
-import requests.exceptions
-
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
-from quorate.lab.docker import containers
-from quorate.lab.docker.engine import NODE_LABEL, ROLE_LABEL
+from quorate.lab.cluster.power import RUNNING
 from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
-RUNNING = "running"
 TIMED_OUT = -1
 """The exit code recorded for a command that timed out."""
 _CONCURRENCY = 6
@@ -56,28 +51,20 @@ class Response:
 
 
 @dataclass(frozen=True)
-class Machine:
-    """A container's Docker status (*power*: running, paused, exited, ...) and its address in the lab network."""
-
-    name: str
-    power: str
-    address: str
-
-
-@dataclass(frozen=True)
 class Evidence:
     """The data from one round of queries.
 
-    *services* are those with a clone in the CIB, and *machines* are the nodes and ``gateway``. *responses* is keyed by
-    query name. *earlier* is the previous round, at least a second older.
+    *services* are those with a clone in the CIB, and *power* has each node's ``BootState.status``. *responses* is keyed
+    by query name. *earlier* is the previous round, at least a second older. *machine_problems* is the result of
+    ``Machines.problems``, or None on a real cluster.
     """
 
     nodes: tuple[str, ...]
     services: frozenset[str] = frozenset()
-    addresses: Mapping[str, str] = field(default_factory=dict)
-    machines: Mapping[str, Machine] = field(default_factory=dict)
+    power: Mapping[str, str] = field(default_factory=dict)
     responses: Mapping[str, tuple[Response, ...]] = field(default_factory=dict)
     earlier: Evidence | None = None
+    machine_problems: tuple[str, ...] | None = None
 
     def responses_to(self, query: Query) -> tuple[Response, ...]:
         """Return the responses of the nodes on which *query* could be run."""
@@ -119,54 +106,41 @@ class Audit:
 
 
 def gather(
-    lab: Lab, queries: Iterable[Query], services: frozenset[str] = frozenset(), earlier: Evidence | None = None
+    cluster: ClusterUnderTest,
+    queries: Iterable[Query],
+    services: frozenset[str] = frozenset(),
+    earlier: Evidence | None = None,
 ) -> Evidence:
-    """Run all *queries*. Node errors are recorded in the responses. Raises Failed only if Docker is unreachable."""
-    machines = inspect_containers(lab)
+    """Run all *queries*. Node errors are recorded in the responses. Raises only as ``Power.state`` does."""
+    power = {node: cluster.power.state(node).status for node in cluster.nodes}
+    machine_problems = cluster.machines.problems() if cluster.machines else None
     distinct = list(dict.fromkeys(queries))
     with ThreadPoolExecutor(_CONCURRENCY) as pool:
         # Start the slowest queries first to shorten the total time.
         pending = [
-            (query, [pool.submit(_run_on_first_node, lab, machines, query)])
+            (query, [pool.submit(_run_on_first_node, cluster, power, query)])
             if query.once
-            else (query, [pool.submit(_run_on_node, lab, machines, query, node) for node in lab.nodes])
+            else (query, [pool.submit(_run_on_node, cluster, power, query, node) for node in cluster.nodes])
             for query in sorted(distinct, key=lambda query: -query.timeout)
         ]
         responses = {query.name: tuple(future.result() for future in futures) for query, futures in pending}
-    addresses = {node: lab.address(node) for node in lab.nodes}
-    addresses["gateway"] = lab.layout.gateway
-    return Evidence(lab.nodes, services, addresses, machines, responses, earlier)
+    return Evidence(cluster.nodes, services, power, responses, earlier, machine_problems)
 
 
-def inspect_containers(lab: Lab) -> dict[str, Machine]:
-    """Return the lab's containers by node name, plus ``gateway``. Raises Failed if Docker is unreachable."""
-    try:
-        found = containers.of_lab(lab.client, lab.name)
-    except (docker.errors.DockerException, requests.exceptions.RequestException, OSError) as error:
-        raise Failed(f"cannot list the lab's containers: {type(error).__name__}") from error
-    machines = {}
-    for container in found:
-        name = container.labels.get(NODE_LABEL) or container.labels.get(ROLE_LABEL) or str(container.name)
-        endpoint = container.attrs["NetworkSettings"]["Networks"].get(lab.layout.network) or {}
-        machines[name] = Machine(name, container.status, str(endpoint.get("IPAddress") or ""))
-    return machines
-
-
-def _run_on_first_node(lab: Lab, machines: Mapping[str, Machine], query: Query) -> Response:
+def _run_on_first_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query) -> Response:
     response = Response("no node", error="there is no node")
-    for node in lab.nodes:
-        response = _run_on_node(lab, machines, query, node)
+    for node in cluster.nodes:
+        response = _run_on_node(cluster, power, query, node)
         if not response.error and response.rc == 0:
             break
     return response
 
 
-def _run_on_node(lab: Lab, machines: Mapping[str, Machine], query: Query, node: str) -> Response:
-    machine = machines.get(node)
-    if machine is None or machine.power != RUNNING:
-        return Response(node, error=f"unreachable, the container is {machine.power if machine else 'missing'}")
+def _run_on_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query, node: str) -> Response:
+    if power[node] != RUNNING:
+        return Response(node, error=f"unreachable, the node is {power[node]}")
     try:
-        result = lab.exec(node, query.argv, timeout=query.timeout, check=False, stdin=query.stdin or None)
+        result = cluster.exec(node, query.argv, timeout=query.timeout, check=False, stdin=query.stdin or None)
     except TimedOut as error:
         # The node is up, so a timeout counts as a failed command and not as unknown.
         return Response(node, TIMED_OUT, err=str(error)[:300])

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import json
-import socket
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.lab.audits.evidence import RUNNING, Assessment, Audit, Evidence, Query
-from quorate.lab.docker.fence_gateway import PORT
+from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
+from quorate.lab.cluster.power import RUNNING
 from quorate.lab.services import SERVICES, Service
 
 # Runs on the node and prints its processes, the agents' pid files and the disk usage as JSON.
@@ -111,37 +110,12 @@ def parse(text: str) -> HostState:
 
 
 def power(evidence: Evidence) -> Assessment:
-    """Check that every container is running at its address and that the fencing gateway responds."""
-    problems = list(container_problems(evidence))
-    gateway = evidence.machines.get("gateway")
-    if gateway is not None and gateway.power == RUNNING:
-        problem = _gateway_problem(evidence.addresses["gateway"])
-        problems += [f"the fencing gateway {problem}"] if problem else []
+    """Check that every node is running and, in a lab, that it has its address and the fencing gateway responds."""
+    problems = [f"{node} is {status}" for node, status in evidence.power.items() if status != RUNNING]
+    gateway = "" if evidence.machine_problems is None else " and the fencing gateway responds"
     return Assessment(
-        f"{len(evidence.machines)} containers are running and the fencing gateway responds", tuple(problems)
+        f"{len(evidence.power)} nodes are running{gateway}", (*problems, *(evidence.machine_problems or ()))
     )
-
-
-def container_problems(evidence: Evidence) -> Iterator[str]:
-    """Describe the containers that are missing, not running, or at the wrong address."""
-    for name in (*evidence.nodes, "gateway"):
-        machine = evidence.machines.get(name)
-        if machine is None:
-            yield f"{name} does not exist"
-        elif machine.power != RUNNING:
-            yield f"{name} is {machine.power}"
-        elif machine.address != evidence.addresses[name]:
-            yield f"{name} has the address {machine.address or '(none)'} in the lab, not {evidence.addresses[name]}"
-
-
-def _gateway_problem(address: str, port: int = PORT, timeout: float = 2.0) -> str:
-    """Return an empty string if the gateway sends its nonce, or else a description of the failure."""
-    try:
-        with socket.create_connection((address, port), timeout) as sock:
-            sock.settimeout(timeout)
-            return "" if sock.recv(64) else "closes the connection"
-    except OSError as error:
-        return f"does not answer ({error})"
 
 
 # -- processes -------------------------------------------------------------------------------------------------------

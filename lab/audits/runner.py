@@ -11,16 +11,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.lab.audits import cluster, galera, machine, rabbitmq
+from quorate.lab.audits import galera, machine, pacemaker, rabbitmq
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, gather
 from quorate.lab.checkers.base import UNKNOWN, VALID
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
-AUDITS: tuple[Audit, ...] = (*cluster.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
+AUDITS: tuple[Audit, ...] = (*pacemaker.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
 SETTLE_TIMEOUT = 10.0
 """Seconds for transient states to clear."""
 _RETRY_INTERVAL = 1.0
@@ -35,24 +35,24 @@ class Finding:
     detail: str
 
 
-def audit(lab: Lab, cib_before: str = "", timeout: float = SETTLE_TIMEOUT) -> Iterator[Finding]:
+def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETTLE_TIMEOUT) -> Iterator[Finding]:
     """Yield the findings of all applicable audits in a fixed order, retrying for up to *timeout* seconds.
 
     With *cib_before*, also check that the configuration is unchanged. Never raises: anything that cannot be checked,
     such as a powered-off node, gives an unknown verdict.
     """
-    audits = (*AUDITS, *([cluster.unchanged(cib_before)] if cib_before else []))
+    audits = (*AUDITS, *([pacemaker.unchanged(cib_before)] if cib_before else []))
     reason = ""
     try:
-        clones = lab.clones()
+        clones = cluster.clones()
         services = frozenset(each.name for each in SERVICES if each.clone in clones)
-    except Exception as error:  # includes the Docker SDK's many exception types
+    except Exception as error:  # whatever the error, the verdict is unknown
         services, reason = frozenset(each.name for each in SERVICES), f"cannot read the cluster's resources: {error}"
     applicable = [check for check in audits if check.service in services or not check.service]
     if reason:
         # Run only the service-independent audits, and do not retry: waiting will not help.
         applicable, timeout = [check for check in audits if not check.service], 0.0
-    found = {finding.name: finding for finding in _findings(lab, applicable, services, timeout)}
+    found = {finding.name: finding for finding in _findings(cluster, applicable, services, timeout)}
     for check in audits:
         if check.name in found:
             yield found[check.name]
@@ -60,7 +60,9 @@ def audit(lab: Lab, cib_before: str = "", timeout: float = SETTLE_TIMEOUT) -> It
             yield Finding(check.name, UNKNOWN, reason[:400])
 
 
-def _findings(lab: Lab, audits: Sequence[Audit], services: frozenset[str], timeout: float) -> list[Finding]:
+def _findings(
+    cluster: ClusterUnderTest, audits: Sequence[Audit], services: frozenset[str], timeout: float
+) -> list[Finding]:
     """Run *audits*, retrying those that are not valid for *timeout* seconds.
 
     Unless *timeout* is 0, retry at least once. On a busy host one round can exceed the timeout, and a single round
@@ -71,7 +73,7 @@ def _findings(lab: Lab, audits: Sequence[Audit], services: frozenset[str], timeo
     remaining, earlier, retried = list(audits), None, False
     while True:
         try:
-            evidence = gather(lab, [query for check in remaining for query in check.queries], services, earlier)
+            evidence = gather(cluster, [query for check in remaining for query in check.queries], services, earlier)
         except Problem as failure:
             found |= {check.name: Finding(check.name, UNKNOWN, str(failure)) for check in remaining}
             earlier = None

@@ -14,8 +14,6 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import docker.errors
-
 from quorate.admin.status.command import collect as collect_status
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
@@ -29,8 +27,7 @@ from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health, provision
-from quorate.lab.docker import state
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
@@ -38,7 +35,7 @@ from quorate.lab.logs import collect, events
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import resolver
-from quorate.lib.errors import Failed, Problem, with_notes
+from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
 
 CIB_BEFORE = "cib-before.xml"
 """The file in a scenario's directory that holds the CIB from before the fault."""
@@ -93,7 +90,7 @@ class Outcome:
 
 @dataclass
 class _Run:
-    lab: Lab
+    cluster: ClusterUnderTest
     scenario: Scenario
     seed: int
     log: HistoryLog
@@ -108,17 +105,17 @@ class _Run:
 
     def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
-        endpoints = [Endpoint.of(self.lab, node) for node in self.lab.nodes]
+        endpoints = [Endpoint.of(self.cluster, node) for node in self.cluster.nodes]
         with self.progress.step("preparing tables, queues and users"):
             for workload in loads:
-                workload.prepare(self.lab)
+                workload.prepare(self.cluster)
         self.recorders = [
             Recorder(
                 self.log,
                 workload,
                 endpoints,
                 self.scenario.profiles.get(workload.name),
-                resolver(self.lab.topology, workload.service, self.lab.ca_file),
+                resolver(self.cluster.topology, workload.service, self.cluster.ca_file),
             )
             for workload in loads
         ]
@@ -157,13 +154,13 @@ class _Run:
         if not self.scenario.audit:
             return
         with self.progress.step("auditing the cluster"):
-            for finding in runner.audit(self.lab, self.cib_before):
+            for finding in runner.audit(self.cluster, self.cib_before):
                 self.log.mark(history.AUDIT, name=finding.name, value=finding.value, message=finding.detail)
 
     def _restore_amqp_user(self) -> None:
         """Record the loss of the AMQP user and recreate it, so that the final reads can check for lost messages."""
         try:
-            if provision.ensure_amqp_user(self.lab, self.lab.nodes[0]):
+            if provision.ensure_amqp_user(self.cluster, self.cluster.nodes[0]):
                 message = "the AMQP user of the services was missing after the recovery, so clients could not log in"
                 self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, message=message)
         except Failed as failure:
@@ -209,7 +206,7 @@ class _Run:
             try:
                 # Defer Ctrl-C during injection and healing: a partly injected fault cannot be healed.
                 with self.interrupts.deferred():
-                    injected = fault.enter_context(scenario.fault.inject(self.lab, rng))
+                    injected = fault.enter_context(scenario.fault.inject(self.cluster, rng))
                     facts = dict(injected.facts)
                     self.log.mark(history.INJECTED, nodes=list(injected.nodes), message=injected.message, facts=facts)
                     self.injection_confirmed = True
@@ -232,7 +229,7 @@ class _Run:
         """Wait until the fault is to be healed, and sample the status meanwhile if the scenario asks for that."""
         end = time.monotonic() + self.scenario.hold
         while self.scenario.samples_status and end - time.monotonic() > STATUS_INTERVAL:
-            report = collect_status(self.lab.remote)
+            report = collect_status(self.cluster.remote)
             self.log.mark(history.STATUS, healthy=not report.verdict, summary=report.summary)
             self.progress.detail(report.summary)
             time.sleep(STATUS_INTERVAL)
@@ -245,14 +242,14 @@ class _Run:
         """
         started = time.monotonic()
         deadline = started + timeout
-        while problems := health.health_problems(self.lab):
+        while problems := health.health_problems(self.cluster):
             show_progress(problems[0])
             now = time.monotonic()
             if now > deadline - BETWEEN_ACTIONS and self._has_pending_actions():
                 deadline = min(now + BETWEEN_ACTIONS, started + 2 * timeout)
             if now > deadline:
-                # Raises if Docker is unreachable, which makes the verdict unknown instead of invalid.
-                self.lab.client.ping()
+                # Raises Unavailable if Docker is unreachable, which makes the verdict unknown instead of invalid.
+                self.cluster.power.state(self.cluster.nodes[0])
                 message = f"the cluster did not recover within {now - started:.0f} s: {'; '.join(problems)}"
                 self.log.mark(history.GAVE_UP, message=message)
                 raise Failed(message)
@@ -261,7 +258,7 @@ class _Run:
 
     def _has_pending_actions(self) -> bool:
         try:
-            return self.lab.health().has_pending_actions
+            return self.cluster.health().has_pending_actions
         except Failed:
             return False
 
@@ -279,34 +276,44 @@ def required_successes(profile: LoadProfile) -> int:
 
 
 def run(
-    scenario: Scenario, lab: Lab, folder: Path, *, seed: int | None = None, progress: Progress | None = None
+    scenario: Scenario,
+    cluster: ClusterUnderTest,
+    folder: Path,
+    *,
+    seed: int | None = None,
+    progress: Progress | None = None,
 ) -> Outcome:
-    """Run *scenario* against a healthy *lab*, and write the history, CIBs and logs to *folder*.
+    """Run *scenario* against a healthy *cluster*, and write the history, CIBs and logs to *folder*.
 
-    Raises :class:`Problem`, without changing anything, if the lab does not support the scenario.
+    Raises :class:`Problem`, without changing anything, if the cluster does not support the scenario.
     """
     progress = progress or Progress()
     seed = random.SystemRandom().randrange(2**31) if seed is None else seed
-    reason = scenario.unavailable_reason(lab)
+    reason = scenario.unavailable_reason(cluster)
     if reason:
         raise Problem(f"scenario {scenario.name}: {reason}")
-    requested, scenario = scenario, adapt_to_topology(scenario, lab.topology)
+    requested, scenario = scenario, adapt_to_topology(scenario, cluster.topology)
     if MIRRORED in requested.workloads and MIRRORED not in scenario.workloads:
         progress.note(f"Skipping workload {MIRRORED}: the topology has no mirrored queues (mirror=none)")
     loads = [workloads.make(name) for name in scenario.workloads]
-    with state.exclusive_lock(lab.name):
-        return _run(scenario, lab, folder, seed, loads, progress)
+    with cluster.exclusive_lock():
+        return _run(scenario, cluster, folder, seed, loads, progress)
 
 
 def _run(
-    scenario: Scenario, lab: Lab, folder: Path, seed: int, loads: Sequence[Workload], progress: Progress
+    scenario: Scenario,
+    cluster: ClusterUnderTest,
+    folder: Path,
+    seed: int,
+    loads: Sequence[Workload],
+    progress: Progress,
 ) -> Outcome:
     folder.mkdir(parents=True, exist_ok=True)
-    with progress.step("waiting for the lab to be healthy"):
-        health.wait_serving(lab)
-    cib = lab.cib()
+    with progress.step("waiting for the cluster to be healthy"):
+        health.wait_serving(cluster)
+    cib = cluster.cib()
     (folder / CIB_BEFORE).write_text(cib, encoding="utf-8")
-    log_offsets = collect.log_offsets(lab)
+    log_offsets = collect.log_offsets(cluster)
     header = {
         "scenario": scenario.name,
         "seed": seed,
@@ -316,24 +323,24 @@ def _run(
             workload.name: required_successes(scenario.profiles.get(workload.name) or workload.profile)
             for workload in loads
         },
-        "nodes": list(lab.nodes),
-        "lab": lab.name,
+        "nodes": list(cluster.nodes),
+        "lab": cluster.name,
     }
     error, began = "", time.time()
     path = folder / "history.jsonl"
     with interrupts() as caught, HistoryLog(path, header) as log:
         try:
-            _Run(lab, scenario, seed, log, progress, caught, cib).execute(loads)
+            _Run(cluster, scenario, seed, log, progress, caught, cib).execute(loads)
         except Interrupted as signal:
             error = f"interrupted by {with_notes(signal)}"
-        except (Failed, OSError, docker.errors.DockerException) as failure:
+        except (Failed, OSError, Unavailable) as failure:
             error = with_notes(failure)
         except Exception as bug:  # keep the history even if the harness crashes
             error = f"internal error in the chaos runner: {type(bug).__name__}: {with_notes(bug)}"
         if error:
             log.mark(history.HARNESS_ERROR, message=error)
         with caught.deferred():
-            _collect_evidence(lab, log, folder, log_offsets, began, progress)
+            _collect_evidence(cluster, log, folder, log_offsets, began, progress)
         log.mark(history.END)
     recorded = read_history(path)
     verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads))
@@ -347,7 +354,7 @@ def _record_events(log: HistoryLog, found: Iterable[events.Event]) -> None:
 
 
 def _collect_evidence(
-    lab: Lab,
+    cluster: ClusterUnderTest,
     log: HistoryLog,
     folder: Path,
     log_offsets: Mapping[str, Mapping[str, int]],
@@ -357,11 +364,11 @@ def _collect_evidence(
     """Add the cluster's events to the history, and save the final CIB and the logs."""
     with progress.step("collecting logs"):
         try:
-            _record_events(log, events.cluster_events(lab, began))
-            (folder / "cib-after.xml").write_text(lab.cib(), encoding="utf-8")
-        except (Failed, OSError, docker.errors.DockerException) as failure:
+            _record_events(log, events.cluster_events(cluster, began))
+            (folder / "cib-after.xml").write_text(cluster.cib(), encoding="utf-8")
+        except (Failed, OSError, Unavailable) as failure:
             log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")
-        for error in collect.collect_run(lab, folder, log_offsets, began):
+        for error in collect.collect_run(cluster, folder, log_offsets, began):
             log.mark(history.HARNESS_ERROR, message=error)
 
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field, replace
 
 from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID
-from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.base import Fault
-from quorate.lab.layout import HYPERVISOR
+from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.faults.base import Fault, unavailable_reason
+from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.ping import PING_SERVICES
 
@@ -51,11 +51,11 @@ class Scenario:
     requires_fencing: bool = False
     samples_status: bool = False
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        """Return why *lab* cannot run this scenario, or an empty string."""
-        if any(name in SERVER_WORKLOADS for name in self.workloads) and HYPERVISOR not in lab.layout.servers:
-            return "the lab cannot boot servers: create it with --profile cloud"
-        return self.fault.unavailable_reason(lab)
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        """Return why *cluster* cannot run this scenario, or an empty string."""
+        if any(name in SERVER_WORKLOADS for name in self.workloads) and not has_hypervisor(cluster.topology):
+            return f"the {cluster.kind} cannot boot servers: that needs the services of --profile cloud"
+        return unavailable_reason(self.fault, cluster)
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:

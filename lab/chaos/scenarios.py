@@ -17,7 +17,7 @@ from quorate.lab.checkers.base import VALID
 from quorate.lab.faults import incidents
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.operations import Ban
-from quorate.lab.faults.power import Power
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.schedule import Schedule, Step
 from quorate.lab.services import BASE_SERVICES, SERVICES
@@ -200,7 +200,7 @@ def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
     yield _for_fault(Signal("STOP", service, nodes), load, _HANG_HOLD, _LONG_RECOVERY)
     # A power-off affects all services, so this scenario is identical in every group.
     yield _for_fault(
-        Power("power-off", nodes),
+        PowerFault("power-off", nodes),
         (*_QUEUES, *_SQL),
         _OUTAGE_HOLD if nodes == _NODE_NUMBERS else _FENCING_HOLD,
         _LONG_RECOVERY,

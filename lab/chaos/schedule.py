@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.network import Partition
-from quorate.lab.faults.power import Power
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.schedule import Schedule, Step
 
@@ -25,7 +25,7 @@ RECOVERY_TIMEOUT = 400.0
 
 def is_eligible(fault: Fault) -> bool:
     """Return whether *fault* may overlap with others. Operator actions and power losses assume a stable cluster."""
-    if isinstance(fault, Power):
+    if isinstance(fault, PowerFault):
         return fault.kind in ("power-off", "pause", "reset") and not fault.apart
     return isinstance(fault, (Signal, Partition))
 
@@ -53,9 +53,11 @@ def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[St
     return tuple(step for step in steps if step.at < duration)
 
 
-def random_scenario(lab: Lab, seed: int, duration: float, notify: Callable[[str], None]) -> Scenario:
-    """Return the scenario for *lab*, and pass its schedule to *notify*. It depends only on the lab's services."""
-    candidates = [each for each in scenarios.SCENARIOS if is_eligible(each.fault) and not each.unavailable_reason(lab)]
+def random_scenario(cluster: ClusterUnderTest, seed: int, duration: float, notify: Callable[[str], None]) -> Scenario:
+    """Return the scenario for *cluster*, and pass its schedule to *notify*. It depends only on the services."""
+    candidates = [
+        each for each in scenarios.SCENARIOS if is_eligible(each.fault) and not each.unavailable_reason(cluster)
+    ]
     steps = plan(candidates, seed, duration)
     notify(f"Schedule (replay it with: quorate chaos run {NAME} --seed {seed} --duration {duration:g}s)")
     for step in steps:

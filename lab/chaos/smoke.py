@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.power import Power
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
@@ -37,6 +37,6 @@ def _kill(service: str) -> Scenario:
 SMOKE = (
     *(_kill(service.name) for service in BASE_SERVICES),
     # Fencing powers the node on after about 6 s, well before healing would.
-    replace(_scenario("power-off", Power("power-off", _FIRST_NODE)), hold=20.0, requires_fencing=True),
+    replace(_scenario("power-off", PowerFault("power-off", _FIRST_NODE)), hold=20.0, requires_fencing=True),
 )
 """Covers both databases. The suite skips services that are not in the lab's topology."""

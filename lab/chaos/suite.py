@@ -1,19 +1,18 @@
-"""Run several scenarios in sequence, restoring the lab's health between them."""
+"""Run several scenarios in sequence, restoring the cluster's health between them."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Protocol
 
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
-from quorate.lab.docker import state
-from quorate.lab.docker.lab import Lab
-from quorate.lab.docker.restore import LabRestorer
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
 
@@ -21,6 +20,19 @@ OVERHEAD, UNAUDITED_OVERHEAD = 35.0, 5.0
 """Seconds per scenario for preparation, steady load, final reads and log collection, with and without audits."""
 SERVICE_RECOVERY, NODE_RECOVERY = 20.0, 80.0
 """Typical seconds to recover from the failure of a service and of a node."""
+
+
+class Restorer(Protocol):
+    """Decides what may be done to a cluster between scenarios. The Docker lab is recreated if it does not recover."""
+
+    def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
+        """Make the cluster serve and, unless it is *audited*, pass the audits against the CIB *cib_before*.
+
+        Return why it had to be recreated, or an empty string. Raises Failed if it stays unhealthy.
+        """
+
+    def settle(self) -> None:
+        """Make the cluster serve, but leave audit findings in place for inspection. Raises like :meth:`restore`."""
 
 
 def estimate(scenarios: Sequence[Scenario]) -> float:
@@ -35,33 +47,31 @@ def estimate(scenarios: Sequence[Scenario]) -> float:
 
 def run_all(
     scenarios: Sequence[Scenario],
-    lab: Lab,
+    cluster: ClusterUnderTest,
     folder: Path,
+    restorer: Restorer,
     *,
     seed: int | None = None,
     progress: Progress | None = None,
-    recreate: Callable[[], None] | None = None,
 ) -> Iterator[Outcome]:
     """Run *scenarios*, each in its own subdirectory of *folder*, and yield the outcomes. Stop after an interrupt.
 
-    Before each scenario, failed operations are cleaned up. If the lab stays unhealthy or fails its audits, *recreate*
-    rebuilds it and the outcome records why. After the last scenario the lab only has to be healthy: audit findings are
-    left in place for inspection.
+    *restorer* prepares the cluster for each scenario, and the outcome records if that needed a rebuild. After the last
+    scenario the cluster only has to be healthy: audit findings are left in place for inspection.
 
-    Scenarios that the lab does not support are skipped. If the only one is unsupported, raises :class:`Problem`.
+    Scenarios that the cluster does not support are skipped. If the only one is unsupported, raises :class:`Problem`.
     """
     progress = progress or Progress()
-    unsupported = skipped(scenarios, lab)
+    unsupported = skipped(scenarios, cluster)
     if len(scenarios) == 1 and unsupported:
         raise Problem("; ".join(f"scenario {name}: {reason}" for name, reason in unsupported.items()))
-    restorer = LabRestorer(lab, recreate, progress)
     cib_before, skip_audit, reason_prefix = "", False, ""
     for scenario in scenarios:
         if scenario.name in unsupported:
             continue
-        with state.exclusive_lock(lab.name):
+        with cluster.exclusive_lock():
             reason = restorer.restore(cib_before, audited=skip_audit or not scenario.audit)
-        outcome = runner.run(scenario, lab, folder / scenario.name, seed=seed, progress=progress)
+        outcome = runner.run(scenario, cluster, folder / scenario.name, seed=seed, progress=progress)
         yield replace(outcome, lab_rebuilt_reason=f"{reason_prefix}{reason}" if reason else "")
         if outcome.interrupted:
             return
@@ -70,13 +80,13 @@ def run_all(
         skip_audit = audit_passed or not scenario.audit
         reason_prefix = f"after {scenario.name}: "
     if reason_prefix:
-        with state.exclusive_lock(lab.name):
+        with cluster.exclusive_lock():
             restorer.settle()
 
 
-def skipped(scenarios: Sequence[Scenario], lab: Lab) -> dict[str, str]:
-    """Return the reason, by scenario name, for each scenario that *lab* does not support."""
-    return {scenario.name: reason for scenario in scenarios if (reason := scenario.unavailable_reason(lab))}
+def skipped(scenarios: Sequence[Scenario], cluster: ClusterUnderTest) -> dict[str, str]:
+    """Return the reason, by scenario name, for each scenario that *cluster* does not support."""
+    return {scenario.name: reason for scenario in scenarios if (reason := scenario.unavailable_reason(cluster))}
 
 
 def check_folder(folder: Path) -> None:

@@ -15,7 +15,7 @@ from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster import catalog
 from quorate.lab.cluster.config import REGION
 from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.layout import HYPERVISOR
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
@@ -29,79 +29,80 @@ _HYPERVISOR_TIMEOUT = 180.0
 """Seconds for nova-compute and the Open vSwitch agent to register."""
 
 
-def cloud_settings(lab: Lab, *, admin: bool = False, aliases: bool = False) -> dict[str, Any]:
+def cloud_settings(cluster: ClusterUnderTest, *, admin: bool = False, aliases: bool = False) -> dict[str, Any]:
     """Return an entry of ``clouds.yaml``, with the password.
 
     Only the lab's containers can resolve its *aliases*. Without them, addresses replace the URLs in the catalog.
     """
     user, project = ("admin", "admin") if admin else (DEMO_USER, DEMO_PROJECT)
-    urls = {each.type: each.public if aliases else each.numeric for each in catalog.entries(lab.topology)}
+    urls = {each.type: each.public if aliases else each.numeric for each in catalog.entries(cluster.topology)}
     overrides = {f"{kind.replace('-', '_')}_endpoint_override": url for kind, url in urls.items() if "%" not in url}
     return {
         "auth": {
             "auth_url": urls["identity"],
             "username": user,
-            "password": lab.secrets.admin_password if admin else lab.secrets.demo_password,
+            "password": cluster.secrets.admin_password if admin else cluster.secrets.demo_password,
             "project_name": project,
             "user_domain_id": "default",
             "project_domain_id": "default",
         },
         "region_name": REGION,
-        **({"cacert": CA_FILE if aliases else lab.ca_file} if lab.ca_file else {}),
+        **({"cacert": CA_FILE if aliases else cluster.ca_file} if cluster.ca_file else {}),
         **({} if aliases else overrides),
     }
 
 
-def clouds_yaml(lab: Lab, *, aliases: bool = False) -> bytes:
+def clouds_yaml(cluster: ClusterUnderTest, *, aliases: bool = False) -> bytes:
     """Return a ``clouds.yaml`` with the clouds ``demo`` and ``admin``."""
-    clouds = {name: cloud_settings(lab, admin=name == "admin", aliases=aliases) for name in ("demo", "admin")}
+    clouds = {name: cloud_settings(cluster, admin=name == "admin", aliases=aliases) for name in ("demo", "admin")}
     return yaml.safe_dump({"clouds": clouds}).encode()
 
 
-def write_clouds_yaml(lab: Lab) -> Path:
+def write_clouds_yaml(cluster: ClusterUnderTest) -> Path:
     """Write the ``clouds.yaml`` for this host to the lab's private directory, and return its path."""
-    path = lab.folder / "clouds.yaml"
+    path = cluster.folder / "clouds.yaml"
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        file.write(clouds_yaml(lab))
+        file.write(clouds_yaml(cluster))
     return path
 
 
 @contextmanager
-def connection(lab: Lab, *, admin: bool = False) -> Iterator[Connection]:
+def connection(cluster: ClusterUnderTest, *, admin: bool = False) -> Iterator[Connection]:
     """Yield an openstacksdk connection. Its errors are raised as Failed."""
     import keystoneauth1.exceptions
     import openstack
     import openstack.exceptions
 
-    settings = cloud_settings(lab, admin=admin)
+    settings = cloud_settings(cluster, admin=admin)
     opened = openstack.connect(load_yaml_config=False, load_envvars=False, api_timeout=_REQUEST_TIMEOUT, **settings)
     # The user's HTTP proxy cannot reach the lab.
     opened.session.session.trust_env = False
     try:
         yield opened
     except (openstack.exceptions.SDKException, keystoneauth1.exceptions.ClientException) as error:
-        raise Failed(f"an OpenStack request to the lab {lab.name!r} failed: {error}") from None
+        raise Failed(f"an OpenStack request to {cluster} failed: {error}") from None
     finally:
         opened.close()
 
 
-def provision(lab: Lab, progress: Progress) -> None:
+def provision(cluster: ClusterUnderTest, progress: Progress) -> None:
     """Start the hypervisor, and create what ``openstack server create`` needs. All services must be running."""
-    lab.power_on(HYPERVISOR)
+    cluster.power.on(HYPERVISOR)
     with progress.step("creating an image, a flavor and a network"):
-        with connection(lab, admin=True) as cloud:
+        with connection(cluster, admin=True) as cloud:
             cloud.compute.create_flavor(name=FLAVOR, ram=64, vcpus=1, disk=1)
             # The fake driver never reads the image.
             cloud.image.create_image(
                 IMAGE, data=bytes(1024), disk_format="raw", container_format="bare", visibility="public"
             )
-        with connection(lab) as cloud:
+        with connection(cluster) as cloud:
             network = cloud.network.create_network(name=NETWORK)
             cloud.network.create_subnet(network_id=network.id, ip_version=4, cidr="10.0.0.0/22", is_dhcp_enabled=False)
-    with progress.step("waiting for the hypervisor"), connection(lab, admin=True) as cloud:
+    with progress.step("waiting for the hypervisor"), connection(cluster, admin=True) as cloud:
         deadline = time.monotonic() + _HYPERVISOR_TIMEOUT
         while not (any(cloud.placement.resource_providers()) and any(cloud.network.agents(host=HYPERVISOR))):
             if time.monotonic() > deadline:
-                raise Failed(f"{HYPERVISOR} did not register: see `docker logs {lab.layout.container(HYPERVISOR)}`")
+                console = cluster.require_machines().console(HYPERVISOR, lines=10)
+                raise Failed(f"{HYPERVISOR} did not register. Its console ends with:\n{console}")
             time.sleep(1)
-        lab.exec(lab.nodes[0], ["nova-manage", "cell_v2", "discover_hosts"], user="nova", timeout=120)
+        cluster.exec(cluster.nodes[0], ["nova-manage", "cell_v2", "discover_hosts"], user="nova", timeout=120)

@@ -6,6 +6,7 @@ import base64
 from dataclasses import replace
 from pathlib import Path
 
+from quorate.admin.cluster import File
 from quorate.cib import yaml_source
 from quorate.cib.nodeconfig import dns
 from quorate.cib.nodeconfig.render import HYPERVISORS, render
@@ -13,8 +14,6 @@ from quorate.cib.nodeconfig.secrets import Secrets as NodeSecrets
 from quorate.cib.topology.config import read_config
 from quorate.cib.topology.model import PROXY_PORTS, Config, Node, Placement, Topology
 from quorate.lab.cluster.secrets import Secrets
-from quorate.lab.docker.archive import File
-from quorate.lab.docker.containers import GATEWAY_PROGRAM, GATEWAY_SECRET
 from quorate.lab.layout import HYPERVISOR
 
 DATABASE_PORT = PROXY_PORTS["galera"]
@@ -62,14 +61,6 @@ def server_files(topology: Topology, secrets: Secrets, name: str) -> tuple[File,
 def _rendered(topology: Topology, secrets: Secrets, host: str) -> tuple[File, ...]:
     files = render(with_lab_settings(topology), _node_secrets(secrets)).files[host]
     return tuple(File(file.path, file.content, file.owner, file.group, file.mode) for file in files)
-
-
-def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
-    """Return the fencing gateway's files: its program and the shared secret for signing requests."""
-    return (
-        File(GATEWAY_PROGRAM, program),
-        File(GATEWAY_SECRET, secrets.fencing_secret.encode(), mode=0o400),
-    )
 
 
 def with_lab_settings(topology: Topology) -> Topology:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 
 CHAIN = "QUORATE-CHAOS"
 REMOVE = f"""\
@@ -13,6 +13,6 @@ if iptables -w -n -L {CHAIN} >/dev/null 2>&1; then iptables -w -F {CHAIN}; iptab
 """Idempotent shell script that removes the chain."""
 
 
-def nodes_with_rules(lab: Lab) -> tuple[str, ...]:
+def nodes_with_rules(cluster: ClusterUnderTest) -> tuple[str, ...]:
     """Return the running nodes that have the chain."""
-    return tuple(node for node in lab.running() if CHAIN in lab.exec(node, ["iptables-save"], timeout=10).out)
+    return tuple(node for node in cluster.running() if CHAIN in cluster.exec(node, ["iptables-save"], timeout=10).out)

@@ -16,7 +16,7 @@ from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.admin.ndb_schema.convert import Conversion
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 SOCKET = "/run/mysqld/mysqld.sock"
 _DATADIR = "/var/lib/quorate-plain"
@@ -60,38 +60,38 @@ class Tables:
 
 
 @contextmanager
-def temporary_server(lab: Lab, node: str) -> Iterator[Callable[[str], None]]:
+def temporary_server(cluster: ClusterUnderTest, node: str) -> Iterator[Callable[[str], None]]:
     """Run a temporary MariaDB on *node*, and yield a function that executes SQL on it.
 
     It listens on the port that the services are configured with, so HAProxy must not be running yet.
     """
 
     def run(statements: str) -> None:
-        lab.exec(node, ["mariadb", f"--socket={_SOCKET}", "--batch"], stdin=statements, timeout=60)
+        cluster.exec(node, ["mariadb", f"--socket={_SOCKET}", "--batch"], stdin=statements, timeout=60)
 
-    lab.exec(node, ["sh", "-c", _START], timeout=180)
+    cluster.exec(node, ["sh", "-c", _START], timeout=180)
     try:
         yield run
     finally:
-        lab.exec(node, ["sh", "-c", _STOP], timeout=60)
+        cluster.exec(node, ["sh", "-c", _STOP], timeout=60)
 
 
-def read(lab: Lab, node: str, database: str) -> Tables:
+def read(cluster: ClusterUnderTest, node: str, database: str) -> Tables:
     """Dump *database* from the temporary server and convert it. Raises Failed if it cannot be converted."""
     from quorate.admin.ndb_schema.convert import convert
     from quorate.admin.ndb_schema.reading import read_schema
     from quorate.admin.ndb_schema.source import read_source
 
     dump = ["mariadb-dump", f"--socket={_SOCKET}", "--skip-lock-tables", "--skip-comments"]
-    definitions = lab.exec(node, [*dump, "--no-data", database], timeout=120).out
+    definitions = cluster.exec(node, [*dump, "--no-data", database], timeout=120).out
     rows = [*dump, "--no-create-info", "--skip-add-locks", "--skip-disable-keys", "--complete-insert", "--hex-blob"]
     conversion = convert(read_schema(read_source(definitions, f"{database}.sql")), small=True)
     if conversion.refusals:
         raise Failed(f"the database {database} cannot be converted to NDB: {conversion.refusals[0]}")
-    return Tables(conversion, lab.exec(node, [*rows, database], timeout=120).out)
+    return Tables(conversion, cluster.exec(node, [*rows, database], timeout=120).out)
 
 
-def load(lab: Lab, node: str, tables: Mapping[str, Tables]) -> None:
+def load(cluster: ClusterUnderTest, node: str, tables: Mapping[str, Tables]) -> None:
     """Create and fill *tables* through the SQL node on *node*. The databases must exist and be empty."""
     from quorate.admin.ndb_schema.loading import loadable, portable
 
@@ -99,17 +99,19 @@ def load(lab: Lab, node: str, tables: Mapping[str, Tables]) -> None:
         # The dump's header disables strict mode. Keep it on, so that no value is silently truncated.
         rows = portable(dump.rows).replace("'NO_AUTO_VALUE_ON_ZERO'", "'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES'")
         statements = f"{loadable(dump.conversion)}\nSET foreign_key_checks = 0;\n{rows}"
-        lab.exec(node, ["mariadb", "--batch", database], stdin=statements, timeout=_LOAD_TIMEOUT)
+        cluster.exec(node, ["mariadb", "--batch", database], stdin=statements, timeout=_LOAD_TIMEOUT)
 
 
-def health_problems(lab: Lab) -> tuple[str, ...]:
+def health_problems(cluster: ClusterUnderTest) -> tuple[str, ...]:
     """Describe the SQL nodes that reject writes or miss a data node, which Pacemaker still shows as started."""
-    return tuple(f"ndb-sql on {node} {problem}" for node in lab.nodes if (problem := _sql_node_problem(lab, node)))
+    return tuple(
+        f"ndb-sql on {node} {problem}" for node in cluster.nodes if (problem := _sql_node_problem(cluster, node))
+    )
 
 
-def _sql_node_problem(lab: Lab, node: str) -> str:
+def _sql_node_problem(cluster: ClusterUnderTest, node: str) -> str:
     try:
-        output = lab.exec(node, ["mariadb", "--batch", "--skip-column-names"], stdin=_WRITE_CHECK, timeout=10).out
+        output = cluster.exec(node, ["mariadb", "--batch", "--skip-column-names"], stdin=_WRITE_CHECK, timeout=10).out
     except Failed as failure:
         return f"rejects writes ({str(failure).splitlines()[-1]})"
     total, ready = output.split()[1::2]

@@ -16,7 +16,7 @@ from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.nodeconfig.site import Site
 from quorate.lab.cluster import catalog, ndb
 from quorate.lab.cluster.config import DATABASE_PORT, REGION, with_lab_settings
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed
@@ -34,17 +34,19 @@ _MIGRATION_TIMEOUT = 600.0
 """Seconds allowed for one schema migration."""
 
 
-def prepare_ndb_tables(lab: Lab, services: Collection[str], progress: Progress) -> dict[str, ndb.Tables]:
+def prepare_ndb_tables(
+    cluster: ClusterUnderTest, services: Collection[str], progress: Progress
+) -> dict[str, ndb.Tables]:
     """Return the converted schemas of *services* by database, or nothing without NDB. Call before HAProxy starts."""
     if "ndb-sql" not in services:
         return {}
-    node = lab.nodes[0]
-    with ndb.temporary_server(lab, node) as run:
-        run(lab.exec(node, ["cat", ACCOUNTS]).out)
-        _migrate_schemas(lab, node, services, progress)
+    node = cluster.nodes[0]
+    with ndb.temporary_server(cluster, node) as run:
+        run(cluster.exec(node, ["cat", ACCOUNTS]).out)
+        _migrate_schemas(cluster, node, services, progress)
         with progress.step("converting the tables for NDB"):
-            names = sorted(name for owned in databases(_site(lab)).values() for name in owned)
-            created = {name: ndb.read(lab, node, name) for name in names}
+            names = sorted(name for owned in databases(_site(cluster)).values() for name in owned)
+            created = {name: ndb.read(cluster, node, name) for name in names}
     changes = sum(len(dump.conversion.changes) for dump in created.values())
     progress.note(
         f"{sum(len(dump.conversion.schema.tables) for dump in created.values())} tables, {changes} changes for NDB"
@@ -53,40 +55,44 @@ def prepare_ndb_tables(lab: Lab, services: Collection[str], progress: Progress) 
 
 
 def create_databases(
-    lab: Lab, services: Collection[str], progress: Progress, loaded: Mapping[str, ndb.Tables] | None = None
+    cluster: ClusterUnderTest,
+    services: Collection[str],
+    progress: Progress,
+    loaded: Mapping[str, ndb.Tables] | None = None,
 ) -> None:
     """Create the databases, database users and schemas that *services* need.
 
     The :data:`STATEFUL` services must be running on the first node. *loaded* comes from :func:`prepare_ndb_tables`.
     """
-    node = lab.nodes[0]
+    node = cluster.nodes[0]
     # These connect through HAProxy, which a lab without them may not have.
     database_clients = {"keystone", "nova-api"} & set(services)
     if "ndb-sql" in services:
         with progress.step("creating databases and users"):
-            for each in lab.nodes:  # users are local to each SQL node, so they survive an initial restart of NDB
-                lab.exec(each, ["sh", "-c", f"mariadb < {ACCOUNTS} && mariadb < {DURABLE_COMMIT}"], timeout=120)
+            for each in cluster.nodes:  # users are local to each SQL node, so they survive an initial restart of NDB
+                cluster.exec(each, ["sh", "-c", f"mariadb < {ACCOUNTS} && mariadb < {DURABLE_COMMIT}"], timeout=120)
             if database_clients:
-                _await_database(lab, node)
+                _await_database(cluster, node)
         with progress.step("loading the tables into NDB"):
-            ndb.load(lab, node, loaded or {})
+            ndb.load(cluster, node, loaded or {})
     if "galera" in services:
         with progress.step("creating databases and users"):
-            _make_databases(lab, node)
+            _make_databases(cluster, node)
             if database_clients:
-                _await_database(lab, node)
-        _migrate_schemas(lab, node, services, progress)
+                _await_database(cluster, node)
+        _migrate_schemas(cluster, node, services, progress)
 
 
-def _site(lab: Lab) -> Site:
-    return Site(with_lab_settings(lab.topology))
+def _site(cluster: ClusterUnderTest) -> Site:
+    return Site(with_lab_settings(cluster.topology))
 
 
-def _migrate_schemas(lab: Lab, node: str, services: Collection[str], progress: Progress) -> None:
+def _migrate_schemas(cluster: ClusterUnderTest, node: str, services: Collection[str], progress: Progress) -> None:
     steps = {
-        name: partial(step, lab, node) for name, step in (("keystone", _keystone_schema), ("nova-api", _nova_schemas))
+        name: partial(step, cluster, node)
+        for name, step in (("keystone", _keystone_schema), ("nova-api", _nova_schemas))
     }
-    steps |= {each.name: partial(_project_schema, lab, node, each) for each in SERVICES if each.migrate}
+    steps |= {each.name: partial(_project_schema, cluster, node, each) for each in SERVICES if each.migrate}
     names = [name for name in steps if name in services]
     if names:
         # A migration spends half of its time waiting for the disks.
@@ -94,10 +100,10 @@ def _migrate_schemas(lab: Lab, node: str, services: Collection[str], progress: P
             list(pool.map(lambda name: steps[name](), names))
 
 
-def _keystone_schema(lab: Lab, node: str) -> None:
-    entry = catalog.entries(lab.topology)[0]
-    lab.exec(node, ["keystone-manage", "db_sync"], user="keystone", timeout=_MIGRATION_TIMEOUT)
-    lab.exec(
+def _keystone_schema(cluster: ClusterUnderTest, node: str) -> None:
+    entry = catalog.entries(cluster.topology)[0]
+    cluster.exec(node, ["keystone-manage", "db_sync"], user="keystone", timeout=_MIGRATION_TIMEOUT)
+    cluster.exec(
         node,
         [
             *("keystone-manage", "bootstrap"),
@@ -107,34 +113,34 @@ def _keystone_schema(lab: Lab, node: str) -> None:
             *("--bootstrap-region-id", REGION),
         ],
         user="keystone",
-        env={"OS_BOOTSTRAP_PASSWORD": lab.secrets.admin_password},
+        env={"OS_BOOTSTRAP_PASSWORD": cluster.secrets.admin_password},
         timeout=_MIGRATION_TIMEOUT,
     )
 
 
-def _project_schema(lab: Lab, node: str, service: Service) -> None:
-    config = _site(lab).services[service.name].parameters["config"]
+def _project_schema(cluster: ClusterUnderTest, node: str, service: Service) -> None:
+    config = _site(cluster).services[service.name].parameters["config"]
     program, *arguments = service.migrate.split()
     argv = [program, f"--config-file={config}", f"--config-dir={config}.d", *arguments]
-    lab.exec(node, argv, user=service.user, timeout=_MIGRATION_TIMEOUT)
+    cluster.exec(node, argv, user=service.user, timeout=_MIGRATION_TIMEOUT)
 
 
-def create_identities(lab: Lab, progress: Progress) -> None:
+def create_identities(cluster: ClusterUnderTest, progress: Progress) -> None:
     """Create the service and demo users, their projects and roles, and the catalog. Keystone must be running."""
     with progress.step("creating Keystone users and endpoints"):
-        lab.exec(
-            lab.nodes[0],
+        cluster.exec(
+            cluster.nodes[0],
             ["/usr/lib/quorate-lab/identity"],
-            stdin=json.dumps(identity_document(lab)),
+            stdin=json.dumps(identity_document(cluster)),
             timeout=240,
         )
 
 
-def identity_document(lab: Lab) -> dict[str, object]:
+def identity_document(cluster: ClusterUnderTest) -> dict[str, object]:
     """Return the input for the ``identity`` program in the node image. It contains passwords."""
-    secrets = lab.secrets
-    keystone, *others = catalog.entries(lab.topology)
-    projects = sorted({service.project for service in _site(lab).services.values()} - {"", "keystone"})
+    secrets = cluster.secrets
+    keystone, *others = catalog.entries(cluster.topology)
+    projects = sorted({service.project for service in _site(cluster).services.values()} - {"", "keystone"})
     return {
         "url": keystone.internal,
         "admin": {"password": secrets.admin_password},
@@ -154,14 +160,14 @@ def identity_document(lab: Lab) -> dict[str, object]:
     }
 
 
-def _make_databases(lab: Lab, node: str, timeout: float = 30.0) -> None:
+def _make_databases(cluster: ClusterUnderTest, node: str, timeout: float = 30.0) -> None:
     """Run the rendered SQL script on *node*, retrying for *timeout* seconds while Galera is not ready.
 
     On an overloaded host, Galera can briefly lose its Primary Component. The statements are safe to repeat.
     """
     deadline = time.monotonic() + timeout
     while True:
-        result = lab.exec(node, ["sh", "-c", f"mariadb < {ACCOUNTS}"], timeout=60, check=False)
+        result = cluster.exec(node, ["sh", "-c", f"mariadb < {ACCOUNTS}"], timeout=60, check=False)
         if not result.rc:
             return
         if NOT_READY not in result.err or time.monotonic() > deadline:
@@ -171,7 +177,7 @@ def _make_databases(lab: Lab, node: str, timeout: float = 30.0) -> None:
         time.sleep(0.5)
 
 
-def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
+def _await_database(cluster: ClusterUnderTest, node: str, timeout: float = 30.0) -> None:
     """Wait until the database is reachable through the HAProxy on *node*."""
     script = (
         "import pymysql, configparser, urllib.parse as u\n"
@@ -184,7 +190,7 @@ def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
     )
     deadline = time.monotonic() + timeout
     while True:
-        result = lab.exec(node, ["python3", "-"], stdin=script, timeout=15, check=False)
+        result = cluster.exec(node, ["python3", "-"], stdin=script, timeout=15, check=False)
         if result.rc == 0:
             return
         if time.monotonic() > deadline:
@@ -195,23 +201,23 @@ def _await_database(lab: Lab, node: str, timeout: float = 30.0) -> None:
         time.sleep(0.5)
 
 
-def ensure_amqp_user(lab: Lab, node: str) -> bool:
+def ensure_amqp_user(cluster: ClusterUnderTest, node: str) -> bool:
     """Create or update the services' AMQP user and delete ``guest``. Return whether the user was missing."""
-    password = lab.secrets.amqp_password
-    known = lab.exec(node, ["rabbitmqctl", "-q", "--formatter", "json", "list_users"]).out
+    password = cluster.secrets.amqp_password
+    known = cluster.exec(node, ["rabbitmqctl", "-q", "--formatter", "json", "list_users"]).out
     users = {entry["user"] for entry in json.loads(known)}
     verb = "change_password" if AMQP_USER in users else "add_user"
     # Pass no further argument: RabbitMQ 4 would take it as the password.
-    lab.exec(node, ["rabbitmqctl", verb, AMQP_USER], stdin=f"{password}\n")
-    lab.exec(node, ["rabbitmqctl", "-q", "set_permissions", AMQP_USER, ".*", ".*", ".*"])
+    cluster.exec(node, ["rabbitmqctl", verb, AMQP_USER], stdin=f"{password}\n")
+    cluster.exec(node, ["rabbitmqctl", "-q", "set_permissions", AMQP_USER, ".*", ".*", ".*"])
     if "guest" in users:
-        lab.exec(node, ["rabbitmqctl", "-q", "delete_user", "guest"])
+        cluster.exec(node, ["rabbitmqctl", "-q", "delete_user", "guest"])
     return AMQP_USER not in users
 
 
-def _nova_schemas(lab: Lab, node: str) -> None:
+def _nova_schemas(cluster: ClusterUnderTest, node: str) -> None:
     def manage(*argv: str, good: tuple[int, ...] = (0,)) -> str:
-        result = lab.exec(node, ["nova-manage", *argv], user="nova", timeout=_MIGRATION_TIMEOUT, check=False)
+        result = cluster.exec(node, ["nova-manage", *argv], user="nova", timeout=_MIGRATION_TIMEOUT, check=False)
         if result.rc not in good:
             output = (result.err.strip() or result.out.strip())[-600:]
             raise Failed(f"node {node}: `nova-manage {' '.join(argv)}` exited with code {result.rc}: {output}")
@@ -222,7 +228,7 @@ def _nova_schemas(lab: Lab, node: str) -> None:
     cell0 = "{scheme}://{username}:{password}@{hostname}:{port}/nova_cell0?{query}"
     manage("cell_v2", "map_cell0", "--database_connection", cell0)
     each = "{{username{0}}}:{{password{0}}}@{{hostname{0}}}:{{port{0}}}"
-    brokers = ",".join(each.format(number) for number in range(1, len(lab.nodes) + 1))
+    brokers = ",".join(each.format(number) for number in range(1, len(cluster.nodes) + 1))
     if " cell1 " not in manage("cell_v2", "list_cells"):
         manage(
             *("cell_v2", "create_cell", "--name", "cell1"),

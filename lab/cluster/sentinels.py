@@ -16,7 +16,6 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
 from quorate.lab.cluster import health
-from quorate.lab.docker import state
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
 from quorate.lab.progress import Progress
@@ -24,7 +23,7 @@ from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 PROGRAM = "/usr/sbin/quorate-sentinel"
 RESOURCE = "sentinel"
@@ -121,9 +120,9 @@ def _parse_watch(data: dict[str, Any]) -> Watch:
     )
 
 
-def status(lab: Lab, node: str, timeout: float = 10.0) -> Status:
+def status(cluster: ClusterUnderTest, node: str, timeout: float = 10.0) -> Status:
     """Query the sentinel on *node*. Raises Failed if it does not respond within *timeout* seconds."""
-    result = lab.exec(node, [PROGRAM, "status", "--json"], timeout=timeout, check=False)
+    result = cluster.exec(node, [PROGRAM, "status", "--json"], timeout=timeout, check=False)
     if result.rc:
         output = (result.err.strip() or result.out.strip())[-300:] or f"exit code {result.rc}"
         raise Failed(f"node {node}: cannot read the sentinel status: {output}")
@@ -146,46 +145,48 @@ def unwatched(node_status: Status, instances: Sequence[str]) -> list[str]:
     return problems
 
 
-def watch_problems(lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = ()) -> tuple[str, ...]:
+def watch_problems(
+    cluster: ClusterUnderTest, nodes: Sequence[str] = (), instances: Sequence[str] = ()
+) -> tuple[str, ...]:
     """Return the :func:`unwatched` messages for *instances* (default: all services) on *nodes* (default: all)."""
-    clones = {} if instances else lab.clones()
+    clones = {} if instances else cluster.clones()
     names = tuple(instances) or tuple(s.name for s in SERVICES if s.clone in clones and not s.active_passive)
     problems: list[str] = []
-    for node in nodes or lab.nodes:
+    for node in nodes or cluster.nodes:
         try:
-            problems += unwatched(status(lab, node), names)
+            problems += unwatched(status(cluster, node), names)
         except Failed as failure:
             problems.append(str(failure))
     return tuple(problems)
 
 
 def await_watching(
-    lab: Lab, nodes: Sequence[str] = (), instances: Sequence[str] = (), timeout: float = _WATCH_TIMEOUT
+    cluster: ClusterUnderTest, nodes: Sequence[str] = (), instances: Sequence[str] = (), timeout: float = _WATCH_TIMEOUT
 ) -> None:
     """Wait until *instances* are watched and alive on *nodes*. Raises Failed after *timeout* seconds."""
-    _await(lambda: watch_problems(lab, nodes, instances), timeout)
+    _await(lambda: watch_problems(cluster, nodes, instances), timeout)
 
 
-def await_status(lab: Lab, node: str, timeout: float = _WATCH_TIMEOUT) -> Status:
+def await_status(cluster: ClusterUnderTest, node: str, timeout: float = _WATCH_TIMEOUT) -> Status:
     """Wait for the sentinel on *node* to respond and return its status. Raises Failed after *timeout* seconds."""
     deadline = time.monotonic() + timeout
     while True:
         try:
-            return status(lab, node)
+            return status(cluster, node)
         except Failed:
             if time.monotonic() > deadline:
                 raise
             time.sleep(_POLL_INTERVAL)
 
 
-def kill(lab: Lab, node: str) -> int:
+def kill(cluster: ClusterUnderTest, node: str) -> int:
     """Send SIGKILL to the sentinel on *node*, wait for it to exit and return its pid. Raises Failed on timeout."""
-    pid = await_status(lab, node).pid
-    lab.exec(node, ["kill", "-KILL", str(pid)], timeout=10)
+    pid = await_status(cluster, node).pid
+    cluster.exec(node, ["kill", "-KILL", str(pid)], timeout=10)
     # A zombie counts as exited.
     alive = ["grep", "-qs", "^State:.[^ZX]", f"/proc/{pid}/status"]
     problem = f"node {node}: the sentinel (pid {pid}) is still running"
-    _await(lambda: [] if lab.exec(node, alive, timeout=10, check=False).rc else [problem], 10)
+    _await(lambda: [] if cluster.exec(node, alive, timeout=10, check=False).rc else [problem], 10)
     return pid
 
 
@@ -200,9 +201,9 @@ def _await(check: Callable[[], Sequence[str]], timeout: float) -> None:
 # -- switching between the sentinel and polling -----------------------------------------------------------------------
 
 
-def is_configured(lab: Lab) -> bool:
+def is_configured(cluster: ClusterUnderTest) -> bool:
     """Return whether the live CIB contains the sentinel."""
-    return CLONE in lab.clones()
+    return CLONE in cluster.clones()
 
 
 def conflicts(current: str, target: str) -> list[str]:
@@ -225,91 +226,93 @@ def _agents(xml: str) -> dict[str, str]:
     }
 
 
-def cib_xml(lab: Lab, sentinel: bool = True) -> str:
+def cib_xml(cluster: ClusterUnderTest, sentinel: bool = True) -> str:
     """Return the CIB for the lab's own services with or without the sentinel, and the matching monitor intervals."""
-    template = layout.read_topology(paths.DEFAULT_TOPOLOGY if sentinel else paths.POLLING_TOPOLOGY, lab.layout.subnet)
-    services = [service for service in lab.topology.services if service.name != RESOURCE]
+    template = layout.read_topology(
+        paths.DEFAULT_TOPOLOGY if sentinel else paths.POLLING_TOPOLOGY, layout.subnet_of(cluster.topology.nodes)
+    )
+    services = [service for service in cluster.topology.services if service.name != RESOURCE]
     services += [service for service in template.services if service.name == RESOURCE]
     operations = {each.name: each.primitives[0].operations for each in template.resources}
     resources = tuple(
         replace(each, primitives=(replace(each.primitives[0], operations=operations[each.name]),))
         if each.name in operations
         else each
-        for each in lab.topology.resources
+        for each in cluster.topology.resources
     )
-    return render_cib(build(replace(lab.topology, services=tuple(services), resources=resources)))
+    return render_cib(build(replace(cluster.topology, services=tuple(services), resources=resources)))
 
 
-def loaded(lab: Lab, progress: Progress | None = None) -> AbstractContextManager[None]:
+def loaded(cluster: ClusterUnderTest, progress: Progress | None = None) -> AbstractContextManager[None]:
     """Run the block with the sentinel watching every service, then restore the previous CIB.
 
     No service is restarted, and a CIB that already has the sentinel is left alone. Raises Problem, without changing
     anything, if the services use other agents than ocf:quorate or the sentinel is not installed.
     """
-    return _switched(lab, True, progress or Progress())
+    return _switched(cluster, True, progress or Progress())
 
 
-def polling(lab: Lab, progress: Progress | None = None) -> AbstractContextManager[None]:
+def polling(cluster: ClusterUnderTest, progress: Progress | None = None) -> AbstractContextManager[None]:
     """Run the block without the sentinel and with short monitor intervals. The counterpart of :func:`loaded`."""
-    return _switched(lab, False, progress or Progress())
+    return _switched(cluster, False, progress or Progress())
 
 
 @contextmanager
-def _switched(lab: Lab, sentinel: bool, progress: Progress) -> Iterator[None]:
-    previous = lab.cib()
+def _switched(cluster: ClusterUnderTest, sentinel: bool, progress: Progress) -> Iterator[None]:
+    previous = cluster.cib()
     if (CLONE in clones_of(previous)) == sentinel:
         if sentinel:
-            await_watching(lab)
+            await_watching(cluster)
         yield
         return
-    target = cib_xml(lab, sentinel)
+    target = cib_xml(cluster, sentinel)
     if problems := conflicts(previous, target):
-        raise Problem(f"cannot switch the sentinel on or off in lab {lab.name!r}: {'; '.join(problems)}")
-    for node in lab.nodes:
-        if lab.exec(node, ["test", "-x", PROGRAM], timeout=10, check=False).rc:
-            raise Problem(f"node {node} has no {PROGRAM}: run `quorate lab up --name {lab.name}`")
-    with healed_by(partial(_load, lab, previous, cleanup=True)):
+        raise Problem(f"cannot switch the sentinel on or off in {cluster}: {'; '.join(problems)}")
+    for node in cluster.nodes:
+        if cluster.exec(node, ["test", "-x", PROGRAM], timeout=10, check=False).rc:
+            raise Problem(f"node {node} has no {PROGRAM}: run `quorate lab up --name {cluster.name}`")
+    with healed_by(partial(_load, cluster, previous, cleanup=True)):
         with progress.step(f"loading the CIB {'with' if sentinel else 'without'} the sentinel"):
-            _load(lab, target, cleanup=not sentinel)
+            _load(cluster, target, cleanup=not sentinel)
             time.sleep(_SETTLE_DELAY)
         yield
 
 
-def _load(lab: Lab, xml: str, *, cleanup: bool) -> None:
+def _load(cluster: ClusterUnderTest, xml: str, *, cleanup: bool) -> None:
     """Load the CIB *xml* and wait until it is in effect. With *cleanup*, clear failures before and afterwards."""
     sentinel = CLONE in clones_of(xml)
     if cleanup:
         # Clear the sentinel's failures while it is still configured, so that Pacemaker probes it again.
         # Pacemaker would not stop a daemon for which it has no history.
-        retry(lab.cleanup)
-    retry(partial(lab.reset_cib, xml))
+        retry(cluster.cleanup)
+    retry(partial(cluster.reset_cib, xml))
     if not sentinel:
-        _await(partial(_remaining_instances, lab), _STOP_TIMEOUT)
+        _await(partial(_remaining_instances, cluster), _STOP_TIMEOUT)
     if cleanup:
-        retry(lab.cleanup)
-    lab.wait_healthy(_HEALTHY_TIMEOUT)
+        retry(cluster.cleanup)
+    cluster.wait_healthy(_HEALTHY_TIMEOUT)
     if sentinel:
-        _await(partial(watch_problems, lab), _WATCH_TIMEOUT)
+        _await(partial(watch_problems, cluster), _WATCH_TIMEOUT)
 
 
-def _remaining_instances(lab: Lab) -> tuple[str, ...]:
+def _remaining_instances(cluster: ClusterUnderTest) -> tuple[str, ...]:
     """Describe the sentinel instances that are still active. Matches by resource, because orphans have no clone."""
     try:
-        nodes = {each.node for each in lab.health().instances if each.resource == RESOURCE and each.node}
+        nodes = {each.node for each in cluster.health().instances if each.resource == RESOURCE and each.node}
     except Failed as failure:
         return (str(failure),)
     return tuple(f"the sentinel is still active on {node}" for node in sorted(nodes))
 
 
 @contextmanager
-def measuring(lab: Lab, sentinel: bool | None, progress: Progress) -> Iterator[None]:
+def measuring(cluster: ClusterUnderTest, sentinel: bool | None, progress: Progress) -> Iterator[None]:
     """Lock the lab for a benchmark and wait until it is serving.
 
     *sentinel* selects :func:`loaded` (True), :func:`polling` (False) or the current CIB (None). The previous CIB is
     restored on exit, also after Ctrl-C or SIGTERM. Raises Failed if the lab is locked or does not become healthy.
     """
-    with terminable(), state.exclusive_lock(lab.name):
+    with terminable(), cluster.exclusive_lock():
         with progress.step("waiting until the lab is healthy"):
-            health.wait_serving(lab)
-        with nullcontext() if sentinel is None else _switched(lab, sentinel, progress):
+            health.wait_serving(cluster)
+        with nullcontext() if sentinel is None else _switched(cluster, sentinel, progress):
             yield

@@ -9,21 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from quorate.admin.cluster import File
+from quorate.lab.paths import is_safe_path
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
-
-
-@dataclass(frozen=True)
-class File:
-    """A file to write into a container. *owner* and *group* must be account names in the image."""
-
-    path: str
-    content: bytes
-    owner: str = "root"
-    group: str = "root"
-    mode: int = 0o644
 
 
 @dataclass(frozen=True)
@@ -85,11 +76,6 @@ def regular_files(stream: Iterable[bytes]) -> Iterator[tuple[str, bytes]]:
                 wanted = entry.isfile() and not entry.issparse() and is_safe_path(entry.name)
                 if wanted and (file := archive.extractfile(entry)):
                     yield entry.name, file.read()
-
-
-def is_safe_path(path: str) -> bool:
-    """Return whether *path*, which a node supplied, stays below the directory that it is joined to."""
-    return "\0" not in path and not {"", ".", ".."} & set(path.split("/"))
 
 
 def _ids(text: str) -> dict[str, int]:

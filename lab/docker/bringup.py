@@ -12,6 +12,7 @@ import docker
 import docker.errors
 from lxml import etree
 
+from quorate.admin.cluster import File
 from quorate.admin.cluster_health import clones_of
 from quorate.cib.canonical.exact import difference
 from quorate.cib.generate.xml import render_cib
@@ -20,10 +21,9 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import paths
 from quorate.lab.cluster import cloud, health, iptables, provision
-from quorate.lab.cluster.config import PEM, gateway_files, node_files, server_files, with_certificates
-from quorate.lab.cluster.secrets import PLACEHOLDERS, save_certificates
+from quorate.lab.cluster.config import PEM, node_files, server_files, with_certificates
+from quorate.lab.cluster.secrets import PLACEHOLDERS, Secrets, save_certificates
 from quorate.lab.docker import archive, containers, disks, engine, state, systemd
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record
 from quorate.lab.images import layers, mysql_cluster
@@ -212,7 +212,7 @@ def _create_cluster(lab: Lab, record: Record, image: str, layer: str, topology_t
             state.delete(lab.name)
             raise
         with ThreadPoolExecutor(len(lab.nodes)) as pool:
-            list(pool.map(lab.power_on, lab.nodes))
+            list(pool.map(lab.power.on, lab.nodes))
     with progress.step("forming the cluster"):
         lab.wait_online(MEMBERSHIP_TIMEOUT)
     record = replace(record, containers=created)
@@ -258,6 +258,14 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     return tuple(container.id or "" for container in created)
 
 
+def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
+    """Return the fencing gateway's files: its program and the shared secret for signing requests."""
+    return (
+        File(containers.GATEWAY_PROGRAM, program),
+        File(containers.GATEWAY_SECRET, secrets.fencing_secret.encode(), mode=0o400),
+    )
+
+
 def _refresh(lab: Lab, image: str, progress: Progress) -> None:
     """Power on stopped nodes, undo leftover faults, and update outdated agents to those of *image*."""
     disks.attach(lab.layout)
@@ -265,14 +273,14 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
     if gateway.status != "running":
         gateway.start()
     for name in lab.layout.servers:
-        lab.power_on(name)
+        lab.power.on(name)
     off = [node for node in lab.nodes if node not in lab.running()]
     if off:
         with progress.step(f"powering on {', '.join(off)}"):
             for node in off:
                 if lab.container(node).status == "paused":
                     lab.container(node).unpause()
-                lab.power_on(node)
+                lab.power.on(node)
             lab.wait_online(MEMBERSHIP_TIMEOUT)
     for node in iptables.nodes_with_rules(lab):
         with progress.step(f"{node}: removing firewall rules left by an aborted run"):
@@ -280,7 +288,7 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
     outdated = [node for node in lab.nodes if _installed_image(lab, node) != image]
     if outdated:
         with progress.step(f"updating the agents on {', '.join(outdated)}"):
-            package = File(layers.PACKAGE_FILE, layers.package_of(lab.client, image))
+            package = File(layers.PACKAGE_FILE, _package_of(lab.client, image))
             for node in outdated:
                 lab.put(node, [package])
                 lab.exec(node, ["dpkg", "--install", package.path], timeout=START_TIMEOUT)
@@ -289,6 +297,15 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
         for clone in set(sentinel_clones) & set(lab.clones()):
             with progress.step("restarting the sentinel to load the new code"):
                 lab.exec(lab.nodes[0], ["crm_resource", "--restart", "--resource", clone], timeout=START_TIMEOUT)
+
+
+def _package_of(client: docker.DockerClient, image: str) -> bytes:
+    """Return the node package that is installed in the node image *image*."""
+    container = client.containers.create(image, ["true"], labels={layers.IMAGE_LABEL: "package"})
+    try:
+        return archive.get_file(container, layers.PACKAGE_FILE)
+    finally:
+        container.remove(v=True)
 
 
 def _installed_image(lab: Lab, node: str) -> str:

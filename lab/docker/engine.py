@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import docker
 import docker.errors
 import requests.exceptions
 
-from quorate.lib.errors import Unavailable
+from quorate.lib.errors import Failed, Unavailable
 
 LAB_LABEL = "quorate.lab"
 """Label of every container and network of a lab; its value is the lab's name."""
 
 STATE_LABEL = "quorate.state"
 """Label of a lab's network: the state directory of the checkout that created the lab."""
-
-IMAGE_LABEL = "quorate.image"
-"""Label of every Quorate image; its value is the layer's name."""
 
 ROLE_LABEL = "quorate.role"
 """Label of a container: ``node`` or ``gateway``."""
@@ -40,6 +39,21 @@ def connect(timeout: float = 60.0) -> docker.DockerClient:
     except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
         raise Unavailable(describe_error(host, error)) from error
     return client
+
+
+@contextmanager
+def errors(failure: str) -> Iterator[None]:
+    """Convert the Docker SDK's exceptions in the block, beginning their messages with *failure*.
+
+    Raises Failed if the engine refuses a request, and Unavailable if it cannot be reached. The difference matters: a
+    run during which Docker was away proves nothing about the cluster.
+    """
+    try:
+        yield
+    except docker.errors.APIError as error:
+        raise Failed(f"{failure}: {error.explanation or error}") from error
+    except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
+        raise Unavailable(f"{failure}: the Docker engine does not answer ({type(error).__name__})") from error
 
 
 def describe_error(host: str, error: BaseException) -> str:

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import docker
 
 from quorate.lab.docker import exec as docker_exec
+from quorate.lab.layout import Layout
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.system.host import Result
 
 
 class DockerRemote:
-    """Reaches nodes through their *containers*, given as container names by node."""
+    """Reaches the nodes of *layout*, and its other servers such as the hypervisor, through their containers."""
 
-    def __init__(self, client: docker.DockerClient, containers: Mapping[str, str]) -> None:
+    def __init__(self, client: docker.DockerClient, layout: Layout) -> None:
         self._client = client
-        self._containers = dict(containers)
-        self.nodes: tuple[str, ...] = tuple(containers)
+        self.nodes: tuple[str, ...] = tuple(node.name for node in layout.nodes)
+        self._containers = {name: layout.container(name) for name in (*self.nodes, *layout.servers)}
 
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"

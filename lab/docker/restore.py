@@ -4,32 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-import docker.errors
-
 from quorate.lab.audits import runner
 from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health, provision
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
 from quorate.lab.workloads.queue import delete_old_queues
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Unavailable
 
 _NEW_LAB_SETTLE_TIMEOUT = 60.0
 """Seconds for transient audit findings to clear in a newly created lab."""
 
 
-def _recovery_problem(lab: Lab) -> str:
+def _recovery_problem(lab: ClusterUnderTest) -> str:
     """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
     try:
         lab.cleanup()
         health.wait_serving(lab, health.RECOVERY_TIMEOUT)
-    except (Failed, OSError, docker.errors.DockerException) as failure:
+    except (Failed, OSError, Unavailable) as failure:
         return (str(failure) or type(failure).__name__).splitlines()[0]
     return ""
 
 
-def findings(lab: Lab, cib_before: str = "", timeout: float = runner.SETTLE_TIMEOUT) -> dict[str, str]:
+def findings(lab: ClusterUnderTest, cib_before: str = "", timeout: float = runner.SETTLE_TIMEOUT) -> dict[str, str]:
     """Map the name of each audit that still fails after *timeout* seconds to its message.
 
     With *cib_before*, also check that the configuration is unchanged. Unknown verdicts are omitted, because recreating
@@ -39,7 +37,7 @@ def findings(lab: Lab, cib_before: str = "", timeout: float = runner.SETTLE_TIME
     return {finding.name: finding.detail for finding in found if finding.value == INVALID}
 
 
-def reset_brokers(lab: Lab, *, users: bool = True) -> None:
+def reset_brokers(lab: ClusterUnderTest, *, users: bool = True) -> None:
     """Delete the queues of earlier runs and, with *users*, make sure that the services' AMQP user exists.
 
     A leftover queue could expire during a later fault. Deletion is not atomic in RabbitMQ: after a power loss, a
@@ -54,7 +52,9 @@ def reset_brokers(lab: Lab, *, users: bool = True) -> None:
 class LabRestorer:
     """Provides a healthy lab for each scenario, calling *recreate* if the existing one does not recover."""
 
-    def __init__(self, lab: Lab, recreate: Callable[[], None] | None = None, progress: Progress | None = None) -> None:
+    def __init__(
+        self, lab: ClusterUnderTest, recreate: Callable[[], None] | None = None, progress: Progress | None = None
+    ) -> None:
         self._lab = lab
         self._recreate = recreate
         self._progress = progress or Progress()
@@ -87,7 +87,7 @@ class LabRestorer:
 
     def _rebuild(self, reason: str) -> None:
         if self._recreate is None:
-            raise Failed(f"the lab {self._lab.name!r} is not healthy: {reason}")
+            raise Failed(f"{self._lab} is not healthy: {reason}")
         with self._progress.step(f"recreating the lab: {reason}"):
             self._recreate()
             # Findings in a new lab come from the environment, so recreating it again would not help.

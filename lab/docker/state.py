@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import shutil
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from quorate.lab.cluster import lock
 from quorate.lab.layout import state_dir
-from quorate.lib.errors import Failed
 
 _FILE = "record.json"
 _TOPOLOGY = "topology.yaml"
@@ -63,25 +61,14 @@ def delete(name: str) -> None:
         pass
 
 
-@contextmanager
-def locked(name: str, file: str = "lock", busy: str = "being changed") -> Iterator[None]:
-    """Hold the lock *file* of lab *name*. If it is taken, raise Failed with *busy* describing the other activity."""
-    directory = state_dir(name)
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with (directory / file).open("w") as lock_file:
-        try:
-            fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise Failed(f"the lab {name!r} is {busy} by another command: wait for it to end") from None
-        yield
+def locked(name: str) -> AbstractContextManager[None]:
+    """Lock lab *name* while it is created or removed. Raises Failed if it is already locked."""
+    return lock.locked(state_dir(name) / "lock", f"the lab {name!r} is being changed")
 
 
 def exclusive_lock(name: str) -> AbstractContextManager[None]:
-    """Lock lab *name* for fault injection or a benchmark. Raises Failed if it is already locked.
-
-    Concurrent runs would heal each other's faults and delete each other's test data as leftovers.
-    """
-    return locked(name, "chaos.lock", "in use")
+    """Like ``Lab.exclusive_lock``, for a lab that may have no topology."""
+    return lock.exclusive_lock(state_dir(name), f"the lab {name!r}")
 
 
 def _write(path: Path, text: str) -> None:

@@ -1,4 +1,4 @@
-"""The faults that can be injected into a lab, and their registry."""
+"""The faults that can be injected into a cluster, and their registry."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart
 from quorate.lab.faults.partitions import BRIDGE, HALVES, INBOUND, ISOLATE, OUTBOUND, TOTAL
-from quorate.lab.faults.power import Power
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
@@ -30,24 +30,24 @@ FAULTS: tuple[Fault, ...] = (
     Signal("KILL", "galera", ALL),
     Signal("KILL", "ndb-data", 2),
     Signal("KILL", "ndb-data", ALL),
-    Power("power-off"),
-    Power("power-off", 2),
-    Power("power-off", ALL),
-    Power("power-off", ALL, _STAGGER),
+    PowerFault("power-off"),
+    PowerFault("power-off", 2),
+    PowerFault("power-off", ALL),
+    PowerFault("power-off", ALL, _STAGGER),
     # Only for all nodes: survivors would fence and start a node while its disks are being mounted again.
-    Power("power-loss", ALL),
-    Power("pause"),
-    Power("pause", 2),
-    Power("pause", ALL),
-    Power("pause", ALL, _STAGGER),
-    Power("reset"),
-    Power("reset", 2),
-    Power("reset", ALL),
-    Power("reset", ALL, _STAGGER),
-    Power("reboot"),
-    Power("reboot", 2),
-    Power("reboot", ALL),
-    Power("reboot", ALL, _STAGGER),
+    PowerFault("power-loss", ALL),
+    PowerFault("pause"),
+    PowerFault("pause", 2),
+    PowerFault("pause", ALL),
+    PowerFault("pause", ALL, _STAGGER),
+    PowerFault("reset"),
+    PowerFault("reset", 2),
+    PowerFault("reset", ALL),
+    PowerFault("reset", ALL, _STAGGER),
+    PowerFault("reboot"),
+    PowerFault("reboot", 2),
+    PowerFault("reboot", ALL),
+    PowerFault("reboot", ALL, _STAGGER),
     Partition(ISOLATE),
     Partition(HALVES, dc_first=True),
     Partition(INBOUND),

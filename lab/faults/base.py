@@ -8,10 +8,11 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.logs.events import Event
 
 
@@ -33,7 +34,7 @@ class Injected:
 
 
 class Fault(Protocol):
-    """A failure or operator action that can be applied to a lab and undone."""
+    """A failure or operator action that can be applied to a cluster and undone."""
 
     @property
     def name(self) -> str: ...
@@ -42,12 +43,26 @@ class Fault(Protocol):
     def description(self) -> str:
         """A one-line description for `quorate chaos list`."""
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        """Return why *lab* does not support this fault, such as a missing service, or an empty string."""
+    @property
+    def needs_machines(self) -> bool:
+        """Whether the fault uses ``cluster.machines``, and therefore runs only in the Docker lab."""
 
-    def inject(self, lab: Lab, rng: random.Random) -> AbstractContextManager[Injected]:
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        """Return why *cluster* does not support this fault, such as a missing service, or an empty string.
+
+        Callers use :func:`unavailable_reason`, which checks :attr:`needs_machines` first.
+        """
+
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> AbstractContextManager[Injected]:
         """Inject the fault on entry, choosing nodes with *rng*, and heal it on exit.
 
         Raises :class:`NotInjected` if the fault cannot be confirmed. Healing always runs, and continues if a step
         fails.
         """
+
+
+def unavailable_reason(fault: Fault, cluster: ClusterUnderTest) -> str:
+    """Return why *fault* cannot be injected into *cluster*, or an empty string."""
+    if fault.needs_machines and cluster.machines is None:
+        return NEEDS_MACHINES
+    return fault.unavailable_reason(cluster)

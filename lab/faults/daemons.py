@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.lab.cluster.power import RUNNING
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.process import Processes, timestamp_facts
@@ -16,7 +17,7 @@ from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _COROSYNC = "corosync"
 PACEMAKER = (
@@ -39,6 +40,7 @@ class KillDaemon:
 
     daemon: str
     dc: bool = False
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -48,41 +50,43 @@ class KillDaemon:
     def description(self) -> str:
         return f"SIGKILL to {self.daemon} on {'the DC' if self.dc else 'one node'}"
 
-    def unavailable_reason(self, lab: Lab) -> str:
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(lab, rng, 1)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(cluster, rng, 1)
         if self.dc:
-            node = lab.health().dc
+            node = cluster.health().dc
         processes = Processes("", (self.daemon[:_COMMAND_LENGTH],))
-        before = helpers.boot_state(lab, node)
-        if before[0] != "running":
-            raise NotInjected(f"cannot kill {self.daemon}: node {node} is {before[0]}")
+        before = cluster.power.state(node)
+        if before.status != RUNNING:
+            raise NotInjected(f"cannot kill {self.daemon}: node {node} is {before.status}")
         with healed_by(
-            partial(helpers.power_on_if_off, lab, node),
-            partial(helpers.retry_while_powered, lab, node, partial(_reset_if_cluster_stack_down, lab, node)),
+            partial(helpers.power_on_if_off, cluster, node),
+            partial(helpers.retry_while_powered, cluster, node, partial(_reset_if_cluster_stack_down, cluster, node)),
         ):
             try:
                 # The daemon is respawned immediately. Do not kill the new process.
-                result = processes.send_signal(lab, node, "KILL", respawn_window=0)
+                result = processes.send_signal(cluster, node, "KILL", respawn_window=0)
                 pid, facts = result.processes[0][0], timestamp_facts({node: result})
                 message = f"{node}: killed {self.daemon} (pid {pid})"
             except NotInjected:
                 raise
             except Failed:
-                if helpers.boot_state(lab, node) == before:
+                if cluster.power.state(node) == before:
                     raise
                 # The node went down before it could report the timestamps.
                 pid, facts, message = 0, {}, f"{node}: the node went down when {self.daemon} was killed"
             yield Injected((node,), message, {"pid": pid, **facts})
 
 
-def _reset_if_cluster_stack_down(lab: Lab, node: str) -> None:
+def _reset_if_cluster_stack_down(cluster: ClusterUnderTest, node: str) -> None:
     """Reset a node that has lost Corosync or Pacemaker but was not fenced, as an operator would."""
     # systemd restarts a failed Pacemaker, but leaves it inactive after a fatal error (exit status 100).
-    unit_state = lab.exec(node, ["systemctl", "is-active", "pacemaker"], check=False).out if lab.has_systemd else ""
-    if unit_state.strip() in ("inactive", "failed") or not Processes("", (_COROSYNC,)).find(lab, node):
-        lab.power_off(node)
-        lab.power_on(node)
+    unit_state = (
+        cluster.exec(node, ["systemctl", "is-active", "pacemaker"], check=False).out if cluster.has_systemd else ""
+    )
+    if unit_state.strip() in ("inactive", "failed") or not Processes("", (_COROSYNC,)).find(cluster, node):
+        cluster.power.off(node)
+        cluster.power.on(node)

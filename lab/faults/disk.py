@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.lab.docker import disks
+from quorate.lab.cluster.power import DataDisk
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by
@@ -17,7 +17,7 @@ from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _FULL_THRESHOLD = 65536
 """A disk with at most this many free bytes counts as full."""
@@ -47,6 +47,7 @@ class DiskFull:
 
     service: str
     count: int = 1
+    needs_machines = True
 
     @property
     def name(self) -> str:
@@ -57,26 +58,26 @@ class DiskFull:
         where = helpers.describe_nodes(self.count)
         return f"fill the data disk of {self.service} on {where} until writes fail"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        if service(self.service).clone not in lab.clones():
-            return f"{self.service} is not in the lab's topology"
-        for node in lab.nodes:
-            if reason := disks.missing_reason(lab.container(node), self._disk(lab, node)):
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        if reason := helpers.missing_service_reason(cluster, self.service):
+            return reason
+        for node in cluster.nodes:
+            if reason := cluster.require_machines().missing_disk_reason(node, service(self.service)):
                 return f"{self.service} on {node} has no separate data disk to fill ({reason})"
-        return helpers.node_count_problem(lab, self.count)
+        return helpers.node_count_problem(cluster, self.count)
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        nodes = helpers.choose(lab, rng, self.count)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        nodes = helpers.choose(cluster, rng, self.count)
         # The disk is filled from the host, so healing works even if the node is powered off.
-        with healed_by(*(partial(self._unfill, lab, node) for node in nodes)):
+        with healed_by(*(partial(self._unfill, cluster, node) for node in nodes)):
             messages = []
             for node in nodes:
-                disk = self._disk(lab, node)
+                disk = self._disk(cluster, node)
                 before = disk.free()
                 disk.fill()
                 left = disk.free()
-                result = self._try_write(lab, node)
+                result = self._try_write(cluster, node)
                 if left > _FULL_THRESHOLD or result != "ENOSPC":
                     raise NotInjected(f"node {node}: {self.service} disk not full ({left} bytes free, write: {result})")
                 messages.append(
@@ -84,16 +85,16 @@ class DiskFull:
                 )
             yield Injected(nodes, "; ".join(messages))
 
-    def _disk(self, lab: Lab, node: str) -> disks.Disk:
-        return disks.Disk(lab.name, node, service(self.service))
+    def _disk(self, cluster: ClusterUnderTest, node: str) -> DataDisk:
+        return cluster.require_machines().disk(node, service(self.service))
 
-    def _unfill(self, lab: Lab, node: str) -> None:
+    def _unfill(self, cluster: ClusterUnderTest, node: str) -> None:
         try:
-            self._disk(lab, node).unfill()
+            self._disk(cluster, node).unfill()
         except OSError as error:
             raise Failed(f"node {node}: the disk of {self.service} is still full: {error}") from error
 
-    def _try_write(self, lab: Lab, node: str) -> str:
+    def _try_write(self, cluster: ClusterUnderTest, node: str) -> str:
         folder = service(self.service).data
         script = ["/usr/bin/python3", "-I", "-S", "-", folder]
-        return lab.exec(node, script, stdin=_WRITE_SCRIPT, timeout=20).out.strip()
+        return cluster.exec(node, script, stdin=_WRITE_SCRIPT, timeout=20).out.strip()

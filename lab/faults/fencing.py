@@ -10,17 +10,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-import docker.errors
-
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from docker.models.containers import Container
-
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _OBSERVATION_PERIOD = 12.0
 """Seconds the node must stay off to confirm the fault. Fencing normally reboots it within 6 s."""
@@ -34,48 +30,31 @@ class LostFencing:
 
     name: str = "lost-fencing"
     description: str = "stop the fence device, then power off one node, which cannot be fenced"
+    needs_machines = True
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        if not lab.topology.fencing:
-            return "the lab's topology has no fence device"
-        return "" if _gateway(lab) else "the lab has no gateway"
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return "" if cluster.topology.fencing else f"the {cluster.kind}'s topology has no fence device"
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(lab, rng, 1)
-        gateway = _gateway(lab)
-        if gateway is None:
-            raise NotInjected("the lab has no gateway to stop")
-        with healed_by(partial(_start, gateway), partial(_power_on_unless_fenced, lab, node)):
-            gateway.stop(timeout=1)
-            gateway.reload()
-            if gateway.status == "running":
-                raise NotInjected("the gateway is still running")
-            lab.power_off(node)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(cluster, rng, 1)
+        switch = cluster.require_machines().switch_fence_device
+        with healed_by(partial(switch, on=True), partial(_power_on_unless_fenced, cluster, node)):
+            try:
+                switch(on=False)
+            except Failed as failure:
+                raise NotInjected(str(failure)) from failure
+            cluster.power.off(node)
             deadline = time.monotonic() + _OBSERVATION_PERIOD
             while time.monotonic() < deadline:
-                if not helpers.is_off(lab, node):
+                if not helpers.is_off(cluster, node):
                     raise NotInjected(f"node {node} was powered on although the fence device is stopped")
                 time.sleep(0.5)
             yield Injected((node,), f"gateway stopped; {node} off, and still off after {_OBSERVATION_PERIOD:.0f} s")
 
 
-def _gateway(lab: Lab) -> Container | None:
-    try:
-        return lab.client.containers.get(lab.layout.gateway_container)
-    except docker.errors.NotFound:
-        return None
-
-
-def _start(gateway: Container) -> None:
-    try:
-        gateway.start()
-    except docker.errors.APIError as error:
-        raise Failed(f"cannot start the fencing gateway: {error.explanation}") from error
-
-
-def _power_on_unless_fenced(lab: Lab, node: str) -> None:
+def _power_on_unless_fenced(cluster: ClusterUnderTest, node: str) -> None:
     deadline = time.monotonic() + _FENCING_TIMEOUT
-    while helpers.is_off(lab, node) and time.monotonic() < deadline:
+    while helpers.is_off(cluster, node) and time.monotonic() < deadline:
         time.sleep(0.5)
-    helpers.power_on_if_off(lab, node)
+    helpers.power_on_if_off(cluster, node)

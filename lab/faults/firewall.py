@@ -19,6 +19,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.lab.cluster.iptables import CHAIN, REMOVE
+from quorate.lab.cluster.power import RUNNING, BootState
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.partitions import Pair
@@ -26,7 +27,7 @@ from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _COUNTER_LINE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([\d.]+)/32 (.*)")
 _POLL_INTERVAL = 0.5
@@ -120,13 +121,13 @@ _CONNECT_TIMEOUT = 1.0
 
 
 class PacketFilter:
-    """Applies *drops* to a lab and keeps the rules in place across node reboots."""
+    """Applies *drops* to a cluster and keeps the rules in place across node reboots."""
 
-    def __init__(self, lab: Lab, drops: Drops) -> None:
-        self._lab = lab
+    def __init__(self, cluster: ClusterUnderTest, drops: Drops) -> None:
+        self._cluster = cluster
         self._drops = drops
-        self._addresses = {node: lab.address(node) for node in lab.nodes}
-        self._boots: dict[str, tuple[str, str]] = {}
+        self._addresses = {node: cluster.address(node) for node in cluster.nodes}
+        self._boots: dict[str, BootState] = {}
         self._ended = threading.Event()
         self._reboot_watcher = threading.Thread(target=self._reapply_after_reboots, daemon=True, name="packet-filter")
 
@@ -135,9 +136,9 @@ class PacketFilter:
 
         Raises :class:`NotInjected` if a node is down or the rules do not have the expected effect.
         """
-        lab = self._lab
-        self._boots = {node: helpers.boot_state(lab, node) for node in lab.nodes}
-        off = [node for node, (status, _) in self._boots.items() if status != "running"]
+        cluster = self._cluster
+        self._boots = {node: cluster.power.state(node) for node in cluster.nodes}
+        off = [node for node, state in self._boots.items() if state.status != RUNNING]
         if off:
             raise NotInjected(f"cannot inject a network fault: {', '.join(off)} is not running")
         self._on_all_nodes(self._apply)
@@ -150,31 +151,31 @@ class PacketFilter:
         if self._reboot_watcher.is_alive():
             self._reboot_watcher.join(_COMMAND_TIMEOUT + 5)
         steps = [
-            partial(helpers.retry_while_powered, self._lab, node, partial(self._clear, node))
-            for node in self._lab.nodes
+            partial(helpers.retry_while_powered, self._cluster, node, partial(self._clear, node))
+            for node in self._cluster.nodes
         ]
         with healed_by(*steps):
             pass
 
     def _on_all_nodes(self, action: Callable[[str], object]) -> None:
-        with ThreadPoolExecutor(len(self._lab.nodes)) as pool:
-            list(pool.map(action, self._lab.nodes))
+        with ThreadPoolExecutor(len(self._cluster.nodes)) as pool:
+            list(pool.map(action, self._cluster.nodes))
 
     def _apply(self, node: str) -> None:
         rules = self._drops.rules(node, self._addresses)
         if rules:
-            self._lab.exec(node, ["sh", "-s"], stdin=install_script(rules), timeout=_COMMAND_TIMEOUT)
+            self._cluster.exec(node, ["sh", "-s"], stdin=install_script(rules), timeout=_COMMAND_TIMEOUT)
 
     def _clear(self, node: str) -> None:
-        self._lab.exec(node, ["sh", "-s"], stdin=REMOVE, timeout=_COMMAND_TIMEOUT)
+        self._cluster.exec(node, ["sh", "-s"], stdin=REMOVE, timeout=_COMMAND_TIMEOUT)
 
     def _reapply_after_reboots(self) -> None:
         """Reinstall the rules on rebooted nodes, because fencing does not repair a real network failure."""
         while not self._ended.wait(_POLL_INTERVAL):
-            for node in self._lab.nodes:
+            for node in self._cluster.nodes:
                 try:
-                    now = helpers.boot_state(self._lab, node)
-                    if now[0] == "running" and now[1] != self._boots[node][1]:
+                    now = self._cluster.power.state(node)
+                    if now.status == RUNNING and now.boot != self._boots[node].boot:
                         self._apply(node)
                         self._boots[node] = now
                 except Failed:
@@ -238,7 +239,7 @@ class PacketFilter:
             "packets": 0 if port else 100 if self._drops.share < 1 else 3,
         }
         try:
-            output = self._lab.exec(
+            output = self._cluster.exec(
                 node,
                 ["/usr/bin/python3", "-I", "-S", "-", json.dumps(request)],
                 stdin=_CONNECTIVITY_SCRIPT,
@@ -253,7 +254,7 @@ class PacketFilter:
     def _count(self, node: str) -> dict[str, int]:
         try:
             return dropped_packets(
-                self._lab.exec(node, ["iptables-save", "-c", "-t", "filter"], timeout=_COMMAND_TIMEOUT).out
+                self._cluster.exec(node, ["iptables-save", "-c", "-t", "filter"], timeout=_COMMAND_TIMEOUT).out
             )
         except Failed:
             if self._was_fenced(node):
@@ -262,13 +263,13 @@ class PacketFilter:
 
     def _was_fenced(self, node: str) -> bool:
         """Return whether *node* went down or rebooted, which itself confirms that it was disconnected."""
-        now = helpers.boot_state(self._lab, node)
-        return now[0] != "running" or now[1] != self._boots[node][1]
+        now = self._cluster.power.state(node)
+        return now.status != RUNNING or now.boot != self._boots[node].boot
 
 
 @contextmanager
-def dropping(lab: Lab, drops: Drops) -> Iterator[str]:
+def dropping(cluster: ClusterUnderTest, drops: Drops) -> Iterator[str]:
     """Apply *drops* for the duration of the block, and yield a summary of the dropped packets."""
-    packet_filter = PacketFilter(lab, drops)
+    packet_filter = PacketFilter(cluster, drops)
     with healed_by(packet_filter.remove):
         yield packet_filter.install()

@@ -7,20 +7,21 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.healing import HEALING_TIMEOUT, retry
+from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 NodeSelection = int | tuple[int, ...]
-"""A number of randomly chosen nodes, or a tuple of 1-based positions in ``lab.nodes``."""
+"""A number of randomly chosen nodes, or a tuple of 1-based positions in ``cluster.nodes``."""
 ALL = 0
 """Selects every node."""
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
 _DESCRIPTIONS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
-_OFF = ("created", "exited", "dead")
 
 
 def suffix(which: NodeSelection) -> str:
@@ -36,60 +37,63 @@ def describe_nodes(which: NodeSelection) -> str:
     return f"nodes {', '.join(others)} and {last}" if others else f"node {last}"
 
 
-def node_count_problem(lab: Lab, which: NodeSelection) -> str:
-    """Return a message if *lab* has too few nodes for the selection, or an empty string."""
+def node_count_problem(cluster: ClusterUnderTest, which: NodeSelection) -> str:
+    """Return a message if *cluster* has too few nodes for the selection, or an empty string."""
     required = which if isinstance(which, int) else max(which)
-    return f"requires {required} nodes, but the lab has {len(lab.nodes)}" if required > len(lab.nodes) else ""
+    return (
+        f"requires {required} nodes, but the {cluster.kind} has {len(cluster.nodes)}"
+        if required > len(cluster.nodes)
+        else ""
+    )
 
 
-def choose(lab: Lab, rng: random.Random, which: NodeSelection) -> tuple[str, ...]:
-    """Return the names of the selected nodes, in the lab's order."""
+def choose(cluster: ClusterUnderTest, rng: random.Random, which: NodeSelection) -> tuple[str, ...]:
+    """Return the names of the selected nodes, in the topology's order."""
     if not isinstance(which, int):
-        return tuple(lab.nodes[position - 1] for position in sorted(which))
-    chosen = rng.sample(lab.nodes, which or len(lab.nodes))
-    return tuple(node for node in lab.nodes if node in chosen)
+        return tuple(cluster.nodes[position - 1] for position in sorted(which))
+    chosen = rng.sample(cluster.nodes, which or len(cluster.nodes))
+    return tuple(node for node in cluster.nodes if node in chosen)
 
 
-def boot_state(lab: Lab, node: str) -> tuple[str, str]:
-    """Return the container's status (``running``, ``paused``, ``exited``…) and start time, which identifies a boot."""
-    state = lab.container(node).attrs["State"]
-    return str(state["Status"]), str(state["StartedAt"])
+def missing_service_reason(cluster: ClusterUnderTest, name: str) -> str:
+    """Return a message if the live CIB has no clone of the service *name*, or an empty string."""
+    return "" if service(name).clone in cluster.clones() else f"{name} is not in the {cluster.kind}'s topology"
 
 
-def is_off(lab: Lab, node: str) -> bool:
+def is_off(cluster: ClusterUnderTest, node: str) -> bool:
     """Return whether *node* is powered off. A paused node counts as on."""
-    return boot_state(lab, node)[0] in _OFF
+    return cluster.power.state(node).status == OFF
 
 
-def power_on_if_off(lab: Lab, node: str) -> None:
+def power_on_if_off(cluster: ClusterUnderTest, node: str) -> None:
     """Power on *node*, unless fencing has already done so."""
 
     def step() -> None:
-        if is_off(lab, node):
-            lab.power_on(node)
+        if is_off(cluster, node):
+            cluster.power.on(node)
 
     retry(step)
 
 
-def freeze(lab: Lab, node: str) -> None:
-    """Pause the container of *node* if it is running.
+def freeze(cluster: ClusterUnderTest, node: str) -> None:
+    """Pause *node* if it is running.
 
     Retries, because Docker can fail to freeze a container that keeps forking.
     """
 
     def step() -> None:
-        if boot_state(lab, node)[0] == "running":
-            lab.container(node).pause()
+        if cluster.power.state(node).status == RUNNING:
+            cluster.require_machines().pause(node)
 
     retry(step)
 
 
-def unfreeze(lab: Lab, node: str) -> None:
-    """Unpause the container of *node* if it is still paused. It may have been fenced in the meantime."""
+def unfreeze(cluster: ClusterUnderTest, node: str) -> None:
+    """Unpause *node* if it is still paused. It may have been fenced in the meantime."""
 
     def step() -> None:
-        if boot_state(lab, node)[0] == "paused":
-            lab.container(node).unpause()
+        if cluster.power.state(node).status == PAUSED:
+            cluster.require_machines().resume(node)
 
     retry(step)
 
@@ -103,7 +107,9 @@ def wait_until(description: str, condition: Callable[[], bool], timeout: float, 
         time.sleep(interval)
 
 
-def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], timeout: float = HEALING_TIMEOUT) -> None:
+def retry_while_powered(
+    cluster: ClusterUnderTest, node: str, step: Callable[[], object], timeout: float = HEALING_TIMEOUT
+) -> None:
     """Retry *step* until it succeeds or *node* is powered off. Re-raises after *timeout* seconds.
 
     Use it to undo a fault that does not survive a power-off. *step* may fail while the node is still booting.
@@ -113,7 +119,7 @@ def retry_while_powered(lab: Lab, node: str, step: Callable[[], object], timeout
         try:
             step()
         except Failed:
-            if not is_off(lab, node):
+            if not is_off(cluster, node):
                 raise
 
     retry(unless_off, timeout)

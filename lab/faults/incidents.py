@@ -17,7 +17,7 @@ from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _SCRIPT_TIMEOUT = 300.0
 """Seconds allowed for the script that causes or corrects an incident."""
@@ -28,7 +28,7 @@ class Incident:
     """Run the shell script *cause* on one node, and *correction* when the fault is healed.
 
     Attributes:
-        position: The node's position in the lab, counted from 1.
+        position: The node's position in the topology, counted from 1.
         crash: The nodes on which *service* is killed after *cause*, if any.
     """
 
@@ -39,22 +39,23 @@ class Incident:
     cause: str
     correction: str = ""
     crash: helpers.NodeSelection | None = None
+    needs_machines = False
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        if service(self.service).clone not in lab.clones():
-            return f"{self.service} is not in the lab's topology"
-        return helpers.node_count_problem(lab, (self.position,))
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        if reason := helpers.missing_service_reason(cluster, self.service):
+            return reason
+        return helpers.node_count_problem(cluster, (self.position,))
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        node = lab.nodes[self.position - 1]
-        crashed = () if self.crash is None else helpers.choose(lab, rng, self.crash)
-        kill = partial(Processes.of(service(self.service)).send_signal, lab, signal="KILL", respawn_window=0)
-        with healed_by(partial(lab.exec, node, ["sh", "-ec", self.correction], timeout=_SCRIPT_TIMEOUT)):
-            result = lab.exec(node, ["sh", "-ec", self.cause], timeout=_SCRIPT_TIMEOUT, check=False)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        node = cluster.nodes[self.position - 1]
+        crashed = () if self.crash is None else helpers.choose(cluster, rng, self.crash)
+        kill = partial(Processes.of(service(self.service)).send_signal, cluster, signal="KILL", respawn_window=0)
+        with healed_by(partial(cluster.exec, node, ["sh", "-ec", self.correction], timeout=_SCRIPT_TIMEOUT)):
+            result = cluster.exec(node, ["sh", "-ec", self.cause], timeout=_SCRIPT_TIMEOUT, check=False)
             if result.rc:
                 raise NotInjected(f"node {node}: {self.name}: {result.err.strip() or f'exit code {result.rc}'}")
-            with ThreadPoolExecutor(len(lab.nodes)) as pool:
+            with ThreadPoolExecutor(len(cluster.nodes)) as pool:
                 list(pool.map(kill, crashed))
             yield Injected(crashed or (node,), f"{node}: {self.description}")
 

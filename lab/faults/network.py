@@ -13,7 +13,7 @@ from quorate.lab.faults.firewall import Drops, Port, dropping
 from quorate.lab.faults.partitions import Shape, all_pairs
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 
 @dataclass(frozen=True)
@@ -26,6 +26,7 @@ class Partition:
     shape: Shape
     port: Port | None = None
     dc_first: bool = False
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -38,21 +39,21 @@ class Partition:
         dc = ", with the DC on the smaller side" if self.dc_first else ""
         return f"{self.shape.description}{dc}{port}"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        if not self.shape.cut(lab.nodes):
-            return f"{len(lab.nodes)} nodes are too few for the shape {self.shape.name}"
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        if not self.shape.cut(cluster.nodes):
+            return f"{len(cluster.nodes)} nodes are too few for the shape {self.shape.name}"
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        nodes = list(lab.nodes)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        nodes = list(cluster.nodes)
         rng.shuffle(nodes)
         if self.dc_first:
-            dc = lab.health().dc
+            dc = cluster.health().dc
             nodes.sort(key=lambda node: node != dc)
         pairs = self.shape.cut(nodes)
-        with dropping(lab, Drops(pairs, self.port)) as summary:
-            affected = tuple(node for node in lab.nodes if node in _most_affected(nodes, pairs))
+        with dropping(cluster, Drops(pairs, self.port)) as summary:
+            affected = tuple(node for node in cluster.nodes if node in _most_affected(nodes, pairs))
             links = ", ".join(f"{source} -> {destination}" for source, destination in sorted(pairs))
             yield Injected(affected, f"blocked {links}; {summary}", {"pairs": sorted(pairs)})
 
@@ -68,6 +69,7 @@ class Loss:
     """Randomly drop a *share* (0 to 1) of the packets between all nodes, in both directions."""
 
     share: float
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -77,11 +79,11 @@ class Loss:
     def description(self) -> str:
         return f"drop {self.share:.0%} of the packets between the nodes, in both directions"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return "" if len(lab.nodes) > 1 else "packet loss requires at least two nodes"
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return "" if len(cluster.nodes) > 1 else "packet loss requires at least two nodes"
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        pairs = all_pairs(lab.nodes)
-        with dropping(lab, Drops(pairs, share=self.share)) as summary:
-            yield Injected(lab.nodes, f"{self.share:.0%} packet loss; {summary}", {"pairs": sorted(pairs)})
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        pairs = all_pairs(cluster.nodes)
+        with dropping(cluster, Drops(pairs, share=self.share)) as summary:
+            yield Injected(cluster.nodes, f"{self.share:.0%} packet loss; {summary}", {"pairs": sorted(pairs)})

@@ -19,7 +19,7 @@ from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _ACTION_TIMEOUT = 120.0
 """Seconds to wait for the cluster to carry out a command."""
@@ -28,17 +28,14 @@ _RECOVERY_TIMEOUT = 400.0
 _POLL_INTERVAL = 0.5
 
 
-def run_on_any_node(lab: Lab, argv: list[str]) -> str:
+def run_on_any_node(cluster: ClusterUnderTest, argv: list[str]) -> str:
     """Run *argv* on the first running node and return its output. Raises Failed on error."""
-    running = lab.running()
-    if not running:
-        raise Failed(f"cannot run `{' '.join(argv)}`: no node is running")
-    return lab.exec(running[0], argv, timeout=60).out
+    return cluster.exec(cluster.any_node(), argv, timeout=60).out
 
 
-def active_nodes(lab: Lab, clone: str) -> set[str]:
+def active_nodes(cluster: ClusterUnderTest, clone: str) -> set[str]:
     """Return the nodes that have an instance of *clone*, including one that is stopping."""
-    return {each.node for each in lab.health().instances if each.clone == clone and each.node}
+    return {each.node for each in cluster.health().instances if each.clone == clone and each.node}
 
 
 def await_state(description: str, condition: Callable[[], bool], timeout: float = _ACTION_TIMEOUT) -> None:
@@ -51,10 +48,6 @@ def await_state(description: str, condition: Callable[[], bool], timeout: float 
             return False
 
     helpers.wait_until(description, check, timeout, _POLL_INTERVAL)
-
-
-def _missing_service_reason(lab: Lab, name: str) -> str:
-    return "" if service(name).clone in lab.clones() else f"{name} is not in the lab's topology"
 
 
 class RecoveryFailed(Failed):
@@ -72,38 +65,41 @@ class RollingRestart:
     name: str = "rolling-restart"
     description: str = "put each node in standby and back, waiting for full recovery before the next"
     strict: bool = False
+    needs_machines = False
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return "" if len(lab.nodes) > 1 else "a rolling restart requires at least two nodes"
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return "" if len(cluster.nodes) > 1 else "a rolling restart requires at least two nodes"
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        clones = tuple(lab.clones())
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        clones = tuple(cluster.clones())
         durations: dict[str, float] = {}
-        with healed_by(*(partial(retry, partial(self._leave_standby, lab, node)) for node in lab.nodes)):
-            for node in lab.nodes:
+        with healed_by(*(partial(retry, partial(self._leave_standby, cluster, node)) for node in cluster.nodes)):
+            for node in cluster.nodes:
                 started = time.monotonic()
-                run_on_any_node(lab, ["crm_standby", "--node", node, "--update", "on"])
-                await_state(f"node {node} in standby without services", partial(self._is_drained, lab, node, clones))
-                self._leave_standby(lab, node)
+                run_on_any_node(cluster, ["crm_standby", "--node", node, "--update", "on"])
+                await_state(
+                    f"node {node} in standby without services", partial(self._is_drained, cluster, node, clones)
+                )
+                self._leave_standby(cluster, node)
                 try:
-                    health.wait_serving(lab, _RECOVERY_TIMEOUT)
+                    health.wait_serving(cluster, _RECOVERY_TIMEOUT)
                 except Failed as failure:
                     message = (
                         f"{_describe_restarts(durations)}; no recovery after {node}: {str(failure).splitlines()[0]}"
                     )
                     if self.strict:
                         raise RecoveryFailed(f"rolling restart failed: {message}") from failure
-                    yield Injected(lab.nodes, message, durations)
+                    yield Injected(cluster.nodes, message, durations)
                     return
                 durations[node] = round(time.monotonic() - started, 1)
-            yield Injected(lab.nodes, _describe_restarts(durations), durations)
+            yield Injected(cluster.nodes, _describe_restarts(durations), durations)
 
-    def _leave_standby(self, lab: Lab, node: str) -> None:
-        run_on_any_node(lab, ["crm_standby", "--node", node, "--delete"])
+    def _leave_standby(self, cluster: ClusterUnderTest, node: str) -> None:
+        run_on_any_node(cluster, ["crm_standby", "--node", node, "--delete"])
 
-    def _is_drained(self, lab: Lab, node: str, clones: tuple[str, ...]) -> bool:
-        health = lab.health()
+    def _is_drained(self, cluster: ClusterUnderTest, node: str, clones: tuple[str, ...]) -> bool:
+        health = cluster.health()
         standby = any(state.name == node and state.standby for state in health.nodes)
         return standby and not any(each.node == node and each.clone in clones for each in health.instances)
 
@@ -117,6 +113,7 @@ class Move:
     """Run `crm_resource --move` on the clone of *service*. It already runs on the target, so nothing should stop."""
 
     service: str
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -126,16 +123,16 @@ class Move:
     def description(self) -> str:
         return f"move {self.service} to one node with crm_resource --move, then clear the constraint"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return _missing_service_reason(lab, self.service)
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return helpers.missing_service_reason(cluster, self.service)
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(lab, rng, 1)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(cluster, rng, 1)
         clone = service(self.service).clone
-        with healed_by(partial(retry, partial(_clear, lab, clone))):
-            run_on_any_node(lab, ["crm_resource", "--move", "--resource", clone, "--node", node])
-            if not (constraint := _constraint(lab, "cli-prefer", clone)):
+        with healed_by(partial(retry, partial(_clear, cluster, clone))):
+            run_on_any_node(cluster, ["crm_resource", "--move", "--resource", clone, "--node", node])
+            if not (constraint := _constraint(cluster, "cli-prefer", clone)):
                 raise NotInjected(f"no constraint prefers {node} for {clone}")
             yield Injected((node,), f"moved {clone} to {node}: {constraint}")
 
@@ -146,6 +143,7 @@ class Ban:
 
     service: str
     which: helpers.NodeSelection = 1
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -155,29 +153,29 @@ class Ban:
     def description(self) -> str:
         return f"ban {self.service} from {helpers.describe_nodes(self.which)}, then clear the ban"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return _missing_service_reason(lab, self.service) or helpers.node_count_problem(lab, self.which)
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return helpers.missing_service_reason(cluster, self.service) or helpers.node_count_problem(cluster, self.which)
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        nodes = helpers.choose(lab, rng, self.which)
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        nodes = helpers.choose(cluster, rng, self.which)
         clone = service(self.service).clone
-        with healed_by(partial(retry, partial(_clear, lab, clone))):
+        with healed_by(partial(retry, partial(_clear, cluster, clone))):
             for node in nodes:
-                run_on_any_node(lab, ["crm_resource", "--ban", "--resource", clone, "--node", node])
-            await_state(f"{clone} stopped on {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(lab, clone))
-            yield Injected(nodes, f"{clone} stopped on {', '.join(nodes)}: {_constraint(lab, 'cli-ban', clone)}")
+                run_on_any_node(cluster, ["crm_resource", "--ban", "--resource", clone, "--node", node])
+            await_state(f"{clone} stopped on {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(cluster, clone))
+            yield Injected(nodes, f"{clone} stopped on {', '.join(nodes)}: {_constraint(cluster, 'cli-ban', clone)}")
 
 
-def _clear(lab: Lab, clone: str) -> None:
-    run_on_any_node(lab, ["crm_resource", "--clear", "--resource", clone])
-    if left := _constraint(lab, "cli-", clone):
+def _clear(cluster: ClusterUnderTest, clone: str) -> None:
+    run_on_any_node(cluster, ["crm_resource", "--clear", "--resource", clone])
+    if left := _constraint(cluster, "cli-", clone):
         raise Failed(f"crm_resource --clear did not remove the constraint {left}")
 
 
-def _constraint(lab: Lab, prefix: str, clone: str) -> str:
+def _constraint(cluster: ClusterUnderTest, prefix: str, clone: str) -> str:
     """Return the id of the first location constraint on *clone* that starts with *prefix*, or an empty string."""
-    found = parse_xml(lab.cib()).iterfind(".//constraints/rsc_location")
+    found = parse_xml(cluster.cib()).iterfind(".//constraints/rsc_location")
     ids = (each.get("id") or "" for each in found if each.get("rsc") == clone)
     return next((each for each in ids if each.startswith(prefix)), "")
 
@@ -187,6 +185,7 @@ class Refresh:
     """Erase the operation history of *service* with `crm_resource --refresh`, so that every node probes it again."""
 
     service: str
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -196,26 +195,26 @@ class Refresh:
     def description(self) -> str:
         return f"erase the operation history of {self.service} and probe it again on all nodes"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return _missing_service_reason(lab, self.service)
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return helpers.missing_service_reason(cluster, self.service)
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         clone = service(self.service).clone
-        before = self._probes(lab)
-        run_on_any_node(lab, ["crm_resource", "--refresh", "--resource", clone])
+        before = self._probes(cluster)
+        run_on_any_node(cluster, ["crm_resource", "--refresh", "--resource", clone])
 
         def probed() -> bool:
-            now = self._probes(lab)
-            return all(now.get(node, before.get(node)) != before.get(node) for node in lab.nodes)
+            now = self._probes(cluster)
+            return all(now.get(node, before.get(node)) != before.get(node) for node in cluster.nodes)
 
         await_state(f"{clone} reprobed on every node", probed)
-        yield Injected(lab.nodes, f"{clone}: history erased, reprobed on every node")
+        yield Injected(cluster.nodes, f"{clone}: history erased, reprobed on every node")
 
-    def _probes(self, lab: Lab) -> dict[str, str]:
+    def _probes(self, cluster: ClusterUnderTest) -> dict[str, str]:
         """Map each node to the transition key of its recorded probe."""
         found = {}
-        for state in parse_xml(lab.cib()).iterfind("status/node_state"):
+        for state in parse_xml(cluster.cib()).iterfind("status/node_state"):
             for probe in state.iterfind(f".//lrm_resource[@id='{self.service}']/lrm_rsc_op[@operation='monitor']"):
                 if probe.get("interval") == "0":
                     found[state.get("uname") or ""] = probe.get("transition-key") or ""
@@ -228,29 +227,29 @@ class Maintenance:
 
     name: str = "maintenance"
     description: str = "put the cluster in maintenance mode and back"
+    needs_machines = False
 
-    def unavailable_reason(self, lab: Lab) -> str:
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        with healed_by(partial(retry, partial(_leave_maintenance, lab))):
-            run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"])
-            await_state("every resource unmanaged", lambda: _count_managed(lab) == 0)
-            yield Injected(lab.nodes, "maintenance mode: no resource is managed")
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        with healed_by(partial(retry, partial(_leave_maintenance, cluster))):
+            run_on_any_node(
+                cluster, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"]
+            )
+            await_state(
+                "every resource unmanaged",
+                lambda: not any(each.managed for each in cluster.health().instances if each.node),
+            )
+            yield Injected(cluster.nodes, "maintenance mode: no resource is managed")
 
 
 _MAINTENANCE = "maintenance-mode"
 
 
-def _leave_maintenance(lab: Lab) -> None:
-    run_on_any_node(lab, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"])
-
-
-def _count_managed(lab: Lab) -> int:
-    """Return the number of managed resource instances."""
-    root = parse_xml(run_on_any_node(lab, ["crm_mon", "-1", "--output-as=xml"]))
-    return sum(each.get("managed") == "true" for each in root.iterfind("resources//resource"))
+def _leave_maintenance(cluster: ClusterUnderTest) -> None:
+    run_on_any_node(cluster, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"])
 
 
 @dataclass(frozen=True)
@@ -258,6 +257,7 @@ class Restart:
     """Stop *service* on all nodes and start it again. This planned outage must not lose data."""
 
     service: str
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -267,16 +267,16 @@ class Restart:
     def description(self) -> str:
         return f"stop {self.service} on all nodes with target-role=Stopped, then start it again"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return _missing_service_reason(lab, self.service)
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return helpers.missing_service_reason(cluster, self.service)
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         clone = service(self.service).clone
         role = ["crm_resource", "--resource", clone, "--meta"]
         with healed_by(
-            partial(retry, partial(run_on_any_node, lab, [*role, "--delete-parameter", "target-role"])),
+            partial(retry, partial(run_on_any_node, cluster, [*role, "--delete-parameter", "target-role"])),
         ):
-            run_on_any_node(lab, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
-            await_state(f"{clone} inactive everywhere", lambda: not active_nodes(lab, clone))
-            yield Injected(lab.nodes, f"{clone} is stopped on every node")
+            run_on_any_node(cluster, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
+            await_state(f"{clone} inactive everywhere", lambda: not active_nodes(cluster, clone))
+            yield Injected(cluster.nodes, f"{clone} is stopped on every node")

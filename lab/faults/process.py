@@ -17,7 +17,7 @@ from quorate.lab.healing import healed_by
 from quorate.lab.services import Service, service
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 SIGNALS = {"KILL": 9, "TERM": 15, "STOP": 19}
 _EXIT_TIMEOUT = 30.0
@@ -126,7 +126,9 @@ class Processes:
         """Select the processes of the service *target*."""
         return cls(target.user, target.commands, target.argument)
 
-    def send_signal(self, lab: Lab, node: str, signal: str, *, respawn_window: float = 0.3) -> SignalResult:
+    def send_signal(
+        self, cluster: ClusterUnderTest, node: str, signal: str, *, respawn_window: float = 0.3
+    ) -> SignalResult:
         """Send *signal* to the matching processes on *node* and wait until they have exited or stopped.
 
         Processes that appear within *respawn_window* seconds are signalled too, except with SIGTERM, which allows a
@@ -135,7 +137,7 @@ class Processes:
         timeout = _SIGSTOP_TIMEOUT if signal == "STOP" else _EXIT_TIMEOUT
         result = json.loads(
             self._run(
-                lab,
+                cluster,
                 node,
                 _SEND,
                 timeout + 10,
@@ -150,18 +152,18 @@ class Processes:
             raise NotInjected(f"node {node}: {result['left']} processes still running after SIG{signal}")
         return SignalResult(tuple((pid, start) for pid, start in result["hit"]), result["sent"], result["confirmed"])
 
-    def find(self, lab: Lab, node: str) -> list[list[int]]:
+    def find(self, cluster: ClusterUnderTest, node: str) -> list[list[int]]:
         """Return [pid, start time in clock ticks] for each matching process on *node*."""
-        output = self._run(lab, node, _SCRIPT + "print(json.dumps([p[:2] for p in find()]))", 10)
+        output = self._run(cluster, node, _SCRIPT + "print(json.dumps([p[:2] for p in find()]))", 10)
         return list(json.loads(output))
 
-    def resume(self, lab: Lab, node: str) -> None:
+    def resume(self, cluster: ClusterUnderTest, node: str) -> None:
         """Send SIGCONT to the stopped processes on *node*. Raises Failed if any stays stopped."""
-        self._run(lab, node, _CONTINUE, 10)
+        self._run(cluster, node, _CONTINUE, 10)
 
-    def _run(self, lab: Lab, node: str, script: str, timeout: float, **options: Any) -> str:
+    def _run(self, cluster: ClusterUnderTest, node: str, script: str, timeout: float, **options: Any) -> str:
         request = json.dumps({"user": self.user, "commands": self.commands, "argument": self.argument, **options})
-        return lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=script, timeout=timeout).out
+        return cluster.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=script, timeout=timeout).out
 
 
 @dataclass(frozen=True)
@@ -171,6 +173,7 @@ class Signal:
     signal: str
     service: str
     which: helpers.NodeSelection = 1
+    needs_machines = False
 
     @property
     def name(self) -> str:
@@ -181,26 +184,26 @@ class Signal:
     def description(self) -> str:
         return f"SIG{self.signal} to every process of {self.service} on {helpers.describe_nodes(self.which)}"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        if service(self.service).clone not in lab.clones():
-            return f"{self.service} is not in the lab's topology"
-        return helpers.node_count_problem(lab, self.which)
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        if reason := helpers.missing_service_reason(cluster, self.service):
+            return reason
+        return helpers.node_count_problem(cluster, self.which)
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         target = service(self.service)
         processes = Processes.of(target)
-        nodes = helpers.choose(lab, rng, self.which)
+        nodes = helpers.choose(cluster, rng, self.which)
         if target.active_passive:
-            nodes = tuple(node for node in lab.nodes if processes.find(lab, node)) or nodes
+            nodes = tuple(node for node in cluster.nodes if processes.find(cluster, node)) or nodes
         healing = [
-            partial(helpers.retry_while_powered, lab, node, partial(processes.resume, lab, node))
+            partial(helpers.retry_while_powered, cluster, node, partial(processes.resume, cluster, node))
             for node in nodes
             if self.signal == "STOP"
         ]
         with healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
-                outcomes = list(pool.map(lambda node: processes.send_signal(lab, node, self.signal), nodes))
+                outcomes = list(pool.map(lambda node: processes.send_signal(cluster, node, self.signal), nodes))
             results = dict(zip(nodes, outcomes, strict=True))
             counts = "; ".join(f"{node}: {len(result.processes)} processes" for node, result in results.items())
             state = "stopped" if self.signal == "STOP" else "exited"

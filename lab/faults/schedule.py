@@ -11,13 +11,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.lab.faults.base import Fault, Injected, NotInjected
+from quorate.lab.faults.base import Fault, Injected, NotInjected, unavailable_reason
 from quorate.lab.logs.events import FAULT, Event
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, with_notes
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 
 @dataclass(frozen=True)
@@ -45,20 +45,24 @@ class Schedule:
     def description(self) -> str:
         return f"a schedule of {len(self.steps)} faults"
 
-    def unavailable_reason(self, lab: Lab) -> str:
-        return next(filter(None, (step.fault.unavailable_reason(lab) for step in self.steps)), "")
+    @property
+    def needs_machines(self) -> bool:
+        return any(step.fault.needs_machines for step in self.steps)
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return next(filter(None, (unavailable_reason(step.fault, cluster) for step in self.steps)), "")
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         began, ended = time.monotonic(), threading.Event()
-        schedule = Injected(lab.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
+        schedule = Injected(cluster.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
 
         def run(step: Step) -> bool:
             if ended.wait(began + step.at - time.monotonic()):
                 return False
             injected, wall = None, time.time()
             try:
-                with step.fault.inject(lab, random.Random(step.seed)) as injected:
+                with step.fault.inject(cluster, random.Random(step.seed)) as injected:
                     self.notify(f"{step}: {injected.message}")
                     schedule.events.extend(Event(wall, FAULT, node, step.fault.name) for node in injected.nodes)
                     ended.wait(step.hold)

@@ -19,13 +19,14 @@ import docker.errors
 from quorate.admin.installer import deb
 from quorate.admin.installer.tree import Files, digest, read_tree
 from quorate.lab import paths
-from quorate.lab.docker.archive import get_file
-from quorate.lab.docker.engine import IMAGE_LABEL
 from quorate.lab.images import apt, mysql_cluster
 from quorate.lab.images.base import make_base
 from quorate.lab.images.buildlog import BuildLog
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
+
+IMAGE_LABEL = "quorate.image"
+"""Label of every Quorate image; its value is the layer's name."""
 
 RELEASE_LABEL = "quorate.release"
 LAYERS = ("base", "stack", "data", "control", "dashboard", "system", "config", "node")
@@ -156,15 +157,6 @@ def _ensure_chain(
 def layer_below_code(release: int, *, ndb: bool = False, profile: str = "default") -> str:
     """Return the tag of the layer below the agents. If it changes, the containers must be recreated."""
     return plan(release, apt.machine_sources(release), ndb=ndb, profile=profile)[-2].tag
-
-
-def package_of(client: docker.DockerClient, image: str) -> bytes:
-    """Return the node package that is installed in the node image *image*."""
-    container = client.containers.create(image, ["true"], labels={IMAGE_LABEL: "package"})
-    try:
-        return get_file(container, PACKAGE_FILE)
-    finally:
-        container.remove(v=True)
 
 
 def prune(

@@ -15,7 +15,6 @@ import docker.errors
 import requests.exceptions
 
 from quorate.lab import paths
-from quorate.lab.docker import engine
 from quorate.lab.images.buildlog import BuildLog
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
@@ -46,7 +45,7 @@ def ensure(client: docker.DockerClient, tag: str, base: str, progress: Progress)
     except docker.errors.ImageNotFound:
         pass
     with progress.step("image: MySQL Cluster, built from source (10 to 25 minutes, once)"):
-        build_client = engine.connect(_BUILD_OUTPUT_TIMEOUT)
+        build_client = docker.DockerClient.from_env(timeout=int(_BUILD_OUTPUT_TIMEOUT), version="auto")
         try:
             _build(build_client, tag, base, progress)
         finally:

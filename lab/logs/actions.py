@@ -10,7 +10,7 @@ from quorate.lab.logs import events, files
 from quorate.lab.logs.events import FAILED, FENCED, PACEMAKER, Event
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 RECOVERING = ("stop", "demote", "start", "promote")
 """Actions that can begin a recovery. Notifications do not count."""
@@ -77,11 +77,11 @@ def _resource(event: Event) -> str:
     return event.subject.partition(":")[0]
 
 
-def log_position(lab: Lab, node: str) -> Mapping[str, int]:
+def log_position(cluster: ClusterUnderTest, node: str) -> Mapping[str, int]:
     """Return the current size of Pacemaker's log on *node*, for :func:`events_since`."""
-    return files.sizes(lab, node, (PACEMAKER,))
+    return files.sizes(cluster, node, (PACEMAKER,))
 
 
-def events_since(lab: Lab, node: str, offsets: Mapping[str, int], since: float) -> list[Event]:
+def events_since(cluster: ClusterUnderTest, node: str, offsets: Mapping[str, int], since: float) -> list[Event]:
     """Return the events logged on *node* after *offsets* and Unix time *since*. Raises Failed on a read error."""
-    return events.read_events([files.read(lab, node, (PACEMAKER,), offsets)], lab.nodes, since)
+    return events.read_events([files.read(cluster, node, (PACEMAKER,), offsets)], cluster.nodes, since)

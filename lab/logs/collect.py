@@ -12,10 +12,11 @@ from pathlib import Path
 
 from quorate.agents.openstack.oslo_service import OsloService
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.lab.docker.archive import is_safe_path, regular_files
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.layout import GATEWAY
 from quorate.lab.logs import files
 from quorate.lab.logs.events import PACEMAKER
+from quorate.lab.paths import is_safe_path
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.redact import REDACTED, redact
@@ -60,7 +61,7 @@ _ACTION = re.compile(
 )
 
 
-def collect(lab: Lab, target: Path, progress: Progress | None = None) -> Path:
+def collect(cluster: ClusterUnderTest, target: Path, progress: Progress | None = None) -> Path:
     """Collect into *target*: an archive if it ends in ``.tar``, ``.tar.gz`` or ``.tgz``, otherwise a new directory.
 
     For an unreachable node, the error is saved instead of the output. Raises Problem if *target* exists or cannot be
@@ -70,14 +71,15 @@ def collect(lab: Lab, target: Path, progress: Progress | None = None) -> Path:
     if target.exists() and (target.is_file() or any(target.iterdir())):
         raise Problem(f"{target} exists already: choose another output path")
     packed = target.name.endswith((".tar", ".tar.gz", ".tgz"))
-    secrets = [secret.encode() for secret in lab.secrets.values()]
+    secrets = [secret.encode() for secret in cluster.secrets.values()]
     try:
         with tempfile.TemporaryDirectory(prefix="quorate-collect-") as folder:
-            root = Path(folder) / f"quorate-{lab.name}"
-            for node in lab.nodes:
+            root = Path(folder) / f"quorate-{cluster.name}"
+            for node in cluster.nodes:
                 with progress.step(f"collecting from {node}"):
-                    _collect_node(lab, node, root / node)
-            _collect_gateway(lab, root)
+                    _collect_node(cluster, node, root / node)
+            if cluster.machines:
+                (root / "gateway.log").write_text(cluster.machines.console(GATEWAY), encoding="utf-8")
             clean(root, secrets)
             target.parent.mkdir(parents=True, exist_ok=True)
             if packed:
@@ -112,21 +114,18 @@ def clean(root: Path, secrets: Iterable[bytes]) -> int:
     return changed
 
 
-def _collect_node(lab: Lab, node: str, folder: Path) -> None:
+def _collect_node(cluster: ClusterUnderTest, node: str, folder: Path) -> None:
     folder.mkdir(parents=True)
-    (folder / "boot.log").write_bytes(lab.container(node).logs(timestamps=True))
+    if cluster.machines:
+        (folder / "boot.log").write_text(cluster.machines.console(node), encoding="utf-8")
     for name, command in COMMANDS.items():
-        (folder / name).write_text(_command_output(lab, node, command), encoding="utf-8")
+        (folder / name).write_text(_command_output(cluster, node, command), encoding="utf-8")
     for path in LOGS:
         try:
-            stream, _ = lab.container(node).get_archive(path)
-        except Exception as error:  # Docker raises many types, e.g. for a missing file or container
-            (folder / f"{Path(path).name}.missing").write_text(f"{error}\n", encoding="utf-8")
-            continue
-        for name, content in regular_files(stream):
-            # Compressed logs cannot be redacted.
-            if not name.endswith((".gz", ".xz")):
-                _write_below(folder / "log", name, content)
+            for name, content in files.download(cluster, node, path):
+                _write_below(folder / "log", name.removeprefix("/var/log/"), content)
+        except Failed as failure:
+            (folder / f"{Path(path).name}.missing").write_text(f"{failure}\n", encoding="utf-8")
 
 
 def _write_below(folder: Path, name: str, content: bytes) -> None:
@@ -137,18 +136,18 @@ def _write_below(folder: Path, name: str, content: bytes) -> None:
         path.write_bytes(content)
 
 
-def _command_output(lab: Lab, node: str, command: str) -> str:
+def _command_output(cluster: ClusterUnderTest, node: str, command: str) -> str:
     try:
-        return lab.exec(node, ["sh", "-c", f"{command} 2>&1"], timeout=_COMMAND_TIMEOUT, check=False).out
+        return cluster.exec(node, ["sh", "-c", f"{command} 2>&1"], timeout=_COMMAND_TIMEOUT, check=False).out
     except Failed as failure:
         return f"(not available: {failure})\n"
 
 
-def _node_state(lab: Lab, node: str) -> dict[str, str]:
+def _node_state(cluster: ClusterUnderTest, node: str) -> dict[str, str]:
     """Return the output of :data:`RUN_COMMANDS` by file name. Uses one exec, which costs more than most commands."""
     mark = "=== quorate: "
     script = "; ".join(f"echo '{mark}{name}'; {COMMANDS[name]} 2>&1" for name in RUN_COMMANDS)
-    output = _command_output(lab, node, f"{{ {script}; }}")
+    output = _command_output(cluster, node, f"{{ {script}; }}")
     if mark not in output:
         return {"state.txt": output}
     parts = (part.partition("\n") for part in output.split(mark) if part)
@@ -158,13 +157,17 @@ def _node_state(lab: Lab, node: str) -> dict[str, str]:
 # -- one run ---------------------------------------------------------------------------------------------------------
 
 
-def log_offsets(lab: Lab) -> dict[str, dict[str, int]]:
+def log_offsets(cluster: ClusterUnderTest) -> dict[str, dict[str, int]]:
     """Return the current size in bytes of every log, by node and path."""
-    with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        return dict(zip(lab.nodes, pool.map(lambda node: files.sizes(lab, node, LOGS), lab.nodes), strict=True))
+    with ThreadPoolExecutor(len(cluster.nodes)) as pool:
+        return dict(
+            zip(cluster.nodes, pool.map(lambda node: files.sizes(cluster, node, LOGS), cluster.nodes), strict=True)
+        )
 
 
-def collect_run(lab: Lab, folder: Path, offsets: Mapping[str, Mapping[str, int]], since: float) -> list[str]:
+def collect_run(
+    cluster: ClusterUnderTest, folder: Path, offsets: Mapping[str, Mapping[str, int]], since: float
+) -> list[str]:
     """Write the redacted logs of one run to ``logs/NODE`` in *folder*, and return an error for each failed node.
 
     *offsets* is the result of :func:`log_offsets` at Unix time *since*. Each node also gets its current state and
@@ -173,48 +176,29 @@ def collect_run(lab: Lab, folder: Path, offsets: Mapping[str, Mapping[str, int]]
 
     def collect_node(node: str) -> list[str]:
         try:
-            _collect_since(lab, node, folder / "logs" / node, offsets.get(node, {}), since)
+            _collect_since(cluster, node, folder / "logs" / node, offsets.get(node, {}), since)
         except Exception as error:  # whatever the error, still collect from the other nodes
             return [f"the logs of {node} could not be collected: {str(error)[:300] or type(error).__name__}"]
         return []
 
-    with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        return [message for errors in pool.map(collect_node, lab.nodes) for message in errors]
+    with ThreadPoolExecutor(len(cluster.nodes)) as pool:
+        return [message for errors in pool.map(collect_node, cluster.nodes) for message in errors]
 
 
-def _collect_since(lab: Lab, node: str, folder: Path, offsets: Mapping[str, int], since: float) -> None:
-    secrets = [secret.encode() for secret in lab.secrets.values()]
+def _collect_since(
+    cluster: ClusterUnderTest, node: str, folder: Path, offsets: Mapping[str, int], since: float
+) -> None:
+    secrets = [secret.encode() for secret in cluster.secrets.values()]
     texts = {
-        path.removeprefix("/var/log/"): text for path, text in files.read(lab, node, LOGS, offsets).items() if text
+        path.removeprefix("/var/log/"): text for path, text in files.read(cluster, node, LOGS, offsets).items() if text
     }
     pacemaker = texts.get(PACEMAKER.removeprefix("/var/log/"), "")
     texts["actions.log"] = "".join(f"{line}\n" for line in pacemaker.splitlines() if _ACTION.match(line))
-    texts |= _node_state(lab, node)
-    if lab.has_systemd:
-        texts["journal.log"] = _command_output(lab, node, f"{_JOURNAL} --since=@{int(since)}")
-    texts["boot.log"] = lab.container(node).logs(timestamps=True, since=int(since)).decode("utf-8", "replace")
+    texts |= _node_state(cluster, node)
+    if cluster.has_systemd:
+        texts["journal.log"] = _command_output(cluster, node, f"{_JOURNAL} --since=@{int(since)}")
+    if cluster.machines:
+        texts["boot.log"] = cluster.machines.console(node, since=since)
     for name, text in texts.items():
         if text:
             _write_below(folder, name, mask(text.encode(), secrets))
-
-
-def _collect_gateway(lab: Lab, root: Path) -> None:
-    gateway = lab.client.containers.get(lab.layout.gateway_container)
-    (root / "gateway.log").write_bytes(gateway.logs(timestamps=True))
-
-
-def tail(lab: Lab, node: str, service: str, lines: int) -> list[str]:
-    """Return the last *lines* lines of each log of *service* on *node*.
-
-    ``boot`` selects the console output, and ``journal`` systemd's journal.
-    """
-    if service == "journal":
-        return _command_output(lab, node, f"{_JOURNAL} --lines={lines}").splitlines()
-    if service == "boot":
-        return lab.container(node).logs(tail=lines).decode("utf-8", "replace").splitlines()
-    known = [path for path in LOGS if Path(path).stem == service]
-    if not known:
-        names = ", ".join(["boot", "journal", *(Path(path).stem for path in LOGS)])
-        raise Problem(f"there is no log of {service!r} (known: {names})")
-    script = 'find "$1" -type f -name "*.log" -exec tail -q -n "$2" {} +'
-    return lab.exec(node, ["sh", "-c", script, "tail", known[0], str(lines)], check=False).out.splitlines()

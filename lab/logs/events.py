@@ -18,7 +18,7 @@ from quorate.lib.errors import Failed
 from quorate.lib.rc import WARNINGS
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 LOST, JOINED = "membership-lost", "membership-joined"
 FENCING, FENCED, FAILED, DEGRADED = "fencing", "fenced", "failed", "degraded"
@@ -325,13 +325,13 @@ def read_events(texts: Iterable[Mapping[str, str]], nodes: Sequence[str], since:
     return merge([*events, *membership_events(memberships)])
 
 
-def cluster_events(lab: Lab, since: float) -> Iterator[Event]:
+def cluster_events(cluster: ClusterUnderTest, since: float) -> Iterator[Event]:
     """Yield the events of all nodes, including powered-off ones, since Unix time *since*, in order.
 
     Nodes whose logs cannot be read are skipped. Raises Failed if none can be read.
     """
-    with ThreadPoolExecutor(len(lab.nodes)) as pool:
-        futures = [pool.submit(_recent, lab, node, since) for node in lab.nodes]
+    with ThreadPoolExecutor(len(cluster.nodes)) as pool:
+        futures = [pool.submit(_recent, cluster, node, since) for node in cluster.nodes]
     texts, last_error = [], ""
     for future in futures:
         try:
@@ -340,14 +340,14 @@ def cluster_events(lab: Lab, since: float) -> Iterator[Event]:
             last_error = str(error)
     if not texts:
         raise Failed(f"no node's logs can be read: {last_error}")
-    yield from read_events(texts, lab.nodes, since)
+    yield from read_events(texts, cluster.nodes, since)
 
 
-def _recent(lab: Lab, node: str, since: float) -> dict[str, str]:
+def _recent(cluster: ClusterUnderTest, node: str, since: float) -> dict[str, str]:
     """Read enough of the end of each log on *node* to reach back to *since*."""
     size = _INITIAL_TAIL_BYTES
     while True:
-        texts = files.read(lab, node, (PACEMAKER, COROSYNC), {PACEMAKER: -size, COROSYNC: -size})
+        texts = files.read(cluster, node, (PACEMAKER, COROSYNC), {PACEMAKER: -size, COROSYNC: -size})
         if all(len(text.encode()) < size or _starts_before(text, since) for text in texts.values()):
             return texts
         size *= 4

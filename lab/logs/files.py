@@ -1,4 +1,4 @@
-"""Read the sizes and contents of a node's log files, even if the node is powered off or paused."""
+"""Read the sizes and contents of a node's log files. In a lab, the node may be powered off or paused."""
 
 from __future__ import annotations
 
@@ -6,14 +6,10 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-import docker.errors
-import requests.exceptions
-
-from quorate.lab.docker.archive import regular_files
-from quorate.lib.errors import Failed
+from quorate.lab.cluster.power import RUNNING
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _COMMAND_TIMEOUT = 20.0
 _COMPRESSED = (".gz", ".xz")
@@ -28,6 +24,8 @@ for top in request["paths"]:
     paths += [os.path.join(folder, name) for folder, _, names in os.walk(top) for name in names]
 result = {}
 for path in paths:
+    if os.path.islink(path) or not os.path.isfile(path):
+        continue
     try:
         size = os.path.getsize(path)
         if request["read"]:
@@ -45,25 +43,27 @@ print(json.dumps(result))
 """
 
 
-def sizes(lab: Lab, node: str, paths: Sequence[str]) -> dict[str, int]:
+def sizes(cluster: ClusterUnderTest, node: str, paths: Sequence[str]) -> dict[str, int]:
     """Return the size in bytes of every file at or below *paths* on *node*."""
-    if _is_down(lab, node):
-        return {path: len(data) for path, data in _fetch(lab, node, paths)}
-    result = _run_script(lab, node, {"paths": paths, "read": False})
+    if _is_down(cluster, node):
+        return {path: len(data) for path, data in _fetch(cluster, node, paths)}
+    result = _run_script(cluster, node, {"paths": paths, "read": False})
     return {path: int(size) for path, size in result.items()}
 
 
-def read(lab: Lab, node: str, paths: Sequence[str], start: Mapping[str, int] | None = None) -> dict[str, str]:
+def read(
+    cluster: ClusterUnderTest, node: str, paths: Sequence[str], start: Mapping[str, int] | None = None
+) -> dict[str, str]:
     """Return the text of every uncompressed file at or below *paths* on *node*, from its byte offset in *start*.
 
     A negative offset counts from the end. If the offset is missing or past the end (after rotation), read from 0.
     """
     start = start or {}
-    if not _is_down(lab, node):
-        result = _run_script(lab, node, {"paths": paths, "read": True, "start": dict(start)})
+    if not _is_down(cluster, node):
+        result = _run_script(cluster, node, {"paths": paths, "read": True, "start": dict(start)})
         return {path: text for path, text in result.items() if not path.endswith(_COMPRESSED)}
     found = {}
-    for path, data in _fetch(lab, node, paths):
+    for path, data in _fetch(cluster, node, paths):
         offset = start.get(path, 0)
         tail = data[offset:] if offset <= len(data) else data
         if not path.endswith(_COMPRESSED):
@@ -71,24 +71,26 @@ def read(lab: Lab, node: str, paths: Sequence[str], start: Mapping[str, int] | N
     return found
 
 
-def _is_down(lab: Lab, node: str) -> bool:
-    return lab.container(node).status != "running"
+def download(cluster: ClusterUnderTest, node: str, path: str) -> Iterator[tuple[str, bytes]]:
+    """Yield the path and content of every regular file at or below *path* on *node*. Raises Failed.
+
+    Compressed files are left out, because they cannot be redacted.
+    """
+    if cluster.machines is None:
+        return ((name, text.encode()) for name, text in read(cluster, node, (path,)).items())
+    return ((name, data) for name, data in cluster.machines.files(node, path) if not name.endswith(_COMPRESSED))
 
 
-def _run_script(lab: Lab, node: str, request: Mapping[str, object]) -> dict[str, Any]:
+def _is_down(cluster: ClusterUnderTest, node: str) -> bool:
+    return cluster.machines is not None and cluster.power.state(node).status != RUNNING
+
+
+def _run_script(cluster: ClusterUnderTest, node: str, request: Mapping[str, object]) -> dict[str, Any]:
     argv = ["/usr/bin/python3", "-I", "-S", "-", json.dumps(request)]
-    return dict(json.loads(lab.exec(node, argv, stdin=_SCRIPT, timeout=_COMMAND_TIMEOUT).out))
+    return dict(json.loads(cluster.exec(node, argv, stdin=_SCRIPT, timeout=_COMMAND_TIMEOUT).out))
 
 
-def _fetch(lab: Lab, node: str, paths: Sequence[str]) -> Iterator[tuple[str, bytes]]:
-    """Download complete files with Docker's archive API, which does not need a running container."""
+def _fetch(cluster: ClusterUnderTest, node: str, paths: Sequence[str]) -> Iterator[tuple[str, bytes]]:
+    """Download complete files through the lab's host, which does not need a running node."""
     for path in paths:
-        try:
-            stream, _ = lab.container(node).get_archive(path)
-            parent = path.rpartition("/")[0]
-            for name, content in regular_files(stream):
-                yield f"{parent}/{name}", content
-        except docker.errors.NotFound:
-            continue
-        except (docker.errors.APIError, requests.exceptions.RequestException) as error:
-            raise Failed(f"node {node}: Docker could not read {path}: {error}") from error
+        yield from cluster.require_machines().files(node, path)

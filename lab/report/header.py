@@ -9,16 +9,14 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-import docker.errors
-import requests.exceptions
 from lxml import etree
 
 import quorate
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.runner import CIB_BEFORE, Outcome
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.report.model import Entry, Header, Machine
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Unavailable
 
 PACKAGES = {
     "pacemaker": "pacemaker",
@@ -35,16 +33,16 @@ PACKAGES = {
 UNKNOWN = "unknown"
 
 
-def header(lab: Lab, outcomes: Sequence[Outcome]) -> Header:
-    """Query the host and the lab. Values that cannot be obtained are omitted or given as unknown."""
+def header(cluster: ClusterUnderTest, outcomes: Sequence[Outcome]) -> Header:
+    """Query the host and the cluster. Values that cannot be obtained are omitted or given as unknown."""
     cibs = [outcome.folder / CIB_BEFORE for outcome in outcomes]
     return Header(
         date=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         quorate=quorate.__version__,
         commit=commit(Path(__file__).resolve().parent),
-        machine=machine(lab),
-        versions=versions(lab),
-        topology=lab.topology.name,
+        machine=machine(cluster),
+        versions=versions(cluster),
+        topology=cluster.topology.name,
         agents=next((found for cib in cibs if (found := agents(cib))), {}),
         seed=seed(outcomes),
     )
@@ -56,23 +54,22 @@ def seed(runs: Sequence[Outcome | Entry]) -> int | None:
     return seeds.pop() if len(seeds) == 1 else None
 
 
-def machine(lab: Lab) -> Machine:
+def machine(cluster: ClusterUnderTest) -> Machine:
     try:
-        engine = f"{lab.client.version()['Version']}"
-    except (docker.errors.DockerException, requests.exceptions.RequestException, KeyError, OSError):
+        engine = (cluster.machines.version() or UNKNOWN) if cluster.machines else "none"
+    except (Failed, Unavailable):
         engine = UNKNOWN
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     return Machine(os.cpu_count() or 0, round(memory, 1), platform.release(), engine)
 
 
-def versions(lab: Lab) -> dict[str, str]:
+def versions(cluster: ClusterUnderTest) -> dict[str, str]:
     """Return the versions of :data:`PACKAGES` on the first running node."""
     command = ["dpkg-query", "-W", "-f", "${Package} ${Version}\\n", *PACKAGES.values()]
     try:
-        node = next(iter(lab.running()), lab.nodes[0])
         # dpkg-query exits with 1 if a package is missing, but still lists the others.
-        output = lab.exec(node, command, timeout=20, check=False).out
-    except (Failed, docker.errors.DockerException, requests.exceptions.RequestException, OSError):
+        output = cluster.exec(cluster.any_node(), command, timeout=20, check=False).out
+    except (Failed, Unavailable):
         return {}
     found = dict(line.split(" ", 1) for line in output.splitlines() if " " in line)
     return {name: found[package] for name, package in PACKAGES.items() if found.get(package)}

@@ -8,7 +8,7 @@ from pathlib import Path
 from types import TracebackType
 
 from quorate.lab.chaos.runner import Outcome
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.history import INJECTED, History, read_history
 from quorate.lab.report import header, metrics, model
 from quorate.lab.report.html import render_report
@@ -23,12 +23,12 @@ class ReportWriter:
     """Context manager that updates ``report.json`` after each scenario and writes the HTML page on exit.
 
     The page is also written after an exception. If the process is killed, :func:`rebuild` can create it later. Without
-    *known_header*, the lab is queried after the first scenario.
+    *known_header*, the cluster is queried after the first scenario.
     """
 
-    def __init__(self, folder: Path, lab: Lab, known_header: Header | None = None) -> None:
+    def __init__(self, folder: Path, cluster: ClusterUnderTest, known_header: Header | None = None) -> None:
         self._folder = folder
-        self._lab = lab
+        self._cluster = cluster
         self._header = known_header
         self._entries: list[Entry] = []
 
@@ -40,7 +40,7 @@ class ReportWriter:
         """Add *outcome*, rewrite ``report.json`` and return the report. Raises :class:`Failed`."""
         self._entries.append(build_entry(outcome, self._folder))
         if self._header is None or not self._header.versions:
-            self._header = header.header(self._lab, [outcome])
+            self._header = header.header(self._cluster, [outcome])
         self._header = replace(self._header, seed=header.seed(self._entries))
         report = Report(self._header, self.entries)
         model.write_report(self._folder, report)

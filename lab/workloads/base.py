@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 CONNECT_TIMEOUT = 1.0
@@ -43,9 +43,9 @@ class Endpoint(NamedTuple):
     ca_file: str = ""
 
     @classmethod
-    def of(cls, lab: Lab, node: str) -> Endpoint:
-        """Return the endpoint of *node* in *lab*."""
-        return cls(node, lab.address(node), lab.ca_file)
+    def of(cls, cluster: ClusterUnderTest, node: str) -> Endpoint:
+        """Return the endpoint of *node* in *cluster*."""
+        return cls(node, cluster.address(node), cluster.ca_file)
 
     @property
     def scheme(self) -> str:
@@ -129,7 +129,7 @@ class Workload(Protocol):
     def profile(self) -> LoadProfile:
         """The load profile, unless the scenario overrides it."""
 
-    def prepare(self, lab: Lab) -> None:
+    def prepare(self, cluster: ClusterUnderTest) -> None:
         """Create the empty tables, queues and users that the clients need. The cluster must be healthy."""
 
     def open(self) -> Session:

@@ -16,7 +16,7 @@ from quorate.lab.workloads.http import Http, Reply
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 PORT = 80
@@ -43,8 +43,8 @@ class Dashboard:
     def __init__(self) -> None:
         self._password = ""
 
-    def prepare(self, lab: Lab) -> None:
-        self._password = lab.secrets.demo_password
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._password = cluster.secrets.demo_password
 
     def open(self) -> DashboardSession:
         return DashboardSession(self._password)

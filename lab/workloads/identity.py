@@ -11,7 +11,7 @@ from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 PORT = 5000
 TOKENS = "/v3/auth/tokens"
@@ -38,24 +38,24 @@ def issue(http: Http, endpoint: Endpoint, timeout: float, user: str, password: s
     return token
 
 
-def _token(lab: Lab, user: str, password: str, project: str) -> str:
-    endpoint = Endpoint.of(lab, lab.nodes[0])
+def _token(cluster: ClusterUnderTest, user: str, password: str, project: str) -> str:
+    endpoint = Endpoint.of(cluster, cluster.nodes[0])
     try:
         return issue(Http(PORT), endpoint, _SETUP_TIMEOUT, user, password, project)
     except (UnexpectedStatus, Refused, OSError) as error:
         raise Failed(f"node {endpoint.node}: cannot obtain a keystone token for {user}: {error}") from None
 
 
-def demo_token(lab: Lab) -> str:
+def demo_token(cluster: ClusterUnderTest) -> str:
     """Return a token for the demo user. Raises :class:`Failed`."""
-    return _token(lab, DEMO_USER, lab.secrets.demo_password, DEMO_PROJECT)
+    return _token(cluster, DEMO_USER, cluster.secrets.demo_password, DEMO_PROJECT)
 
 
-def admin_token(lab: Lab) -> str:
+def admin_token(cluster: ClusterUnderTest) -> str:
     """Return a token for the administrator. Raises :class:`Failed`."""
-    return _token(lab, "admin", lab.secrets.admin_password, "admin")
+    return _token(cluster, "admin", cluster.secrets.admin_password, "admin")
 
 
-def service_token(lab: Lab) -> str:
+def service_token(cluster: ClusterUnderTest) -> str:
     """Return a service token, which may validate other users' tokens. Raises :class:`Failed`."""
-    return _token(lab, "nova", lab.secrets.service_password("nova"), "service")
+    return _token(cluster, "nova", cluster.secrets.service_password("nova"), "service")

@@ -19,7 +19,7 @@ from quorate.lab.workloads.identity import PORT, TOKENS, issue, service_token
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 _CYCLE = ("issue", "validate", "validate", "revoke", "validate", "validate revoked")
@@ -47,10 +47,10 @@ class Keystone:
         self._live: list[int] = []
         self._revoked: list[int] = []
 
-    def prepare(self, lab: Lab) -> None:
-        self._nodes = lab.nodes
-        self._password = lab.secrets.demo_password
-        self._auth = service_token(lab)
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._nodes = cluster.nodes
+        self._password = cluster.secrets.demo_password
+        self._auth = service_token(cluster)
 
     def open(self) -> KeystoneSession:
         return KeystoneSession(self)

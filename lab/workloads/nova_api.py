@@ -19,7 +19,7 @@ from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 PORT = 8774
@@ -81,11 +81,11 @@ class NovaApi:
             "flavor": _Catalogue("flavor", "/v2.1/flavors", re.compile(r"f\d+")),
         }
 
-    def prepare(self, lab: Lab) -> None:
-        self._nodes = lab.nodes
-        endpoint, http = Endpoint.of(lab, lab.nodes[0]), Http(PORT)
-        self._catalogues["keypair"].token = demo_token(lab)
-        self._catalogues["flavor"].token = admin_token(lab)
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._nodes = cluster.nodes
+        endpoint, http = Endpoint.of(cluster, cluster.nodes[0]), Http(PORT)
+        self._catalogues["keypair"].token = demo_token(cluster)
+        self._catalogues["flavor"].token = admin_token(cluster)
         try:
             for kind in self._catalogues:
                 for name in self.list(http, kind, endpoint, _SETUP_TIMEOUT):

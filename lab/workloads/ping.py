@@ -23,7 +23,7 @@ from quorate.lab.workloads.sql import ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 RATE = 20.5
@@ -42,7 +42,7 @@ class Ping:
     profile = LoadProfile(rate=RATE)
 
     def __init__(
-        self, service: str, description: str, pure: bool, prepare: Callable[[Lab], Callable[[], Session]]
+        self, service: str, description: str, pure: bool, prepare: Callable[[ClusterUnderTest], Callable[[], Session]]
     ) -> None:
         self.name = f"ping-{service}"
         self.description = description
@@ -51,8 +51,8 @@ class Ping:
         self._prepare = prepare
         self._open: Callable[[], Session] = _UnpreparedSession
 
-    def prepare(self, lab: Lab) -> None:
-        self._open = self._prepare(lab)
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._open = self._prepare(cluster)
 
     def open(self) -> Session:
         return self._open()
@@ -142,28 +142,28 @@ class QueueSession:
         self._channels.close()
 
 
-def _keystone(lab: Lab) -> Callable[[], Session]:
-    token = identity.demo_token(lab)
+def _keystone(cluster: ClusterUnderTest) -> Callable[[], Session]:
+    token = identity.demo_token(cluster)
     return lambda: HttpSession(identity.PORT, identity.TOKENS, {"X-Auth-Token": token, "X-Subject-Token": token})
 
 
-def _nova_api(lab: Lab) -> Callable[[], Session]:
-    token = identity.demo_token(lab)
+def _nova_api(cluster: ClusterUnderTest) -> Callable[[], Session]:
+    token = identity.demo_token(cluster)
     return lambda: HttpSession(nova_api.PORT, "/v2.1/os-keypairs", {"X-Auth-Token": token})
 
 
-def _dashboard(lab: Lab) -> Callable[[], Session]:
+def _dashboard(cluster: ClusterUnderTest) -> Callable[[], Session]:
     return lambda: HttpSession(dashboard.PORT, dashboard.LOGIN, {})
 
 
-def _rabbitmq(lab: Lab) -> Callable[[], Session]:
-    password = lab.secrets.amqp_password
+def _rabbitmq(cluster: ClusterUnderTest) -> Callable[[], Session]:
+    password = cluster.secrets.amqp_password
     return lambda: QueueSession(password)
 
 
-def _database(lab: Lab) -> Callable[[], Session]:
+def _database(cluster: ClusterUnderTest) -> Callable[[], Session]:
     table = "CREATE TABLE rows_written (id BIGINT AUTO_INCREMENT PRIMARY KEY, node VARCHAR(64))"
-    password = make_database(lab, DATABASE, f"{table};\n")
+    password = make_database(cluster, DATABASE, f"{table};\n")
     return lambda: DatabaseSession(password)
 
 

@@ -24,7 +24,7 @@ from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 _PREFIX = "chaos-"
@@ -55,9 +55,9 @@ class Queue:
         self._password = ""
         self._next_number = 0
 
-    def prepare(self, lab: Lab) -> None:
-        self._password = lab.secrets.amqp_password
-        endpoint = Endpoint.of(lab, lab.nodes[0])
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._password = cluster.secrets.amqp_password
+        endpoint = Endpoint.of(cluster, cluster.nodes[0])
         arguments = {"x-queue-type": self._kind, "x-expires": _EXPIRES}
         channels = ChannelPool(AMQP_USER, self._password)
         # queue_declare has no timeout of its own.
@@ -112,13 +112,13 @@ def queue_quorum() -> Queue:
     )
 
 
-def delete_old_queues(lab: Lab) -> None:
+def delete_old_queues(cluster: ClusterUnderTest) -> None:
     """Delete the queues of earlier runs, ignoring failures."""
-    node = lab.nodes[0]
-    listed = lab.exec(node, ["rabbitmqctl", "-q", "list_queues", "--no-table-headers", "name"], check=False)
+    node = cluster.nodes[0]
+    listed = cluster.exec(node, ["rabbitmqctl", "-q", "list_queues", "--no-table-headers", "name"], check=False)
     for name in listed.out.split():
         if name.startswith(_PREFIX):
-            lab.exec(node, ["rabbitmqctl", "-q", "--timeout", "10", "delete_queue", name], check=False)
+            cluster.exec(node, ["rabbitmqctl", "-q", "--timeout", "10", "delete_queue", name], check=False)
 
 
 def _is_queue_deleted(error: BaseException) -> bool:

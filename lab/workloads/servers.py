@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from openstack.connection import Connection
 
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 PREFIX = "chaos-"
@@ -43,7 +43,7 @@ class Servers:
             "" if strict else ", unless the fault interrupted its RPC"
         )
         self._strict = strict
-        self._lab: Lab | None = None
+        self._cluster: ClusterUnderTest | None = None
         self._token = ""
         self._request: dict[str, Any] = {}
         self._building = 0
@@ -51,9 +51,9 @@ class Servers:
         self._deleting: set[str] = set()
         self._earlier_consumers: set[str] = set()
 
-    def prepare(self, lab: Lab) -> None:
-        self._lab, self._token = lab, demo_token(lab)
-        with cloud.connection(lab) as connection:
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._cluster, self._token = cluster, demo_token(cluster)
+        with cloud.connection(cluster) as connection:
             self._request = {
                 "image_id": connection.image.find_image(cloud.IMAGE, ignore_missing=False).id,
                 "flavor_id": connection.compute.find_flavor(cloud.FLAVOR, ignore_missing=False).id,
@@ -129,8 +129,8 @@ class Servers:
         return sorted(self._all_consumers() - self._earlier_consumers)
 
     def _all_consumers(self) -> set[str]:
-        assert self._lab is not None, "prepare() has been called"
-        with cloud.connection(self._lab, admin=True) as connection:
+        assert self._cluster is not None, "prepare() has been called"
+        with cloud.connection(self._cluster, admin=True) as connection:
             placement = connection.placement
             paths = [f"/resource_providers/{each.id}/allocations" for each in placement.resource_providers()]
             return {consumer for path in paths for consumer in placement.get(path).json()["allocations"]}

@@ -15,7 +15,7 @@ from quorate.lab.workloads.base import Endpoint, Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
 
 if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
 
     _Connection = pymysql.connections.Connection[pymysql.cursors.Cursor]
 else:
@@ -33,7 +33,7 @@ Only MariaDB executes the comment. NDB SQL nodes hold no local data that could l
 """
 
 
-def make_database(lab: Lab, name: str, statements: str = "") -> str:
+def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") -> str:
     """Recreate the database and user *name*, run *statements* in it, and return the user's new password.
 
     Drops any existing database of that name. Returns when every node has the new one.
@@ -43,19 +43,19 @@ def make_database(lab: Lab, name: str, statements: str = "") -> str:
         f"DROP USER IF EXISTS '{name}'@'%';\nCREATE USER '{name}'@'%' IDENTIFIED BY '{password}';\n"
         f"GRANT ALL ON {name}.* TO '{name}'@'%';\n"
     )
-    if lab.on_ndb:
+    if cluster.on_ndb:
         user += durable.grant(name)
     database = f"DROP DATABASE IF EXISTS {name};\nCREATE DATABASE {name};\n"
-    first, *others = lab.nodes
-    lab.exec(first, ["mariadb"], stdin=f"{database}{user}USE {name};\n{statements}", timeout=60)
-    if lab.on_ndb:
+    first, *others = cluster.nodes
+    cluster.exec(first, ["mariadb"], stdin=f"{database}{user}USE {name};\n{statements}", timeout=60)
+    if cluster.on_ndb:
         # NDB shares tables between SQL nodes, but not users.
         for node in others:
-            lab.exec(node, ["mariadb"], stdin=user, timeout=30)
+            cluster.exec(node, ["mariadb"], stdin=user, timeout=30)
         return password
     for node in others:
         # Wait until this node has applied the statements above.
-        lab.exec(node, ["mariadb"], stdin=f"{SYNC_READS};\nSELECT 1 FROM mysql.user LIMIT 1;\n", timeout=30)
+        cluster.exec(node, ["mariadb"], stdin=f"{SYNC_READS};\nSELECT 1 FROM mysql.user LIMIT 1;\n", timeout=30)
     return password
 
 

@@ -24,7 +24,7 @@ from quorate.lab.workloads.sql import (
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 _DATABASE = "chaos_bank"
@@ -50,11 +50,11 @@ class SqlBank:
         self._password = ""
         self._nodes: tuple[str, ...] = ()
 
-    def prepare(self, lab: Lab) -> None:
-        self._nodes = lab.nodes
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._nodes = cluster.nodes
         rows = ", ".join(f"({account}, {INITIAL_BALANCE})" for account in range(ACCOUNTS))
         table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)"
-        self._password = make_database(lab, _DATABASE, f"{table};\nINSERT INTO accounts VALUES {rows};\n")
+        self._password = make_database(cluster, _DATABASE, f"{table};\nINSERT INTO accounts VALUES {rows};\n")
 
     def open(self) -> SqlBankSession:
         return SqlBankSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))

@@ -17,7 +17,7 @@ from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 _DATABASE = "chaos_register"
@@ -42,10 +42,10 @@ class SqlRegister:
         self._writer: dict[int, str] = {}
         self._last = 0
 
-    def prepare(self, lab: Lab) -> None:
-        self._nodes = lab.nodes
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._nodes = cluster.nodes
         table = "CREATE TABLE registers (k INT PRIMARY KEY, n BIGINT NOT NULL)"
-        self._password = make_database(lab, _DATABASE, f"{table};\n")
+        self._password = make_database(cluster, _DATABASE, f"{table};\n")
 
     def open(self) -> SqlRegisterSession:
         return SqlRegisterSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))

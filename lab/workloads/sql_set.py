@@ -14,7 +14,7 @@ from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
-    from quorate.lab.docker.lab import Lab
+    from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
 _DATABASE = "chaos_set"
@@ -36,9 +36,9 @@ class SqlSet:
         self._nodes: tuple[str, ...] = ()
         self._next = 0
 
-    def prepare(self, lab: Lab) -> None:
-        self._nodes = lab.nodes
-        self._password = make_database(lab, _DATABASE, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        self._nodes = cluster.nodes
+        self._password = make_database(cluster, _DATABASE, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
 
     def open(self) -> SqlSetSession:
         return SqlSetSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))

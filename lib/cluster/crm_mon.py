@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
@@ -15,6 +15,7 @@ from quorate.lib.rc import WARNINGS
 COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")
 PROMOTED = "Promoted"
 ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
+INFINITY = 1000000
 _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
 
@@ -29,6 +30,7 @@ class NodeState:
     pending: bool
     unclean: bool
     remote: bool = False
+    standby_on_fail: bool = False
 
 
 @dataclass(frozen=True)
@@ -44,7 +46,13 @@ class Instance:
     pending: str
     agent: str = ""
     managed: bool = True
-    disabled: bool = False
+    target_role: str = ""
+    orphaned: bool = False
+
+    @property
+    def disabled(self) -> bool:
+        """Whether the operator has stopped the resource."""
+        return self.target_role == "Stopped"
 
     @property
     def healthy(self) -> bool:
@@ -71,14 +79,30 @@ class Failure:
 
 
 @dataclass(frozen=True)
+class FailCount:
+    """How often *resource* has failed on *node*. At *threshold*, Pacemaker no longer starts it there."""
+
+    resource: str
+    node: str
+    count: int
+    threshold: int
+
+
+@dataclass(frozen=True)
 class ClusterStatus:
-    """A snapshot of the cluster status."""
+    """A snapshot of the cluster status.
+
+    *options* has cluster options such as ``maintenance-mode``. *pending_fencing* has (action, node) pairs.
+    """
 
     dc: str
     quorate: bool
     nodes: tuple[NodeState, ...]
     instances: tuple[Instance, ...]
     failures: tuple[Failure, ...]
+    options: Mapping[str, str] = field(default_factory=dict, hash=False)
+    fail_counts: tuple[FailCount, ...] = ()
+    pending_fencing: tuple[tuple[str, str], ...] = ()
 
     @property
     def has_pending_actions(self) -> bool:
@@ -92,13 +116,19 @@ def parse(text: str) -> ClusterStatus:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
         raise Failed(f"crm_mon did not print XML: {error}") from None
-    dc = root.find("summary/current_dc")
+    dc, options = root.find("summary/current_dc"), root.find("summary/cluster_options")
     return ClusterStatus(
         dc=(dc.get("name") or "") if dc is not None and dc.get("present") == "true" else "",
         quorate=dc is not None and dc.get("with_quorum") == "true",
         nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
         instances=tuple(_instances(root, _degraded(root))),
         failures=tuple(_failure(element) for element in root.iterfind("failures/failure")),
+        options={} if options is None else dict(options.attrib),
+        fail_counts=tuple(_fail_counts(root)),
+        pending_fencing=tuple(
+            (event.get("action") or "", event.get("target") or "")
+            for event in root.iterfind("fence_history/fence_event[@status='pending']")
+        ),
     )
 
 
@@ -111,6 +141,7 @@ def _node(element: Element) -> NodeState:
         pending=_true(element, "pending"),
         unclean=_true(element, "unclean"),
         remote=element.get("type") == "remote",
+        standby_on_fail=_true(element, "standby_onfail"),
     )
 
 
@@ -147,7 +178,8 @@ def _instances(root: Element, degraded: Collection[tuple[str, str]]) -> Iterable
                 pending="" if pending == "Monitoring" and (resource, node) in degraded else pending,
                 agent=(element.get("resource_agent") or "").replace("::", ":"),
                 managed=element.get("managed") != "false",
-                disabled=element.get("target_role") == "Stopped",
+                target_role=element.get("target_role") or "",
+                orphaned=_true(element, "orphaned"),
             )
 
 
@@ -159,6 +191,18 @@ def _failure(element: Element) -> Failure:
         # Pacemaker 2.1.5 escapes the reason twice.
         reason=html.unescape(element.get("exitreason") or ""),
     )
+
+
+def _fail_counts(root: Element) -> Iterable[FailCount]:
+    for node in root.iterfind("node_history/node"):
+        for history in node.iterfind("resource_history"):
+            if count := _score(history.get("fail-count") or ""):
+                threshold = _score(history.get("migration-threshold") or "") or INFINITY
+                yield FailCount(history.get("id") or "", node.get("name") or "", count, threshold)
+
+
+def _score(text: str) -> int:
+    return INFINITY if text.upper().lstrip("+") == "INFINITY" else int(text) if text.isdecimal() else 0
 
 
 def _true(element: Element, name: str) -> bool:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from quorate.agents.registry import AGENTS
 from quorate.lab.cluster import sentinels
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench.results import Table
@@ -84,7 +84,7 @@ class _Invocation:
     label_suffix: str = ""
 
 
-def measure(lab: Lab, progress: Progress) -> list[Cost]:
+def measure(lab: ClusterUnderTest, progress: Progress) -> list[Cost]:
     """Measure every Quorate agent, and the ocf:heartbeat monitors of the same services, on a healthy lab.
 
     Raises Failed if an action returns an unexpected exit code.
@@ -113,7 +113,7 @@ def table(costs: Iterable[Cost]) -> Table:
     return Table(f"CPU time per call, compared with `{' '.join(BASELINE)}`", headings, rows)
 
 
-def _monitor_environment(lab: Lab, instance: str, parameters: Mapping[str, str]) -> dict[str, str]:
+def _monitor_environment(lab: ClusterUnderTest, instance: str, parameters: Mapping[str, str]) -> dict[str, str]:
     """Return the environment that Pacemaker passes to a recurring monitor."""
     return {
         "OCF_ROOT": "/usr/lib/ocf",
@@ -127,7 +127,7 @@ def _monitor_environment(lab: Lab, instance: str, parameters: Mapping[str, str])
     }
 
 
-def _quorate_invocations(lab: Lab) -> Iterator[_Invocation]:
+def _quorate_invocations(lab: ClusterUnderTest) -> Iterator[_Invocation]:
     peers = " ".join(f"{name}={lab.address(name)}" for name in lab.nodes)
     clones = lab.clones()
     for agent in AGENTS:
@@ -141,7 +141,7 @@ def _quorate_invocations(lab: Lab) -> Iterator[_Invocation]:
                 yield _Invocation(path, "monitor", env, label_suffix=" (health lease)")
 
 
-def _heartbeat_invocations(lab: Lab) -> Iterator[_Invocation]:
+def _heartbeat_invocations(lab: ClusterUnderTest) -> Iterator[_Invocation]:
     galera = {
         "wsrep_cluster_address": f"gcomm://{','.join(lab.nodes)}",
         "check_user": "root",

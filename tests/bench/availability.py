@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.services import Service
 
 
@@ -34,7 +34,13 @@ class Availability:
 
 @contextmanager
 def poll_service(
-    lab: Lab, service: Service, nodes: Sequence[str], interval: float, timeout: float, *, until_up: bool = False
+    lab: ClusterUnderTest,
+    service: Service,
+    nodes: Sequence[str],
+    interval: float,
+    timeout: float,
+    *,
+    until_up: bool = False,
 ) -> Iterator[Availability]:
     """Connect to *service* on each node every *interval* seconds, in background threads.
 

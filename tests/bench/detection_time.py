@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by
@@ -212,7 +212,7 @@ def crash_loop_delay(failure_times: Sequence[float], now: float) -> float:
     return recent[-CRASH_LOOP_FAILURES] + CRASH_LOOP_WINDOW - now if len(recent) >= CRASH_LOOP_FAILURES else 0.0
 
 
-def select_targets(lab: Lab, names: Sequence[str]) -> list[Target]:
+def select_targets(lab: ClusterUnderTest, names: Sequence[str]) -> list[Target]:
     """Return the named targets, or all of the lab's services. Raises Problem for an unknown name."""
     clones = lab.clones()
     known = {target.name: target for target in TARGETS if target.clone in clones}
@@ -221,7 +221,7 @@ def select_targets(lab: Lab, names: Sequence[str]) -> list[Target]:
     return [known[name] for name in dict.fromkeys(names)] or [target for target in known.values() if target.service]
 
 
-def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> list[Detection]:
+def measure(lab: ClusterUnderTest, settings: Settings, progress: Progress | None = None) -> list[Detection]:
     """Fail one service at a time, rotating through the nodes and waiting for full recovery in between.
 
     The caller must hold the lab's lock. Raises Failed if detection or recovery times out.
@@ -255,14 +255,14 @@ def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> l
     return detections
 
 
-def reset_failures(lab: Lab) -> None:
+def reset_failures(lab: ClusterUnderTest) -> None:
     """Wait for a healthy lab and clear its fail counts, so that they do not add up to migration-threshold."""
     health.wait_serving(lab)
     lab.cleanup()
     health.wait_serving(lab)
 
 
-def measure_detection(lab: Lab, target: Target, node: str, *, stop: bool = False) -> Detection:
+def measure_detection(lab: ClusterUnderTest, target: Target, node: str, *, stop: bool = False) -> Detection:
     """Kill *target* on *node*, or suspend it if *stop* is set, and time its recovery. Raises Failed on timeout."""
     log_position = actions.log_position(lab, node)
     signal = "STOP" if stop else "KILL"
@@ -283,7 +283,7 @@ def measure_detection(lab: Lab, target: Target, node: str, *, stop: bool = False
 
 
 def _wait_for_recovery(
-    lab: Lab,
+    lab: ClusterUnderTest,
     target: Target,
     node: str,
     log_position: Mapping[str, int],

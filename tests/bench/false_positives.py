@@ -22,7 +22,8 @@ from pathlib import Path
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health, sentinels
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.power import PAUSED
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers, operations
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
@@ -190,7 +191,7 @@ def saturate_cpus(seconds: float, cores: int = 0) -> Iterator[list[int]]:
             loop.wait()
 
 
-def _run_cpu_saturation(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_cpu_saturation(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
     stat = Path("/proc/stat")
     with saturate_cpus(settings.saturation_s) as loops:
         before = stat.read_text(encoding="ascii")
@@ -202,7 +203,7 @@ def _run_cpu_saturation(lab: Lab, settings: Settings, progress: Progress) -> str
 
 
 @contextmanager
-def fencing_off(lab: Lab) -> Iterator[None]:
+def fencing_off(lab: ClusterUnderTest) -> Iterator[None]:
     """Set ``stonith-enabled=false`` for the duration of the block, then restore the previous value."""
     option = ["crm_attribute", "--type", "crm_config", "--name", "stonith-enabled"]
     before = operations.run_on_any_node(lab, [*option, "--query", "--quiet", "--default", "true"]).strip()
@@ -211,7 +212,7 @@ def fencing_off(lab: Lab) -> Iterator[None]:
         yield
 
 
-def _run_node_pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_node_pauses(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
     with fencing_off(lab):
         for number, seconds in enumerate(settings.pause_durations()):
             node = lab.nodes[number % len(lab.nodes)]
@@ -219,7 +220,7 @@ def _run_node_pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
             with healed_by(partial(helpers.unfreeze, lab, node)):
                 helpers.freeze(lab, node)
                 frozen = time.monotonic()
-                if helpers.boot_state(lab, node)[0] != "paused":
+                if lab.power.state(node).status != PAUSED:
                     raise Failed(f"could not pause the container of node {node}")
                 time.sleep(max(0.0, seconds - (time.monotonic() - frozen)))
             time.sleep(OBSERVATION_PERIOD)
@@ -227,7 +228,7 @@ def _run_node_pauses(lab: Lab, settings: Settings, progress: Progress) -> str:
     return f"{settings.pauses} pauses of {settings.pause_durations()[0]:g} to {settings.max_pause_s:g} s"
 
 
-def _run_planned_restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_planned_restarts(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
     rng = random.Random(settings.seed)
     # Include clones with third-party agents, which do not notify the sentinel before a stop.
     clones = [clone for clone in lab.clones() if clone != sentinels.CLONE]
@@ -258,7 +259,7 @@ def random_batches(clones: Sequence[str], nodes: Sequence[str], number: int, rng
         remaining, number = remaining[size:], number - size
 
 
-def stop_and_start(lab: Lab, instances: Instances) -> None:
+def stop_and_start(lab: ClusterUnderTest, instances: Instances) -> None:
     """Ban *instances*, wait until they have stopped, clear the bans, and wait until the lab is healthy."""
     with healed_by(*(partial(retry, partial(_clear_ban, lab, *instance)) for instance in instances)):
         for clone, node in instances:
@@ -268,22 +269,22 @@ def stop_and_start(lab: Lab, instances: Instances) -> None:
     lab.wait_healthy(_HEALTHY_TIMEOUT)
 
 
-def _clear_ban(lab: Lab, clone: str, node: str) -> None:
+def _clear_ban(lab: ClusterUnderTest, clone: str, node: str) -> None:
     operations.run_on_any_node(lab, ["crm_resource", "--clear", "--resource", clone, "--node", node])
 
 
-def _is_stopped(lab: Lab, clone: str, node: str) -> bool:
+def _is_stopped(lab: ClusterUnderTest, clone: str, node: str) -> bool:
     return node not in operations.active_nodes(lab, clone)
 
 
-def _run_rolling_restarts(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_rolling_restarts(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
     for number in range(settings.rolling_restarts):
         with operations.RollingRestart(strict=True).inject(lab, random.Random(settings.seed + number)) as injected:
             progress.detail(injected.message)
     return f"{settings.rolling_restarts} rolling restart{'s' if settings.rolling_restarts > 1 else ''}"
 
 
-def _run_sentinel_kills(lab: Lab, settings: Settings, progress: Progress) -> str:
+def _run_sentinel_kills(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
     for number in range(settings.sentinel_kills):
         node = lab.nodes[number % len(lab.nodes)]
         started = time.monotonic()
@@ -299,7 +300,7 @@ class Phase:
     """A disturbance that must not be reported as a service failure. *run* returns a description of what it did."""
 
     name: str
-    run: Callable[[Lab, Settings, Progress], str]
+    run: Callable[[ClusterUnderTest, Settings, Progress], str]
     needs_sentinel: bool = False
 
 
@@ -313,7 +314,7 @@ PHASES = (
 
 
 def measure(
-    lab: Lab,
+    lab: ClusterUnderTest,
     settings: Settings,
     progress: Progress | None = None,
     phases: Sequence[Phase] = PHASES,
@@ -337,7 +338,9 @@ def measure(
     return results
 
 
-def _measure_phase(lab: Lab, phase: Phase, settings: Settings, progress: Progress, has_sentinel: bool) -> Result:
+def _measure_phase(
+    lab: ClusterUnderTest, phase: Phase, settings: Settings, progress: Progress, has_sentinel: bool
+) -> Result:
     health.wait_serving(lab, _HEALTHY_TIMEOUT)
     lab.cleanup()
     health.wait_serving(lab, _HEALTHY_TIMEOUT)
@@ -370,7 +373,7 @@ def _measure_phase(lab: Lab, phase: Phase, settings: Settings, progress: Progres
     )
 
 
-def _report_counters(lab: Lab) -> dict[str, tuple[int, int]]:
+def _report_counters(lab: ClusterUnderTest) -> dict[str, tuple[int, int]]:
     """Return (PID, number of failures reported) for the sentinel on each node."""
     statuses = (sentinels.await_status(lab, node) for node in lab.nodes)
     return {status.node: (status.pid, status.reported) for status in statuses}
@@ -386,7 +389,7 @@ def _count_new_reports(before: Mapping[str, tuple[int, int]], after: Mapping[str
 
 
 @contextmanager
-def _clients(lab: Lab, settings: Settings, folder: Path) -> Iterator[list[Recorder]]:
+def _clients(lab: ClusterUnderTest, settings: Settings, folder: Path) -> Iterator[list[Recorder]]:
     """Run a light client for every service. The block starts once each client has had successful requests."""
     endpoints = [Endpoint.of(lab, node) for node in lab.nodes]
     clones = lab.clones()

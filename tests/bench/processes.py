@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed
 
 # Runs on the node. See proc(5) for the fields of /proc/PID/stat.
@@ -58,7 +58,7 @@ class Sample:
     processes: tuple[Process, ...]
 
 
-def sample(lab: Lab, node: str, timeout: float = 30.0) -> Sample:
+def sample(lab: ClusterUnderTest, node: str, timeout: float = 30.0) -> Sample:
     """List the processes of *node*. Raises Failed if the node does not respond within *timeout* seconds."""
     return parse_sample(lab.exec(node, ["/usr/bin/python3", "-I", "-S", "-"], stdin=_SCRIPT, timeout=timeout).out)
 

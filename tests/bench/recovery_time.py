@@ -18,13 +18,13 @@ from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import paths
 from quorate.lab.cluster import health, ndb, sentinels
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker.bringup import remove_clones
-from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.restore import reset_brokers
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by, retry
-from quorate.lab.layout import read_topology
+from quorate.lab.layout import read_topology, subnet_of
 from quorate.lab.logs import actions
 from quorate.lab.progress import Progress
 from quorate.lab.services import Service
@@ -104,9 +104,9 @@ def _format_ratio(first: Stats | None, other: Stats | None) -> str:
     return f"{first.median / other.median:.2f}" if first and other and other.median else "-"
 
 
-def build_variant(lab: Lab, topology: Path, service: Service) -> Variant:
+def build_variant(lab: ClusterUnderTest, topology: Path, service: Service) -> Variant:
     """Reduce *topology* to *service*, fencing and the sentinel. Raises Problem if it lacks the service."""
-    xml = render_cib(build(read_topology(topology, lab.layout.subnet)))
+    xml = render_cib(build(read_topology(topology, subnet_of(lab.topology.nodes))))
     clones = clones_of(xml)
     if service.clone not in clones:
         raise Problem(f"{topology}: the topology does not define the service {service.name}")
@@ -116,7 +116,7 @@ def build_variant(lab: Lab, topology: Path, service: Service) -> Variant:
 
 
 def measure(
-    lab: Lab,
+    lab: ClusterUnderTest,
     service: Service,
     variants: Sequence[Variant],
     settings: Settings,
@@ -147,7 +147,7 @@ def measure(
 
 
 def _prepare_cases(
-    lab: Lab, service: Service, variant: Variant, node: str, selected: Collection[str]
+    lab: ClusterUnderTest, service: Service, variant: Variant, node: str, selected: Collection[str]
 ) -> Iterator[tuple[str, Callable[[], float | None]]]:
     """Prepare the lab for each selected case, then yield the case and the function that triggers it.
 
@@ -179,7 +179,7 @@ def _prepare_cases(
         yield case, trigger
 
 
-def _stop_all_services(lab: Lab, service: Service, variant: Variant) -> None:
+def _stop_all_services(lab: ClusterUnderTest, service: Service, variant: Variant) -> None:
     """Stop every resource except fencing, and wipe the data that the previous variant left."""
     empty = remove_clones(variant.cib, clones_of(variant.cib))
     lab.reset_cib(empty)
@@ -192,7 +192,7 @@ def _stop_all_services(lab: Lab, service: Service, variant: Variant) -> None:
             lab.exec(node, ["sh", "-c", _WIPE_COMMANDS[service.name]], timeout=30)
 
 
-def _any_resource_active(lab: Lab, ignored: Collection[str | None]) -> bool:
+def _any_resource_active(lab: ClusterUnderTest, ignored: Collection[str | None]) -> bool:
     """Return whether a resource outside *ignored* is active, including orphans. True if the status is unknown."""
     try:
         return any(instance.node and instance.resource not in ignored for instance in lab.health().instances)
@@ -200,25 +200,25 @@ def _any_resource_active(lab: Lab, ignored: Collection[str | None]) -> bool:
         return True
 
 
-def _kill(lab: Lab, service: Service, node: str) -> float:
+def _kill(lab: ClusterUnderTest, service: Service, node: str) -> float:
     return Processes.of(service).send_signal(lab, node, "KILL", respawn_window=_CONNECT_INTERVAL).confirmed
 
 
-def _restart(lab: Lab, service: Service) -> None:
+def _restart(lab: ClusterUnderTest, service: Service) -> None:
     """Restart the clone on all nodes with one command, as an operator would."""
     argv = ["crm_resource", "--restart", "--resource", service.clone]
     lab.exec(lab.nodes[0], argv, timeout=RECOVERY_TIMEOUT)
 
 
-def _power_off(lab: Lab, nodes: Sequence[str]) -> None:
+def _power_off(lab: ClusterUnderTest, nodes: Sequence[str]) -> None:
     """Power off *nodes* simultaneously. After a total outage, power them on again; otherwise fencing does that."""
     with ThreadPoolExecutor(len(nodes)) as pool:
-        list(pool.map(lab.power_off, nodes))
+        list(pool.map(lab.power.off, nodes))
         if len(nodes) == len(lab.nodes):
-            list(pool.map(lab.power_on, nodes))
+            list(pool.map(lab.power.on, nodes))
 
 
-def _time_recovery(lab: Lab, service: Service, trigger: Callable[[], float | None]) -> float:
+def _time_recovery(lab: ClusterUnderTest, service: Service, trigger: Callable[[], float | None]) -> float:
     """Call *trigger* and return the seconds until *service* is started and responds on every node."""
     log_positions = {node: actions.log_position(lab, node) for node in lab.nodes}
     with poll_service(lab, service, lab.nodes, _CONNECT_INTERVAL, _CONNECT_TIMEOUT) as availability:
@@ -251,13 +251,13 @@ def _time_recovery(lab: Lab, service: Service, trigger: Callable[[], float | Non
     return round(max(served, availability.available_since(), *started) - began, 2)
 
 
-def _set_boot_delay(lab: Lab, *, enabled: bool) -> None:
+def _set_boot_delay(lab: ClusterUnderTest, *, enabled: bool) -> None:
     command = ["rm", "-f"] if enabled else ["touch"]
     for node in lab.nodes:
         lab.exec(node, [*command, _NO_BOOT_DELAY_FILE])
 
 
-def _restore(lab: Lab, original_cib: str) -> None:
+def _restore(lab: ClusterUnderTest, original_cib: str) -> None:
     """Load *original_cib*, wait for a healthy lab, and recreate the users that wiped brokers have lost."""
     retry(partial(lab.reset_cib, original_cib))
     retry(lab.cleanup)

@@ -47,7 +47,7 @@ def poweroff_lab(lab: Lab) -> Iterator[Lab]:
         yield lab
     finally:
         for node in lab.nodes:
-            lab.power_on(node)
+            lab.power.on(node)
         lab.exec("n1", ["crm_attribute", "--name", "stonith-action", "--delete"])
         lab.cleanup()
         health.wait_serving(lab, 300)
@@ -125,7 +125,7 @@ def grep_log(lab: Lab, node: str, pattern: str) -> str:
 @pytest.mark.timeout(900)
 def test_galera_does_not_wait_for_a_node_that_left_before_the_outage(poweroff_lab: Lab, password: str) -> None:
     lab = poweroff_lab
-    lab.power_off(ABSENT)
+    lab.power.off(ABSENT)
     await_fenced(lab, ABSENT)
     write(lab, "n1", password, 50)
     before = cluster_uuid(lab, "n1")
@@ -134,7 +134,7 @@ def test_galera_does_not_wait_for_a_node_that_left_before_the_outage(poweroff_la
     print(f"two databases killed with the third node gone: both back after {elapsed:.1f} s")
     assert found == 200
     assert cluster_uuid(lab, "n1") == before
-    lab.power_on(ABSENT)
+    lab.power.on(ABSENT)
     health.wait_serving(lab, 300)
     assert rows(lab, ABSENT, password) == 200
     assert_one_primary_component(lab)
@@ -158,7 +158,7 @@ def test_galera_bootstraps_after_absent_node_timeout(poweroff_lab: Lab, password
     )
     try:
         lab.settle()
-        lab.power_off(ABSENT)
+        lab.power.off(ABSENT)
         kill(lab, *SURVIVORS)
         found, elapsed = await_database(lab, SURVIVORS, password, 180)
         print(f"all databases killed, and one node powered off: the others back after {elapsed:.1f} s")
@@ -168,7 +168,7 @@ def test_galera_bootstraps_after_absent_node_timeout(poweroff_lab: Lab, password
         assert f"without {ABSENT}" in "".join(grep_log(lab, node, "forced bootstrap") for node in SURVIVORS)
         write(lab, "n1", password, 50)
         # The absent node has no extra transactions, so it can rejoin.
-        lab.power_on(ABSENT)
+        lab.power.on(ABSENT)
         health.wait_serving(lab, 300)
         assert rows(lab, ABSENT, password) == 200
         assert_one_primary_component(lab)
@@ -200,7 +200,7 @@ def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) 
         for node in SURVIVORS:
             # Suspend the survivors. If they saw the node leave, they would not wait for it.
             lab.exec(node, ["pkill", "-STOP", "-u", "rabbitmq", "beam.smp"])
-        lab.power_off(ABSENT)
+        lab.power.off(ABSENT)
         kill(lab, *SURVIVORS, name="rabbitmq")
         elapsed = await_brokers(lab, SURVIVORS, 300)
         print(f"all brokers killed, and one node powered off: the others back after {elapsed:.1f} s")
@@ -212,7 +212,7 @@ def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) 
         assert f"removing absent member {ABSENT}" in "".join(
             grep_log(lab, node, "removing absent member") for node in SURVIVORS
         )
-        lab.power_on(ABSENT)
+        lab.power.on(ABSENT)
         health.wait_serving(lab, 300)
         assert {queue: message_count(lab, ABSENT, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
         assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
@@ -226,14 +226,14 @@ def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) 
 def test_member_removed_by_the_forget_command_joins_as_new(poweroff_lab: Lab) -> None:
     lab = poweroff_lab
     fill(lab, "n1", "quorum-queue", MESSAGES, "quorum")
-    lab.power_off(ABSENT)
+    lab.power.off(ABSENT)
     await_fenced(lab, ABSENT)
     await_members(lab, SURVIVORS)
     command = ["rabbitmq", "forget", ABSENT, "--lab", lab.name, "--yes"]
     done = CliRunner().invoke(quorate_command, command, standalone_mode=False)
     assert "the agent moves its data directory aside" in done.output, done
     assert members(lab, "n1", "quorum-queue") == list(SURVIVORS)
-    lab.power_on(ABSENT)
+    lab.power.on(ABSENT)
     health.wait_serving(lab, 300)
     remove_set_aside_data(lab)
     assert_one_broker_cluster(lab)
@@ -248,14 +248,14 @@ def test_member_with_obsolete_or_missing_data_joins_as_new(poweroff_lab: Lab, ca
     lab = poweroff_lab
     for queue, kind in {"quorum-queue": "quorum", "replicated": REPLICATED_TYPE}.items():
         fill(lab, "n1", queue, MESSAGES, kind)
-    lab.power_off(ABSENT)
+    lab.power.off(ABSENT)
     await_fenced(lab, ABSENT)
     await_members(lab, SURVIVORS)
     if cause == "a new disk":
         wipe_broker_disk(lab, ABSENT)
     else:
         lab.exec("n1", ["rabbitmqctl", "-q", "forget_cluster_node", f"rabbit@{ABSENT}"], timeout=60)
-    lab.power_on(ABSENT)
+    lab.power.on(ABSENT)
     health.wait_serving(lab, 300)
     if cause != "a new disk":
         remove_set_aside_data(lab)
@@ -275,7 +275,7 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     queues = {"grew": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
         fill(lab, "n2", queue, 10, kind)
-    lab.power_off("n1")
+    lab.power.off("n1")
     await_fenced(lab, "n1")
     await_members(lab, ("n2", "n3"))
     for queue in queues:
@@ -283,17 +283,17 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     # One of the two newest brokers is force-booted. Queues led by the other one must survive too.
     fill(lab, "n3", "new", 30)
     with ThreadPoolExecutor(2) as pool:
-        list(pool.map(lab.power_off, ("n2", "n3")))
+        list(pool.map(lab.power.off, ("n2", "n3")))
     returning = lab.nodes if returns else ("n2", "n3")
     for node in returning:
-        lab.power_on(node)
+        lab.power.on(node)
     elapsed = await_brokers(lab, returning, 240)
     print(f"total outage with a stale node: brokers on {', '.join(returning)} back after {elapsed:.1f} s")
     await_leader(lab, "quorum-queue", returning, 30)
     found = {(node, queue): message_count(lab, node, queue) for node in returning for queue in (*queues, "new")}
     assert set(found.values()) == {30}, found
     if not returns:
-        lab.power_on("n1")
+        lab.power.on("n1")
         health.wait_serving(lab, 300)
         assert {queue: message_count(lab, "n1", queue) for queue in (*queues, "new")} == dict.fromkeys(
             (*queues, "new"), 30

@@ -99,6 +99,7 @@ class PermanentPowerOff:
 
     name = "never-back"
     description = "a node is off and nobody can fence it"
+    needs_machines = False
 
     def unavailable_reason(self, lab: Lab) -> str:
         return ""
@@ -106,7 +107,7 @@ class PermanentPowerOff:
     @contextmanager
     def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
         gateway(lab).pause()
-        lab.power_off("n3")
+        lab.power.off("n3")
         yield Injected(("n3",), "n3 is off")
 
 
@@ -120,7 +121,7 @@ def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path
         outcome = runner.run(scenario, lab, tmp_path / "out")
     finally:
         gateway(lab).unpause()
-        lab.power_on("n3")
+        lab.power.on("n3")
         lab.wait_healthy(180)
     assert outcome.value == INVALID
     assert "n3" in outcome.error
@@ -188,6 +189,7 @@ class DockerOutage:
 
     name = "engine-gone"
     description = "the engine ends in the middle of a run"
+    needs_machines = False
 
     def __init__(self, relay: Relay) -> None:
         self._relay = relay

@@ -15,11 +15,11 @@ import docker.types
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate.admin.cluster import File
 from quorate.cli.main import quorate_command
 from quorate.lab import layout
 from quorate.lab.cluster import config
 from quorate.lab.docker import bringup, containers, engine, state
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
 from quorate.lab.layout import state_dir
@@ -231,7 +231,6 @@ def test_the_command_line_runs_commands(lab: Lab) -> None:
     assert cli("exec", "n1", "--", "sh", "-c", "exit 5").exit_code == 5
     echoed = CliRunner().invoke(quorate_command, ["lab", "exec", "-i", "n1", "--", "cat"], input="to and fro")
     assert echoed.output == "to and fro"
-    assert "pacemaker" in cli("logs", "n1", "-n", "5").output
 
 
 @pytest.mark.core

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.lab import paths
 from quorate.lab.cluster import health
-from quorate.lab.cluster.config import gateway_files
 from quorate.lab.docker import archive, bringup, containers, engine, fence_gateway, systemd
-from quorate.lab.docker.archive import File
+from quorate.lab.docker.bringup import gateway_files
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt, layers
 from tests.support.lab.guides import Workstation, commands

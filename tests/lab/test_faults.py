@@ -9,15 +9,16 @@ import pytest
 
 from quorate.lab import services
 from quorate.lab.cluster import iptables
+from quorate.lab.cluster.power import PAUSED
 from quorate.lab.docker import disks
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults import firewall, helpers
+from quorate.lab.faults import firewall
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.disk import DiskFull
 from quorate.lab.faults.firewall import Drops, Port, dropping
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.partitions import BRIDGE
-from quorate.lab.faults.power import Power
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes, Signal
 
 pytestmark = pytest.mark.usefixtures("polling")
@@ -110,10 +111,10 @@ def test_signal_without_a_target_raises_not_injected(lab: Lab) -> None:
 
 
 def test_a_frozen_node_is_unfrozen(lab: Lab) -> None:
-    with Power("pause").inject(lab, random.Random(1)) as injected:
+    with PowerFault("pause").inject(lab, random.Random(1)) as injected:
         (node,) = injected.nodes
-        assert helpers.boot_state(lab, node)[0] == "paused"
-    assert helpers.boot_state(lab, node)[0] != "paused"
+        assert lab.power.state(node).status == PAUSED
+    assert lab.power.state(node).status != PAUSED
     # If the pause exceeded Corosync's token timeout, the node was fenced and is rebooting.
     lab.wait_healthy(240)
     assert_healed(lab)
@@ -136,4 +137,4 @@ def test_unavailable_faults_give_a_reason(lab: Lab, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(Lab, "clones", lambda lab: {"galera-clone": 0})
     assert Signal("KILL", "galera").unavailable_reason(lab) == ""
     assert Signal("KILL", "rabbitmq").unavailable_reason(lab) == "rabbitmq is not in the lab's topology"
-    assert "requires 9 nodes, but the lab has 3" in Power("power-off", 9).unavailable_reason(lab)
+    assert "requires 9 nodes, but the lab has 3" in PowerFault("power-off", 9).unavailable_reason(lab)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.admin.ndb_schema import rules
 from quorate.admin.ndb_schema.convert import Conversion
 from quorate.admin.ndb_schema.edits import Edit, apply_edits
@@ -64,7 +65,7 @@ class Server:
 
     def run(self, sql: str, options: str = "") -> Outcome:
         root = archive.Accounts({"root": 0}, {"root": 0})
-        archive.put_files(self.sandbox.container, [archive.File("/root/input.sql", sql.encode())], root)
+        archive.put_files(self.sandbox.container, [File("/root/input.sql", sql.encode())], root)
         client = f"mariadb --default-character-set=utf8mb4 -NB {options} {self.database} </root/input.sql"
         return self.sandbox.run("sh", "-c", client)
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import docker
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -56,7 +57,7 @@ class Cluster:
 
     def put(self, name: str, path: str, content: bytes) -> None:
         root = archive.Accounts({"root": 0}, {"root": 0})
-        archive.put_files(self.nodes[name].container, [archive.File(path, content)], root)
+        archive.put_files(self.nodes[name].container, [File(path, content)], root)
 
     def sql(self, name: str, statement: str) -> str:
         outcome = self.nodes[name].run("mariadb", "-NBe", statement)

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.cib.canonical.exact import difference
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.render import render_crm
@@ -16,7 +17,6 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lab import layout
 from quorate.lab.docker import bringup, engine
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.lab.release import RELEASE, TOPOLOGY
 

@@ -40,6 +40,7 @@ class Migration:
 
     name = "migration"
     description = "switch to the ocf:quorate agents, restart one node, and switch back"
+    needs_machines = False
 
     def __init__(self, shell: PacemakerShell) -> None:
         self.shell = shell

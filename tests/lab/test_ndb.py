@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.admin.ndb_schema.convert import Conversion, convert
 from quorate.admin.ndb_schema.live import alters
 from quorate.admin.ndb_schema.loading import portable
@@ -24,7 +25,6 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health, ndb
 from quorate.lab.docker import bringup, engine
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
@@ -334,18 +334,18 @@ def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> No
             lab.settle(180)
         query(lab, absent, "INSERT INTO kept.rows_written VALUES (99)")
         time.sleep(5)
-        lab.power_off(absent)
+        lab.power.off(absent)
         lab.exec(others[0], ["crm_resource", "--clear", "--resource", "ndb-data-clone"], timeout=60)
         wait_for_exit_reason(lab, f"{absent} may have newer data. Run: quorate-recover ndb-data")
         assert f"MAY BE LOST: every transaction committed on {absent}" in recover(lab, "ndb-data")
         insert = "REPLACE INTO kept.rows_written VALUES (4); SELECT 1"
         wait_until("the others accept writes", lambda: query(lab, others[0], insert, check=False))
-        lab.power_on(absent)
+        lab.power.on(absent)
         wait_for_exit_reason(lab, "Data diverged from the cluster")
         lab.exec(absent, ["quorate-recover", "ndb-data", "--rebuild", absent, "--yes"], timeout=630)
         lab.exec(absent, ["sh", "-c", f"rm -r {config.DATA_DIR}/*.set-aside-*"])
     finally:
-        lab.power_on(absent)
+        lab.power.on(absent)
         lab.wait_online(120)
         lab.exec(others[0], ["crm_attribute", "--name", "stonith-action", "--delete"])
         health.wait_serving(lab, 600)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate import __version__
+from quorate.admin.cluster import File
 from quorate.admin.installer import deb
 from quorate.lab.docker import archive
 from quorate.lab.images.layers import PACKAGE_FILE
@@ -23,7 +24,7 @@ timeout 90 sh -c 'until crm_mon -1 | grep Started; do sleep 1; done'
 @pytest.mark.core
 def test_monitors_and_the_sentinel_survive_an_upgrade(systemd_sandbox: Sandbox) -> None:
     node = systemd_sandbox
-    package = archive.File("/root/next.deb", deb.build(next_release())[1])
+    package = File("/root/next.deb", deb.build(next_release())[1])
     archive.put_files(node.container, [package], archive.read_accounts(node.container))
     assert node.agent("sentinel", "start").rc == 0
     pid = node.sh("systemctl show -P MainPID quorate-sentinel")

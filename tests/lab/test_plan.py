@@ -17,6 +17,7 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
+from quorate.admin.cluster import File
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply
 from quorate.cib.plan.errors import RolledBack, StalePlan
@@ -28,7 +29,6 @@ from quorate.cib.scheduler.runner import parse
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.docker import state as record
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab
 from quorate.lab.logs import files
 from quorate.lib.cluster.gateway import Gateway

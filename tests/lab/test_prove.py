@@ -45,7 +45,7 @@ def load(lab: Lab) -> Iterator[Callable[[etree._Element], None]]:
         yield lambda root: lab.reset_cib(etree.tostring(root, encoding="unicode"))
     finally:
         for node in lab.nodes:
-            lab.power_on(node)
+            lab.power.on(node)
         lab.reset_cib(before)
         lab.cleanup()
         lab.wait_healthy(240)
@@ -153,7 +153,7 @@ def test_failed_resources_are_recovered_in_place(lab: Lab) -> None:
 def test_node_loss(lab: Lab) -> None:
     result = proven(lab, NodeLoss(("n2",)))
     before = processes(lab)
-    lab.power_off("n2")
+    lab.power.off("n2")
     await_offline(lab, "n2")
     await_placement(lab, result.active)
     assert result.fenced == ("n2",)
@@ -170,12 +170,12 @@ def test_quorum_loss(lab: Lab) -> None:
     assert result.verdict == "no quorum"
     try:
         with ThreadPoolExecutor(2) as pool:
-            list(pool.map(lab.power_off, ("n2", "n3")))
+            list(pool.map(lab.power.off, ("n2", "n3")))
         await_placement(lab, result.active, 150)
         assert lab.running() == ("n1",), "a node was fenced without quorum"
     finally:
         for node in ("n2", "n3"):
-            lab.power_on(node)
+            lab.power.on(node)
         lab.wait_healthy(240)
     await_placement(lab, result.recovered)
 

@@ -63,7 +63,7 @@ def empty_lab() -> Iterator[Lab]:
 def lab(empty_lab: Lab, tmp_path: Path) -> Iterator[Lab]:
     """The lab with every node online. Afterwards, resources stop and the logs are moved to the test's directory."""
     for node in empty_lab.nodes:
-        empty_lab.power_on(node)
+        empty_lab.power.on(node)
     empty_lab.wait_online(120)
     idle_cib(empty_lab, ALL_JOINED)
     yield empty_lab
@@ -102,7 +102,7 @@ def inject(lab: Lab, event: NodeLoss | Failure | FailedStart) -> str:
     """Cause *event* and return the CIB after the cluster has handled it."""
     if isinstance(event, NodeLoss):
         (node,) = event.nodes
-        lab.power_off(node)
+        lab.power.off(node)
         return idle_cib(lab, f"//node_state[@uname = '{node}' and @expected = 'down']")
     # The agent can neither find nor create its state file behind a dangling link.
     command = ["ln", "-sf", "/nonexistent/state"] if isinstance(event, FailedStart) else ["rm"]

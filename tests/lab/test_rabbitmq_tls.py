@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.lab.cluster import health
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS
 from tests.support.lab.agent_actions import NODE, exit_reason, run_action

@@ -145,8 +145,8 @@ def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
             publish(lab, lab.nodes[number % len(lab.nodes)], queue, 20)
         before = instances(lab, lab.nodes)
         with ThreadPoolExecutor(len(lab.nodes)) as pool:
-            list(pool.map(lab.power_off, lab.nodes))
-            list(pool.map(lab.power_on, lab.nodes))
+            list(pool.map(lab.power.off, lab.nodes))
+            list(pool.map(lab.power.on, lab.nodes))
         lab.wait_online(120)
         await_new_instances(lab, before, ("rabbitmq",))
         await_leader(lab, "quorum-queue", lab.nodes, 30)

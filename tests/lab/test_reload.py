@@ -16,6 +16,7 @@ import pytest
 from lxml import etree
 from pika.exceptions import AMQPError
 
+from quorate.admin.cluster import File
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SettleTimeout, apply
 from quorate.cib.plan.history_workarounds import probe_records_recur, resources_with_probe_records
@@ -23,7 +24,6 @@ from quorate.cib.plan.plan import make_plan
 from quorate.cib.scheduler.runner import parse
 from quorate.lab import services
 from quorate.lab.cluster import health
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lib.cluster.gateway import Gateway

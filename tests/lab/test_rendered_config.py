@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -53,7 +54,7 @@ def copy_script(sandbox: Sandbox, topology: str) -> None:
     secrets = Secrets({name: value.encode() for name, value in supplied.items()})
     script = install_script(*next(iter(render(parse_topology(topology), secrets).files.items())))
     root = archive.Accounts({"root": 0}, {"root": 0})
-    archive.put_files(sandbox.container, [archive.File("/root/install.sh", script, mode=0o600)], root)
+    archive.put_files(sandbox.container, [File("/root/install.sh", script, mode=0o600)], root)
 
 
 def wait_for_check(sandbox: Sandbox, proxy: str, expected: str) -> None:

@@ -6,6 +6,7 @@ import shlex
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -109,7 +110,7 @@ assert not region.get("a")
 def copy_script(sandbox: Sandbox, secrets: Secrets) -> None:
     script = install_script("n1", render(TOPOLOGY, secrets).files["n1"])
     root = archive.Accounts({"root": 0}, {"root": 0})
-    archive.put_files(sandbox.container, [archive.File("/root/install.sh", script, mode=0o600)], root)
+    archive.put_files(sandbox.container, [File("/root/install.sh", script, mode=0o600)], root)
 
 
 def install(sandbox: Sandbox) -> dict[str, bytes]:

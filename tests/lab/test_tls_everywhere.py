@@ -11,6 +11,7 @@ from datetime import timedelta
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.cib.nodeconfig import certificates
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.render import render
@@ -63,7 +64,7 @@ oslo_messaging.RPCClient(oslo_messaging.get_rpc_transport(conf), target, retry=0
 
 
 def install(node: Sandbox, topology: Topology, secrets: Secrets, option: str = "") -> Outcome:
-    script = archive.File("/root/install.sh", install_script("n1", render(topology, secrets).files["n1"]), mode=0o600)
+    script = File("/root/install.sh", install_script("n1", render(topology, secrets).files["n1"]), mode=0o600)
     archive.put_files(node.container, [script], archive.Accounts({"root": 0}, {"root": 0}))
     return node.run("sh", "-c", f"sh -s -- {option} < /root/install.sh")
 

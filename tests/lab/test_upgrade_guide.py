@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.admin.installer import deb
 from quorate.admin.installer.tree import write_tree
 from quorate.lab.chaos import runner
@@ -39,6 +40,7 @@ class Procedure:
     perform: Callable[[], None]
     name: str = "upgrade-guide"
     description: str = "follow the upgrade guide"
+    needs_machines = False
 
     def unavailable_reason(self, lab: Lab) -> str:
         return ""
@@ -81,7 +83,7 @@ def main_pids(lab: Lab, *units: str) -> dict[str, list[str]]:
 def test_a_package_upgrade_restarts_no_service(lab: Lab, workstation: Workstation) -> None:
     name, content = deb.build(next_release())
     write_tree(workstation.directory / "dist", {name: (content, 0o644)})
-    original = archive.File(PACKAGE_FILE, archive.get_file(lab.container("n1"), PACKAGE_FILE))
+    original = File(PACKAGE_FILE, archive.get_file(lab.container("n1"), PACKAGE_FILE))
     services, sentinel = main_pids(lab, *SERVICES), main_pids(lab, "quorate-sentinel")
 
     def upgrade() -> None:
@@ -120,7 +122,7 @@ def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, workstation: Workstatio
                 # A container exits where a machine would reset.
                 for node in set(lab.nodes) - set(lab.running()):
                     shutdowns.append(node)
-                    lab.power_on(node)
+                    lab.power.on(node)
                 time.sleep(1)
             guide.result()
 

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from quorate.admin.rabbitmq.ctl import Ctl, Row, text
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.process import Processes
 from quorate.lab.progress import Progress
 from quorate.lab.services import service
@@ -36,7 +36,7 @@ _RAMP_UP_PER_CONNECTION = 0.2
 """Seconds of ramp-up time allowed per connection. The total is at least the recovery timeout."""
 
 
-def measure(lab: Lab, settings: Settings, progress: Progress | None = None) -> Report:
+def measure(lab: ClusterUnderTest, settings: Settings, progress: Progress | None = None) -> Report:
     """Run the test on a healthy lab, in a temporary vhost.
 
     Raises Problem if the node to kill does not exist or the open file limit is too low.
@@ -89,7 +89,7 @@ def _alarms(status: Row) -> tuple[str, ...]:
 class _Run:
     """The phases and broker samples of one run."""
 
-    def __init__(self, lab: Lab, settings: Settings, ctl: Ctl, progress: Progress) -> None:
+    def __init__(self, lab: ClusterUnderTest, settings: Settings, ctl: Ctl, progress: Progress) -> None:
         self._lab = lab
         self._settings = settings
         self._ctl = ctl

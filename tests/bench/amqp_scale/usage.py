@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.lab.docker.lab import Lab
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed
 from tests.bench import processes
 
@@ -37,7 +37,7 @@ class Usage:
     restarted: bool
 
 
-def sample(lab: Lab, node: str, at: float) -> Sample | None:
+def sample(lab: ClusterUnderTest, node: str, at: float) -> Sample | None:
     """Sample the broker on *node*. Return None if it is not running or the node does not respond."""
     try:
         running = processes.sample(lab, node, _SAMPLE_TIMEOUT).processes

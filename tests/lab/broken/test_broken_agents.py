@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.lab.audits import runner
 from quorate.lab.chaos import runner as run
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.docker import archive
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.process import Signal

@@ -7,11 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.lab import layout, paths
 from quorate.lab.cluster import cloud, health
 from quorate.lab.docker import archive, bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
+from quorate.lab.images.layers import IMAGE_LABEL
 from tests.lab.conftest import NAME, SUBNET
 from tests.support.lab.release import RELEASE
 from tests.support.lab.sandbox import Sandbox
@@ -47,10 +49,10 @@ def workstation(shared_cloud: Lab) -> Iterator[Sandbox]:
         dns=[lab_layout.servers[layout.DNS]],
         shm_size="256m",
         environment={"OS_CLOUD": "demo"},
-        labels={engine.IMAGE_LABEL: "sandbox"},
+        labels={IMAGE_LABEL: "sandbox"},
     )
     try:
-        settings = archive.File("/etc/openstack/clouds.yaml", cloud.clouds_yaml(shared_cloud, aliases=True))
+        settings = File("/etc/openstack/clouds.yaml", cloud.clouds_yaml(shared_cloud, aliases=True))
         archive.put_files(container, [settings], archive.read_accounts(container))
         yield Sandbox(container)
     finally:

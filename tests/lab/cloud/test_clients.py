@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import cloud
@@ -63,7 +64,7 @@ def powered_off(lab: Lab, node: str) -> Iterator[None]:
     survivor = next(each for each in lab.nodes if each != node)
     lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
     lab.settle()
-    lab.power_off(node)
+    lab.power.off(node)
     try:
         await_state(
             f"address of {node} moved",
@@ -76,12 +77,12 @@ def powered_off(lab: Lab, node: str) -> Iterator[None]:
         assert node not in lab.running()
     finally:
         lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "reboot"])
-        lab.power_on(node)
+        lab.power.on(node)
 
 
 def put(workstation: Sandbox, path: str, content: str) -> None:
     accounts = archive.read_accounts(workstation.container)
-    archive.put_files(workstation.container, [archive.File(path, content.encode(), mode=0o600)], accounts)
+    archive.put_files(workstation.container, [File(path, content.encode(), mode=0o600)], accounts)
 
 
 @pytest.mark.parametrize("node", ["n1", "n2", "n3"])

@@ -9,8 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from quorate.admin.cluster import File
 from quorate.lab import paths
-from quorate.lab.docker.archive import File
 from quorate.lab.docker.lab import Lab
 
 _KEY = "/root/guide-key"

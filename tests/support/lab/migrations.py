@@ -12,6 +12,7 @@ from quorate.admin.ndb_schema.convert import Conversion, convert
 from quorate.admin.ndb_schema.reading import read_schema
 from quorate.admin.ndb_schema.source import read_source
 from quorate.lab.docker import engine
+from quorate.lab.images.layers import IMAGE_LABEL
 
 SOCKET = "/run/mysqld/mysqld.sock"
 
@@ -76,7 +77,7 @@ def innodb_server(image: str) -> Iterator[InnodbServer]:
         entrypoint=[],
         detach=True,
         network_mode="host",
-        labels={engine.IMAGE_LABEL: "tables"},
+        labels={IMAGE_LABEL: "tables"},
     )
     try:
         server = InnodbServer(container)

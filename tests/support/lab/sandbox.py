@@ -12,15 +12,16 @@ from typing import Any, NamedTuple
 from docker import DockerClient
 from docker.models.containers import Container
 
+from quorate.admin.cluster import File
 from quorate.cib.nodeconfig.database import GALERA_OPTIONS
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lab.cluster.config import node_files
 from quorate.lab.cluster.secrets import PLACEHOLDERS
 from quorate.lab.docker import archive
-from quorate.lab.docker.engine import IMAGE_LABEL
 from quorate.lab.docker.exec import attach
 from quorate.lab.docker.systemd import BASIC_BOOT, container_options, wait_booted
+from quorate.lab.images.layers import IMAGE_LABEL
 from tests.support.lab.agent_actions import ocf_tester_command
 
 NODE = "n1"
@@ -73,14 +74,14 @@ class Sandbox:
 
 
 @cache
-def _galera_files() -> tuple[archive.File, ...]:
+def _galera_files() -> tuple[File, ...]:
     """Render once, so that all sandboxes of a test run have the same CA."""
     topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
     files = node_files(topology, PLACEHOLDERS, topology.nodes[0])
     (options,) = (each.content for each in files if each.path == GALERA_OPTIONS)
     options = re.sub(rb"(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;]*;", b"", options)
     options = options.replace(b"bind-address = 127.0.0.1", b"bind-address = 0.0.0.0")
-    return (archive.File(GALERA_OPTIONS, options), *(each for each in files if MYSQL_DIRECTORY in each.path))
+    return (File(GALERA_OPTIONS, options), *(each for each in files if MYSQL_DIRECTORY in each.path))
 
 
 def configure_galera(container: Container) -> None:

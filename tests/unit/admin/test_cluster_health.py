@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.cluster_health import clones_of, parse_crm_mon, pending_operations
+from quorate.admin.cluster_health import clones_of, health_problems, pending_operations
+from quorate.lib.cluster.crm_mon import parse
 from quorate.lib.errors import Failed
 
 NODE = '<node name="{}" online="{}" standby="false" maintenance="false" pending="false" unclean="{}"/>'
@@ -40,11 +41,11 @@ def crm_mon_xml(
 
 
 def problems(xml: str, promoted: int = 0) -> tuple[str, ...]:
-    return parse_crm_mon(xml).health_problems(("n1", "n2"), {"keystone-clone": promoted})
+    return health_problems(parse(xml), ("n1", "n2"), {"keystone-clone": promoted})
 
 
 def test_healthy_cluster_has_no_problems() -> None:
-    health = parse_crm_mon(crm_mon_xml())
+    health = parse(crm_mon_xml())
     assert health.dc == "n1"
     assert problems(crm_mon_xml()) == ()
 
@@ -105,26 +106,26 @@ def test_promoted_max_is_read_from_the_cib(meta: dict[str, str], promoted: int) 
 
 
 def test_pending_actions_are_detected() -> None:
-    assert not parse_crm_mon(crm_mon_xml()).has_pending_actions
-    assert parse_crm_mon(crm_mon_xml(pending="Stopping")).has_pending_actions
+    assert not parse(crm_mon_xml()).has_pending_actions
+    assert parse(crm_mon_xml(pending="Stopping")).has_pending_actions
 
 
 def test_missing_node_and_clone_are_reported() -> None:
-    found = parse_crm_mon(crm_mon_xml()).health_problems(("n1", "n2", "n3"), {"keystone-clone": 0, "nova-api-clone": 0})
+    found = health_problems(parse(crm_mon_xml()), ("n1", "n2", "n3"), {"keystone-clone": 0, "nova-api-clone": 0})
     assert "node n3 is unknown to the cluster" in found
     assert "nova-api-clone is not Started on n1, n2, n3" in found
 
 
 def test_recovered_failures_are_listed_but_healthy() -> None:
     failure = '<failure op_key="keystone_start_0" node="n2" exitstatus="error" exitreason="no config"/>'
-    health = parse_crm_mon(crm_mon_xml(failures=failure))
+    health = parse(crm_mon_xml(failures=failure))
     assert [str(each) for each in health.failures] == ["keystone_start_0 on n2: error (no config)"]
-    assert health.health_problems(("n1", "n2"), {"keystone-clone": 0}) == ()
+    assert health_problems(health, ("n1", "n2"), {"keystone-clone": 0}) == ()
 
 
 def test_invalid_xml_raises() -> None:
     with pytest.raises(Failed, match="did not print XML"):
-        parse_crm_mon("crm_mon: Connection to cluster failed")
+        parse("crm_mon: Connection to cluster failed")
 
 
 # -- pending operations -----------------------------------------------------------------------------------------------

@@ -6,27 +6,27 @@ import json
 import subprocess
 import sys
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from quorate.lab import paths
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench import agent_cpu
+from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
+from tests.support.remote import Call, FakeRemote
 
 
-def fake_lab(command: str) -> Any:
+def fake_lab(command: str) -> ClusterUnderTest:
     """Return a lab that runs the measuring script locally, with *command* in place of every agent."""
 
-    def execute(node: str, argv: list[str], stdin: str, timeout: float) -> Any:
-        work = json.loads(stdin) | {"argv": [command], "baseline": [command], "runs": 1}
-        output = subprocess.check_output([sys.executable, "-IS", *argv[1:]], input=json.dumps(work), text=True)
-        return SimpleNamespace(out=output)
+    def execute(call: Call) -> str:
+        work = json.loads(call.stdin or "") | {"argv": [command], "baseline": [command], "runs": 1}
+        return subprocess.check_output([sys.executable, "-IS", *call.argv[1:]], input=json.dumps(work), text=True)
 
-    clones = {"keystone-clone": 0, "sentinel-clone": 0}
-    return SimpleNamespace(nodes=("n1",), address=lambda node: "127.0.0.1", clones=lambda: clones, exec=execute)
+    remote = answer_healthy(FakeRemote(("n1",), default=execute), "keystone-clone", "sentinel-clone")
+    return fake_cluster(remote, address="127.0.0.1")
 
 
 def test_monitor_is_measured_with_and_without_the_health_lease() -> None:

@@ -16,15 +16,10 @@ from quorate.lib.errors import Problem
 from tests.bench import command as bench
 from tests.bench import detection_time, false_positives, idle_cpu, recovery_time
 from tests.bench.detection_time import Detection, Run
+from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
+from tests.support.remote import FakeRemote
 
 DETECTIONS = [Detection("keystone", "n1", 0.03, 0.09, 3.5), Detection("galera", "n2", None, 7.0, 20.0)]
-
-
-class FakeLab:
-    nodes = ("n1", "n2")
-
-    def clones(self) -> dict[str, int]:
-        return {"keystone-clone": 0, "galera-clone": 0, "sentinel-clone": 0}
 
 
 @pytest.fixture(autouse=True)
@@ -37,7 +32,13 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> list[bool | None]:
         loaded.append(sentinel)
         yield
 
-    monkeypatch.setattr(bench, "open_lab", lambda name, client: FakeLab())
+    monkeypatch.setattr(
+        bench,
+        "open_lab",
+        lambda name, client: fake_cluster(
+            answer_healthy(FakeRemote(("n1", "n2")), "keystone-clone", "galera-clone", "sentinel-clone")
+        ),
+    )
     monkeypatch.setattr(bench.engine, "connect", lambda: None)
     monkeypatch.setattr(sentinels, "measuring", measuring)
     return loaded

@@ -14,6 +14,7 @@ import pytest
 
 from quorate.lab import markdown
 from quorate.lab.cluster import sentinels
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.logs import actions
 from quorate.lab.logs.actions import RecoveryTimes
@@ -22,6 +23,8 @@ from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 from tests.bench import detection_time
 from tests.bench.detection_time import Detection, Run, Settings, Target
+from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
+from tests.support.remote import FakeRemote
 
 DETECTIONS = (
     Detection("keystone", "n1", 0.03, 0.09, 3.5),
@@ -112,26 +115,13 @@ def test_failures_are_spaced_to_avoid_crash_loop_detection() -> None:
     assert detection_time.crash_loop_delay([0.0, 1.0, 2.0], 1000.0) == 0.0
 
 
-class FakeLab:
-    """A healthy lab whose nodes all have the loopback address."""
+def healthy_remote() -> FakeRemote:
+    return answer_healthy(FakeRemote(), *(service.clone for service in BASE_SERVICES), "haproxy-clone")
 
-    nodes = ("n1", "n2", "n3")
-    ca_file = ""
 
-    def __init__(self) -> None:
-        self.cleaned = 0
-
-    def clones(self) -> dict[str, int]:
-        return {**{service.clone: 0 for service in BASE_SERVICES}, "haproxy-clone": 0}
-
-    def address(self, node: str) -> str:
-        return "127.0.0.1"
-
-    def health_problems(self) -> tuple[str, ...]:
-        return ()
-
-    def cleanup(self) -> None:
-        self.cleaned += 1
+def healthy(address: str = "127.0.0.1") -> ClusterUnderTest:
+    """Return a healthy cluster whose nodes all have *address*."""
+    return fake_cluster(healthy_remote(), address=address)
 
 
 @pytest.fixture
@@ -191,7 +181,7 @@ RECOVERED = (
 def test_kill_is_timed_until_recovery(fake_node: dict[str, Any], listening_service: Service) -> None:
     fake_node["plan"] = RECOVERED
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
-    detection = detection_time.measure_detection(FakeLab(), target, "n2")  # type: ignore[arg-type]
+    detection = detection_time.measure_detection(healthy(), target, "n2")
     assert (detection.service, detection.node) == ("keystone", "n2")
     assert (detection.reported_s, detection.detected_s) == (pytest.approx(0.0), pytest.approx(0.07, abs=0.002))
     assert 0.84 <= detection.recovered_s < 5
@@ -203,7 +193,7 @@ def test_hang_is_timed_from_the_signal_and_the_process_is_resumed(
 ) -> None:
     fake_node["plan"] = RECOVERED
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
-    detection = detection_time.measure_detection(FakeLab(), target, "n1", stop=True)  # type: ignore[arg-type]
+    detection = detection_time.measure_detection(healthy(), target, "n1", stop=True)
     assert detection.detected_s == pytest.approx(0.12, abs=0.002)
     assert fake_node["done"] == ["STOP", "CONT"]
 
@@ -215,7 +205,7 @@ def test_undetected_failure_raises(
     monkeypatch.setattr(detection_time, "DETECTION_TIMEOUT", 0.1)
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
     with pytest.raises(Failed, match=r"keystone on n3: Pacemaker did not react to SIGKILL"):
-        detection_time.measure_detection(FakeLab(), target, "n3")  # type: ignore[arg-type]
+        detection_time.measure_detection(healthy(), target, "n3")
 
 
 def test_unresponsive_service_is_not_recovered(
@@ -224,10 +214,10 @@ def test_unresponsive_service_is_not_recovered(
     fake_node["plan"] = RECOVERED
     monkeypatch.setattr(detection_time, "RECOVERY_TIMEOUT", 0.1)
     # Nothing listens on this address.
-    monkeypatch.setattr(FakeLab, "address", lambda lab, node: "127.0.0.99")
+    cluster = healthy("127.0.0.99")
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
     with pytest.raises(Failed, match=r"keystone on n1: not healthy .* not responding"):
-        detection_time.measure_detection(FakeLab(), target, "n1")  # type: ignore[arg-type]
+        detection_time.measure_detection(cluster, target, "n1")
 
 
 def test_failures_rotate_through_services_and_nodes(fake_node: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -238,18 +228,19 @@ def test_failures_rotate_through_services_and_nodes(fake_node: dict[str, Any], m
         return Detection(target.name, node, None, 1.0, 2.0)
 
     monkeypatch.setattr(detection_time, "measure_detection", measure_detection)
-    lab = FakeLab()
-    detection_time.measure(lab, Settings(2, services=("keystone", "galera"), jitter=0.0))  # type: ignore[arg-type]
+    remote = healthy_remote()
+    lab = fake_cluster(remote)
+    detection_time.measure(lab, Settings(2, services=("keystone", "galera"), jitter=0.0))
     assert killed == [("keystone", "n1"), ("galera", "n2"), ("keystone", "n2"), ("galera", "n3")]
-    assert lab.cleaned == 2
+    assert remote.lines().count("crm_resource --cleanup") == 2
     assert fake_node["watching"] == [], "there is no sentinel in this lab"
-    monkeypatch.setattr(FakeLab, "clones", lambda lab: {"keystone-clone": 0, "sentinel-clone": 0})
-    detection_time.measure(lab, Settings(1, jitter=0.0))  # type: ignore[arg-type]
+    answer_healthy(remote, "keystone-clone", "sentinel-clone")
+    detection_time.measure(lab, Settings(1, jitter=0.0))
     assert fake_node["watching"] == [["n1"]]
 
 
 def test_unknown_service_is_rejected() -> None:
-    lab: Any = FakeLab()
+    lab = healthy()
     assert [target.name for target in detection_time.select_targets(lab, ())] == [
         service.name for service in BASE_SERVICES
     ]

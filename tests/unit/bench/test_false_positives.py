@@ -11,14 +11,13 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.cluster_health import Health
 from quorate.lab.cluster import sentinels
 from quorate.lab.logs.events import Event
-from quorate.lib.cluster.crm_mon import Instance
 from quorate.lib.errors import Failed
-from quorate.lib.system import host
 from tests.bench import false_positives
 from tests.bench.false_positives import PHASES, Result, Settings
+from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
+from tests.support.remote import Call, FakeRemote
 
 FULL = Settings()
 RESULT = Result("planned", "200 planned stops and starts", 1999.6, (), 0, ("x",), (), 5000, 12)
@@ -153,66 +152,51 @@ def test_saturation_phase_fails_if_the_cpus_were_idle(monkeypatch: pytest.Monkey
 # Planned restarts
 
 
-class FakeLab:
-    """A lab in which bans take effect immediately, or never if *stuck*."""
-
-    nodes = ("n1", "n2", "n3")
-    ca_file = ""
+class Bans:
+    """The answers of a cluster in which bans take effect immediately, or never if *stuck*."""
 
     def __init__(self, stuck: bool = False) -> None:
         self.stuck = stuck
         self.banned: set[tuple[str, str]] = set()
         self.stopped: list[tuple[str, str]] = []
+        self.clones = ("galera-clone", "haproxy-clone", "sentinel-clone")
+        remote = answer_healthy(FakeRemote(), *self.clones).on("crm_resource", self._change).on("crm_mon", self._status)
+        self.cluster = fake_cluster(remote)
 
-    def running(self) -> tuple[str, ...]:
-        return self.nodes
-
-    def clones(self) -> dict[str, int]:
-        return {"galera-clone": 0, "haproxy-clone": 0, "sentinel-clone": 0}
-
-    def exec(self, node: str, argv: list[str], *, timeout: float) -> Result:
-        assert (argv[0], argv[2], argv[4]) == ("crm_resource", "--resource", "--node")
-        instance = (argv[3], argv[5])
-        if argv[1] == "--ban":
+    def _change(self, call: Call) -> str:
+        assert (call.argv[2], call.argv[4]) == ("--resource", "--node")
+        instance = (call.argv[3], call.argv[5])
+        if call.argv[1] == "--ban":
             self.banned.add(instance)
             self.stopped.append(instance)
         else:
-            assert argv[1] == "--clear"
+            assert call.argv[1] == "--clear"
             self.banned.discard(instance)
-        return host.Result(0, "", "")
+        return ""
 
-    def health(self) -> Health:
-        instances = [
-            Instance(clone.removesuffix("-clone"), clone, node, "Started", False, False, "")
-            for clone in self.clones()
-            for node in self.nodes
-            if self.stuck or (clone, node) not in self.banned
-        ]
-        return Health("n1", True, (), tuple(instances), ())
-
-    def wait_healthy(self, deadline: float) -> float:
-        assert not self.banned
-        return 0.0
+    def _status(self, call: Call) -> str:
+        instances = {(clone, node) for clone in self.clones for node in self.cluster.nodes}
+        return crm_mon_xml(self.cluster.nodes, instances if self.stuck else instances - self.banned)
 
 
 def test_every_clone_except_the_sentinel_is_restarted() -> None:
-    lab: Any = FakeLab()
-    false_positives._run_planned_restarts(lab, replace(FULL, planned_restarts=40), false_positives.Progress())
-    clones = [clone for clone, _ in lab.stopped]
+    bans = Bans()
+    false_positives._run_planned_restarts(bans.cluster, replace(FULL, planned_restarts=40), false_positives.Progress())
+    clones = [clone for clone, _ in bans.stopped]
     assert len(clones) == 40
     assert {frozenset(turn) for turn in zip(clones[::2], clones[1::2], strict=True)} == {
         frozenset({"galera-clone", "haproxy-clone"})
     }
-    assert {node for _, node in lab.stopped} == set(lab.nodes)
-    assert not lab.banned
+    assert {node for _, node in bans.stopped} == set(bans.cluster.nodes)
+    assert not bans.banned
 
 
 def test_bans_are_cleared_after_a_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(false_positives.operations.await_state, "__defaults__", (0.05,))
-    lab: Any = FakeLab(stuck=True)
+    bans = Bans(stuck=True)
     with pytest.raises(Failed, match="galera-clone stopped on n2"):
-        false_positives.stop_and_start(lab, [("galera-clone", "n2"), ("haproxy-clone", "n1")])
-    assert not lab.banned
+        false_positives.stop_and_start(bans.cluster, [("galera-clone", "n2"), ("haproxy-clone", "n1")])
+    assert not bans.banned
 
 
 def test_batches_repeat_no_clone_or_node() -> None:

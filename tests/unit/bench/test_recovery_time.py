@@ -7,23 +7,17 @@ import pytest
 from quorate.admin.cluster_health import clones_of
 from quorate.lab import paths
 from quorate.lab.cluster.sentinels import CLONE
-from quorate.lab.layout import make_layout, read_topology
 from quorate.lab.services import service
 from quorate.lib.errors import Problem
 from tests.bench import recovery_time
 from tests.bench.availability import Availability
 from tests.bench.recovery_time import KILL, OUTAGE, Recovery
-
-
-class FakeLab:
-    nodes = ("n1", "n2", "n3")
-    layout = make_layout("quorate", read_topology(paths.DEFAULT_TOPOLOGY).nodes)
+from tests.support.lab.fake_cluster import fake_cluster
 
 
 def test_variant_keeps_only_the_service_fencing_and_sentinel() -> None:
     quorate, heartbeat = (
-        recovery_time.build_variant(FakeLab(), path, service("rabbitmq"))  # type: ignore[arg-type]
-        for path in recovery_time.TOPOLOGIES
+        recovery_time.build_variant(fake_cluster(), path, service("rabbitmq")) for path in recovery_time.TOPOLOGIES
     )
     assert (quorate.label, heartbeat.label) == ("quorate", "heartbeat")
     assert set(clones_of(quorate.cib)) == {"rabbitmq-clone", CLONE}
@@ -31,11 +25,11 @@ def test_variant_keeps_only_the_service_fencing_and_sentinel() -> None:
     assert 'type="fence_quorate_lab"' in quorate.cib
     assert "keystone" not in heartbeat.cib
     with pytest.raises(Problem, match=r"heartbeat\.yaml: .* does not define the service ndb-data"):
-        recovery_time.build_variant(FakeLab(), recovery_time.TOPOLOGIES[1], service("ndb-data"))  # type: ignore[arg-type]
+        recovery_time.build_variant(fake_cluster(), recovery_time.TOPOLOGIES[1], service("ndb-data"))
 
 
 def test_ndb_variant_keeps_all_ndb_clones() -> None:
-    quorate = recovery_time.build_variant(FakeLab(), paths.NDB_TOPOLOGY, service("ndb-data"))  # type: ignore[arg-type]
+    quorate = recovery_time.build_variant(fake_cluster(), paths.NDB_TOPOLOGY, service("ndb-data"))
     assert set(clones_of(quorate.cib)) == {"ndb-mgmd-clone", "ndb-data-clone", "ndb-sql-clone", CLONE}
 
 

@@ -10,20 +10,16 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from quorate.cib.topology.model import Node
 from quorate.lab import paths
+from quorate.lab.docker.machines import DockerMachines
+from quorate.lab.layout import make_layout
 from quorate.lab.logs import collect, files
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 
-@pytest.fixture
-def lab() -> MagicMock:
-    lab = MagicMock(nodes=["n1"])
-    lab.name = "test"
-    lab.exec().out = ""
-    lab.container().logs.return_value = lab.client.containers.get().logs.return_value = b""
-    return lab
-
-
-def test_collect_takes_only_regular_files(lab: MagicMock, tmp_path: Path) -> None:
+def test_collect_takes_only_regular_files(tmp_path: Path) -> None:
     victim = tmp_path / "victim"
     victim.write_text("password=original")
     packed = io.BytesIO()
@@ -40,17 +36,21 @@ def test_collect_takes_only_regular_files(lab: MagicMock, tmp_path: Path) -> Non
             entry = tarfile.TarInfo(name)
             entry.type, entry.linkname, entry.mode = kind, str(victim), 0o4755
             archive.addfile(entry)
-    lab.container().get_archive.return_value = [packed.getvalue()], {}
+    client = MagicMock()
+    client.containers.get().logs.return_value = b""
+    client.containers.get().get_archive.return_value = [packed.getvalue()], {}
+    machines = DockerMachines(client, make_layout("test", [Node("n1", "172.30.77.11")]))
+    lab = fake_cluster(FakeRemote(("n1",), default=""), machines=machines)
     (collected,) = (collect.collect(lab, tmp_path / "out") / "n1/log").iterdir()
     assert collected.name == "good.log"
     assert not collected.stat().st_mode & 0o4111
     assert victim.read_text() == "password=original"
 
 
-def test_run_logs_stay_in_their_directory(lab: MagicMock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_run_logs_stay_in_their_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     names = (f"{tmp_path}/absolute", "/var/log/../relative", "/var/log/good.log")
     monkeypatch.setattr(files, "read", lambda *_: dict.fromkeys(names, "text"))
-    lab.exec().out = "=== quorate: ../state\ntext"
+    lab = fake_cluster(FakeRemote(("n1",), default="=== quorate: ../state\ntext"))
     assert collect.collect_run(lab, tmp_path, {}, 0) == []
     written = {path for path in tmp_path.rglob("*") if path.is_file()}
     assert written == {tmp_path / "logs/n1/good.log", tmp_path / "logs/n1/journal.log"}

@@ -10,22 +10,23 @@ from typing import Any
 import docker
 import pytest
 
-from quorate.admin.cluster_health import parse_crm_mon
 from quorate.lab import paths
-from quorate.lab.audits import cluster, galera, machine, rabbitmq, runner
-from quorate.lab.audits.evidence import TIMED_OUT, Assessment, Audit, Evidence, Machine, Query, Response
+from quorate.lab.audits import galera, machine, pacemaker, rabbitmq, runner
+from quorate.lab.audits.evidence import TIMED_OUT, Assessment, Audit, Evidence, Query, Response
+from quorate.lab.cluster.power import OFF, RUNNING
 from quorate.lab.docker.lab import Lab
 from quorate.lab.layout import read_topology
 from quorate.lab.services import service
+from quorate.lib.cluster.crm_mon import parse
+from tests.support.lab.fake_cluster import fake_cluster
 
 NODES = ("n1", "n2", "n3")
-ADDRESSES = {"n1": "172.30.77.11", "n2": "172.30.77.12", "n3": "172.30.77.13", "gateway": "172.30.77.2"}
 SERVICES = frozenset({"galera", "rabbitmq", "keystone", "nova-api", "dashboard"})
-MACHINES = {name: Machine(name, "running", address) for name, address in ADDRESSES.items()}
+POWER = dict.fromkeys(NODES, RUNNING)
 
 
 def evidence(query: Query, *responses: Response, **more: Any) -> Evidence:
-    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {query.name: responses}, **more)
+    return Evidence(NODES, SERVICES, POWER, {query.name: responses}, **more)
 
 
 def everywhere(query: Query, text: str) -> Evidence:
@@ -74,7 +75,7 @@ def test_audit_is_retried_once_even_if_a_round_exceeds_the_timeout(
     monkeypatch.setattr(runner, "gather", gather)
     monkeypatch.setattr(runner.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(runner.time, "sleep", lambda _: None)
-    (finding,) = runner._findings(object.__new__(Lab), [Audit("changes", changing)], frozenset(), timeout)
+    (finding,) = runner._findings(fake_cluster(), [Audit("changes", changing)], frozenset(), timeout)
     assert len(calls) == rounds
     assert finding.value == ("valid" if rounds == 2 else "unknown")
 
@@ -82,11 +83,11 @@ def test_audit_is_retried_once_even_if_a_round_exceeds_the_timeout(
 @pytest.mark.parametrize("audit", runner.AUDITS, ids=lambda audit: audit.name)
 def test_no_audit_is_valid_without_responses(audit: Audit) -> None:
     unreachable = {
-        query.name: tuple(Response(node, error="unreachable, the container is exited") for node in NODES)
+        query.name: tuple(Response(node, error="unreachable, the node is off") for node in NODES)
         for query in audit.queries
     }
-    off = {name: Machine(name, "exited", "") for name in ADDRESSES}
-    assert audit.evaluate(Evidence(NODES, SERVICES, ADDRESSES, off, unreachable)).value != "valid"
+    off = dict.fromkeys(NODES, OFF)
+    assert audit.evaluate(Evidence(NODES, SERVICES, off, unreachable)).value != "valid"
 
 
 def test_all_audits_are_unknown_without_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -182,21 +183,21 @@ def cib(meta: str = "", constraints: str = "") -> str:
 
 
 def cluster_evidence(mon: str = "", config: str = "") -> Evidence:
-    found = everywhere(cluster.CRM_MON, mon or crm_mon())
+    found = everywhere(pacemaker.CRM_MON, mon or crm_mon())
     responses = tuple(Response(node, out=config or cib()) for node in NODES)
-    return Evidence(NODES, SERVICES, ADDRESSES, MACHINES, {**found.responses, cluster.CIB.name: responses})
+    return Evidence(NODES, SERVICES, POWER, {**found.responses, pacemaker.CIB.name: responses})
 
 
 def test_a_healthy_cluster_is_valid() -> None:
     for evaluate in (
-        cluster.membership,
-        cluster.resources,
-        cluster.maintenance,
-        cluster.constraints,
-        cluster.cib_consistency,
+        pacemaker.membership,
+        pacemaker.resources,
+        pacemaker.maintenance,
+        pacemaker.constraints,
+        pacemaker.cib_consistency,
     ):
         assert evaluate(cluster_evidence()).value == "valid", evaluate.__name__
-    past = cluster.failures(cluster_evidence())
+    past = pacemaker.failures(cluster_evidence())
     assert past.value == "valid"
     assert "galera_monitor_10000 on n2: not running" in past.detail
 
@@ -225,32 +226,32 @@ def test_a_healthy_cluster_is_valid() -> None:
     ],
 )
 def test_misplaced_resources_are_invalid(mon: str, config: str, message: str) -> None:
-    assessment = cluster.resources(cluster_evidence(mon, config))
+    assessment = pacemaker.resources(cluster_evidence(mon, config))
     assert assessment.value == "invalid"
     assert message in assessment.detail
 
 
 def test_heartbeat_galera_is_valid_when_all_instances_are_promoted() -> None:
     mon = crm_mon("ocf:heartbeat:galera", ("Promoted", "Promoted", "Promoted"))
-    assert cluster.resources(cluster_evidence(mon, cib(PROMOTABLE.format(3)))).value == "valid"
+    assert pacemaker.resources(cluster_evidence(mon, cib(PROMOTABLE.format(3)))).value == "valid"
 
 
 def test_instance_on_a_powered_off_node_is_reported() -> None:
-    found = cluster.misplaced(parse_crm_mon(crm_mon()), {"galera-clone": 0}, NODES, ("n1", "n2"))
+    found = pacemaker.misplaced(parse(crm_mon()), {"galera-clone": 0}, NODES, ("n1", "n2"))
     assert found == ["galera is shown active on n3, which is powered off"]
 
 
 def test_two_dcs_are_invalid() -> None:
     responses = (Response("n1", out=crm_mon(dc="n1")), Response("n2", out=crm_mon()), Response("n3", out=crm_mon()))
-    assessment = cluster.membership(evidence(cluster.CRM_MON, *responses))
+    assessment = pacemaker.membership(evidence(pacemaker.CRM_MON, *responses))
     assert (assessment.value, assessment.detail) == ("invalid", "more than one DC: n1, n2")
 
 
 def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
-    responses = (Response("n1", error="unreachable, the container is exited"), Response("n2", out=crm_mon()))
-    assessment = cluster.membership(evidence(cluster.CRM_MON, *responses))
-    assert (assessment.value, assessment.detail) == ("unknown", "n1: unreachable, the container is exited")
-    assert cluster.maintenance(evidence(cluster.CRM_MON, *responses)).value == "valid"
+    responses = (Response("n1", error="unreachable, the node is off"), Response("n2", out=crm_mon()))
+    assessment = pacemaker.membership(evidence(pacemaker.CRM_MON, *responses))
+    assert (assessment.value, assessment.detail) == ("unknown", "n1: unreachable, the node is off")
+    assert pacemaker.maintenance(evidence(pacemaker.CRM_MON, *responses)).value == "valid"
 
 
 @pytest.mark.parametrize(
@@ -263,16 +264,16 @@ def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
     ],
 )
 def test_failures_are_invalid_only_at_migration_threshold(history: str, message: str) -> None:
-    assessment = cluster.failures(cluster_evidence(crm_mon(history=history)))
+    assessment = pacemaker.failures(cluster_evidence(crm_mon(history=history)))
     assert assessment.value == ("invalid" if message else "valid")
     assert message in assessment.detail
 
 
 def test_pending_fencing_is_invalid() -> None:
     event = '<fence_event action="reboot" target="n3" client="pacemaker-controld.46" origin="n2" status="{}"/>'
-    assert cluster.failures(cluster_evidence(crm_mon(fencing=event.format("success")))).value == "valid"
+    assert pacemaker.failures(cluster_evidence(crm_mon(fencing=event.format("success")))).value == "valid"
     assert (
-        cluster.failures(cluster_evidence(crm_mon(fencing=event.format("pending")))).detail
+        pacemaker.failures(cluster_evidence(crm_mon(fencing=event.format("pending")))).detail
         == "fencing (reboot) of n3 is pending"
     )
 
@@ -287,7 +288,7 @@ def test_pending_fencing_is_invalid() -> None:
     ],
 )
 def test_unmanaged_or_disabled_resources_are_invalid(mon: str, message: str) -> None:
-    assessment = cluster.maintenance(cluster_evidence(mon))
+    assessment = pacemaker.maintenance(cluster_evidence(mon))
     assert assessment.value == "invalid"
     assert message in assessment.detail
 
@@ -297,16 +298,16 @@ BAN = '<rsc_location id="cli-ban-power-on-n3" rsc="power" role="Started" node="n
 
 def test_only_move_and_ban_constraints_count_as_leftovers() -> None:
     order = '<rsc_order id="haproxy-then-keystone" first="haproxy-clone" then="keystone-clone" kind="Optional"/>'
-    assert cluster.cli_constraints(cib(constraints=order)) == []
-    assert cluster.cli_constraints(cib(constraints=order + BAN)) == ["cli-ban-power-on-n3"]
+    assert pacemaker.cli_constraints(cib(constraints=order)) == []
+    assert pacemaker.cli_constraints(cib(constraints=order + BAN)) == ["cli-ban-power-on-n3"]
 
 
 def test_configuration_changes_are_listed() -> None:
-    assert cluster.changes(cib(), cib()) == []
-    assert cluster.changes(cib(), cib(constraints=BAN)) == ["rsc_location cli-ban-power-on-n3 was added"]
-    assert cluster.changes(cib(constraints=BAN), cib()) == ["rsc_location cli-ban-power-on-n3 was removed"]
+    assert pacemaker.changes(cib(), cib()) == []
+    assert pacemaker.changes(cib(), cib(constraints=BAN)) == ["rsc_location cli-ban-power-on-n3 was added"]
+    assert pacemaker.changes(cib(constraints=BAN), cib()) == ["rsc_location cli-ban-power-on-n3 was removed"]
     fencing_off = cib().replace('"stonith-enabled" value="true"', '"stonith-enabled" value="false"')
-    (change,) = cluster.changes(cib(), fencing_off)
+    (change,) = pacemaker.changes(cib(), fencing_off)
     assert change.startswith("nvpair cib-bootstrap-options-stonith-enabled was")
 
 
@@ -315,12 +316,12 @@ def test_side_effects_of_a_cleanup_are_not_configuration_changes() -> None:
     stamp = '<nvpair id="cib-bootstrap-options-last-lrm-refresh" name="last-lrm-refresh" value="1795363407"/>'
     after = cib().replace('<nodes><node id="1" uname="n1"/><node id="2"', left)
     after = after.replace("</cluster_property_set>", f"{stamp}</cluster_property_set>")
-    assert cluster.changes(cib(), after) == []
+    assert pacemaker.changes(cib(), after) == []
 
 
 def copies(*texts: str, earlier: Evidence | None = None) -> Evidence:
     responses = (Response(node, out=text) for node, text in zip(NODES, texts, strict=True))
-    return evidence(cluster.CIB, *responses, earlier=earlier)
+    return evidence(pacemaker.CIB, *responses, earlier=earlier)
 
 
 def version(epoch: int, updates: int) -> str:
@@ -329,8 +330,8 @@ def version(epoch: int, updates: int) -> str:
 
 def test_persistently_outdated_cib_is_invalid() -> None:
     first = copies(version(7, 75), version(7, 75), version(6, 90))
-    assert cluster.cib_consistency(first).value == "unknown"
-    again = cluster.cib_consistency(copies(version(7, 80), version(7, 80), version(6, 90), earlier=first))
+    assert pacemaker.cib_consistency(first).value == "unknown"
+    again = pacemaker.cib_consistency(copies(version(7, 80), version(7, 80), version(6, 90), earlier=first))
     assert again.value == "invalid"
     assert again.detail == "CIB versions did not converge: n1 has 0.7.80, n2 has 0.7.80, n3 has 0.6.90"
 
@@ -338,8 +339,8 @@ def test_persistently_outdated_cib_is_invalid() -> None:
 def test_lower_num_updates_on_the_dc_is_valid() -> None:
     """Observed after three partitions merged: n1 became DC, and n2 and n3 rejected its CIB until the next change."""
     first = copies(version(7, 20), version(7, 75), version(7, 75))
-    assert cluster.cib_consistency(first).value == "unknown"
-    again = cluster.cib_consistency(copies(version(7, 22), version(7, 75), version(7, 75), earlier=first))
+    assert pacemaker.cib_consistency(first).value == "unknown"
+    again = pacemaker.cib_consistency(copies(version(7, 22), version(7, 75), version(7, 75), earlier=first))
     assert again.value == "valid"
     assert again.detail == (
         "the same configuration on 3 nodes, but num_updates differs (n1 has 0.7.22, n2 has 0.7.75, n3 has 0.7.75)"
@@ -350,7 +351,7 @@ def test_different_configuration_is_invalid_regardless_of_num_updates() -> None:
     first = copies(version(7, 20), version(7, 75), version(7, 75))
     other = version(7, 80).replace('value="true"', 'value="false"')
     for earlier in (None, first):
-        assessment = cluster.cib_consistency(
+        assessment = pacemaker.cib_consistency(
             copies(version(7, 80), version(7, 85), other.replace("80", "90"), earlier=earlier)
         )
         assert assessment.value == "invalid"
@@ -363,16 +364,18 @@ def test_different_configuration_is_invalid_regardless_of_num_updates() -> None:
 def test_outdated_admin_epoch_is_invalid() -> None:
     new, old = version(7, 75).replace('admin_epoch="0"', 'admin_epoch="1"'), version(9, 75)
     first = copies(new, new, old)
-    assert cluster.cib_consistency(copies(new, new, old, earlier=first)).value == "invalid"
+    assert pacemaker.cib_consistency(copies(new, new, old, earlier=first)).value == "invalid"
 
 
 def test_changing_cib_is_valid_if_every_node_catches_up() -> None:
     first = copies(version(7, 75), version(7, 75), version(7, 70))
-    assert cluster.cib_consistency(copies(version(8, 1), version(8, 2), version(7, 76), earlier=first)).value == "valid"
+    assert (
+        pacemaker.cib_consistency(copies(version(8, 1), version(8, 2), version(7, 76), earlier=first)).value == "valid"
+    )
 
 
 def test_different_cibs_with_the_same_version_are_invalid() -> None:
-    assessment = cluster.cib_consistency(copies(cib(), cib(), cib(constraints=BAN)))
+    assessment = pacemaker.cib_consistency(copies(cib(), cib(), cib(constraints=BAN)))
     assert assessment.value == "invalid"
     assert assessment.detail.startswith("CIB configurations differ at the same epoch: n1 has 0.7.75")
 
@@ -382,7 +385,7 @@ def test_first_crm_verify_error_is_reported() -> None:
         "(is_op_dup) \terror: Operation power-monitor-b is duplicate of power-monitor-60s\n"
         "crm_verify: Errors found during check: config not valid\n"
     )
-    assessment = cluster.cib_validity(evidence(cluster.VERIFY, Response("n1", 78, err=output)))
+    assessment = pacemaker.cib_validity(evidence(pacemaker.VERIFY, Response("n1", 78, err=output)))
     assert assessment.value == "invalid"
     assert "power-monitor-b is duplicate of power-monitor-60s" in assessment.detail
 
@@ -662,7 +665,7 @@ def test_zombie_with_threads_counts_as_running() -> None:
 
 
 def test_unconfigured_services_are_not_audited() -> None:
-    other = Evidence(NODES, frozenset({"galera"}), ADDRESSES, MACHINES, host_evidence([STRAY]).responses)
+    other = Evidence(NODES, frozenset({"galera"}), POWER, host_evidence([STRAY]).responses)
     assert machine.orphans(other).value == "valid"
 
 
@@ -679,18 +682,10 @@ def test_a_full_disk_is_found() -> None:
     )
 
 
-@pytest.mark.parametrize(
-    ("changed", "message"),
-    [
-        (Machine("n2", "paused", "172.30.77.12"), "n2 is paused"),
-        (Machine("n2", "running", ""), "n2 has the address (none) in the lab, not 172.30.77.12"),
-        (Machine("gateway", "exited", ""), "gateway is exited"),
-    ],
-)
-def test_stopped_or_misaddressed_container_is_reported(changed: Machine, message: str) -> None:
-    snapshot = Evidence(NODES, SERVICES, ADDRESSES, {**MACHINES, changed.name: changed})
-    assert list(machine.container_problems(snapshot)) == [message]
-    assert list(machine.container_problems(Evidence(NODES, SERVICES, ADDRESSES, MACHINES))) == []
+def test_stopped_node_and_broken_gateway_are_reported() -> None:
+    snapshot = Evidence(NODES, SERVICES, {**POWER, "n2": "paused"}, machine_problems=("gateway is exited",))
+    assert machine.power(snapshot).problems == ("n2 is paused", "gateway is exited")
+    assert machine.power(Evidence(NODES, SERVICES, POWER, machine_problems=())).value == "valid"
 
 
 def test_audits_refer_to_known_services() -> None:

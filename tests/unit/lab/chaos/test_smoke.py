@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock
 
@@ -77,8 +76,6 @@ def test_only_the_last_scenario_is_audited(tmp_path: Path, monkeypatch: pytest.M
         return runner.Outcome(scenario, 0, tmp_path, builder.history, ())
 
     monkeypatch.setattr(runner, "run", run)
-    monkeypatch.setattr(suite, "LabRestorer", lambda *_: restorer)
-    monkeypatch.setattr(suite.state, "exclusive_lock", nullcontext)
-    list(suite.run_all(SMOKE, fake_lab(paths.DEFAULT_TOPOLOGY), tmp_path))
+    list(suite.run_all(SMOKE, fake_lab(paths.DEFAULT_TOPOLOGY), tmp_path, restorer))
     assert [call.kwargs["audited"] for call in restorer.restore.call_args_list] == [True] * 6
     assert [each.name for each in SMOKE if "audits" in verdicts(each.name, builder)] == ["smoke-power-off"]

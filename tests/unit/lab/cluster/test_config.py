@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.cluster import File
 from quorate.lab import layout, paths
 from quorate.lab.cluster import config, secrets
 from quorate.lab.docker import archive
@@ -112,7 +113,7 @@ def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
     import tarfile
 
     accounts = archive.parse_accounts("root:x:0:0::/:\nnova:x:64060:64060::/:\n", "root:x:0:\nnova:x:64061:a,b\n")
-    packed = archive.pack([archive.File("/etc/nova/nova.conf", b"x", "root", "nova", 0o640)], accounts)
+    packed = archive.pack([File("/etc/nova/nova.conf", b"x", "root", "nova", 0o640)], accounts)
     with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
         (entry,) = tar.getmembers()
     assert (entry.name, entry.uid, entry.gid, entry.mode) == ("etc/nova/nova.conf", 0, 64061, 0o640)

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
 from typing import Any
 
 import pytest
 
-from quorate.admin.cluster_health import Health
+from quorate.admin.cluster_health import clones_of
 from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.sentinels import FailureReport, Watch
-from quorate.lab.services import SERVICES
-from quorate.lib.cluster.crm_mon import Instance
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
+from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
+from tests.support.remote import Call, FakeRemote
 
 WATCHED = {
     "instance": "keystone",
@@ -87,56 +85,37 @@ def test_unwatched_and_suspect_instances_are_reported() -> None:
 # -- switching --------------------------------------------------------------------------------------------------------
 
 
-class Layout:
-    subnet = "172.30.77.0/24"
-
-
-class FakeLab:
-    """A three-node lab whose sentinels watch everything as soon as the CIB contains them."""
-
-    name = "double"
-    nodes = ("n1", "n2", "n3")
-    layout = Layout()
+class Pacemaker:
+    """The answers of three nodes whose sentinels watch everything as soon as the CIB contains them."""
 
     def __init__(self, xml: str = POLLING_CIB) -> None:
         self.xml = xml
         self.loaded: list[str] = []
-        self.cleaned = 0
-        self.calls: list[str] = []
-        self.program = True
         self.watching = True
         self.orphan_polls = 0
+        self.remote = (
+            answer_healthy(FakeRemote()).on("test").on("crm_mon", self._status).on([sentinels.PROGRAM], self._sentinel)
+        )
+        self.remote.on("cibadmin --query", lambda call: self.xml).on("cibadmin --replace", self._replace)
+        self.cluster = fake_cluster(self.remote)
 
-    def cib(self) -> str:
-        return self.xml
+    def _replace(self, call: Call) -> str:
+        self.xml = f"<cib>{(call.stdin or b'').decode()}<status/></cib>"
+        self.loaded.append(self.xml)
+        return ""
 
-    def reset_cib(self, xml: str) -> None:
-        self.xml = xml
-        self.loaded.append(xml)
-        self.calls.append("load")
+    def _status(self, call: Call) -> str:
+        """After its removal from the CIB, the sentinel stays active for ``orphan_polls`` calls."""
+        started = [(clone, node) for clone in clones_of(self.xml) for node in self.remote.nodes]
+        if sentinels.CLONE not in self.xml and self.orphan_polls:
+            self.orphan_polls -= 1
+            started.append((sentinels.CLONE, "n1"))
+        return crm_mon_xml(self.remote.nodes, started)
 
-    def clones(self) -> dict[str, int]:
-        return {service.clone: 0 for service in SERVICES if f'"{service.clone}"' in self.xml}
-
-    def cleanup(self) -> None:
-        self.cleaned += 1
-        self.calls.append("cleanup")
-
-    def wait_healthy(self, deadline: float) -> float:
-        return 0.0
-
-    def health(self) -> Health:
-        """Report an orphaned sentinel for the next ``orphan_polls`` calls."""
-        self.orphan_polls -= 1
-        orphans = (Instance("sentinel", "", "n1", "Started", False, False, ""),) if self.orphan_polls >= 0 else ()
-        return Health("n1", True, (), orphans, ())
-
-    def exec(self, node: str, argv: Sequence[str], *, timeout: float, check: bool) -> Result:
-        if argv[0] == "test":
-            return Result(0 if self.program else 1, "", "")
-        if '"sentinel-clone"' not in self.xml or not self.watching:
+    def _sentinel(self, call: Call) -> Result:
+        if sentinels.CLONE not in self.xml or not self.watching:
             return Result(1, "", "there is no sentinel here\n")
-        return Result(0, json.dumps({**STATUS, "node": node}), "")
+        return Result(0, json.dumps({**STATUS, "node": call.node}), "")
 
 
 @pytest.fixture(autouse=True)
@@ -146,47 +125,41 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sentinels, "cib_xml", lambda lab, sentinel: SENTINEL_CIB if sentinel else POLLING_CIB)
 
 
-@contextmanager
-def loaded(lab: FakeLab) -> Iterator[None]:
-    with sentinels.loaded(lab):  # type: ignore[arg-type]
-        yield
-
-
 def test_loaded_adds_the_sentinel_and_restores_the_cib() -> None:
-    lab = FakeLab()
-    lab.orphan_polls = 2
-    with loaded(lab):
-        assert lab.xml == SENTINEL_CIB
-    assert lab.loaded == [SENTINEL_CIB, POLLING_CIB]
-    assert lab.orphan_polls < 0, "must wait until the sentinel has stopped"
-    assert lab.cleaned == 2
-    assert lab.calls == ["load", "cleanup", "load", "cleanup"]
+    pacemaker = Pacemaker()
+    pacemaker.orphan_polls = 2
+    with sentinels.loaded(pacemaker.cluster):
+        assert pacemaker.xml == SENTINEL_CIB
+    assert pacemaker.loaded == [SENTINEL_CIB, POLLING_CIB]
+    assert pacemaker.orphan_polls == 0, "must wait until the sentinel has stopped"
+    changes = [call.argv[1] for call in pacemaker.remote.calls if {"--replace", "--cleanup"} & set(call.argv)]
+    assert changes == ["--replace", "--cleanup", "--replace", "--cleanup"]
 
 
 def test_cib_is_restored_after_an_exception() -> None:
-    lab = FakeLab()
-    with pytest.raises(ZeroDivisionError), loaded(lab):
+    pacemaker = Pacemaker()
+    with pytest.raises(ZeroDivisionError), sentinels.loaded(pacemaker.cluster):
         raise ZeroDivisionError
-    assert lab.xml == POLLING_CIB
+    assert pacemaker.xml == POLLING_CIB
 
 
 def test_cib_is_restored_if_the_sentinel_does_not_start(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sentinels, "_WATCH_TIMEOUT", 0.05)
-    lab = FakeLab()
-    lab.watching = False
+    pacemaker = Pacemaker()
+    pacemaker.watching = False
     with (
         pytest.raises(Failed, match=r"node n1: cannot read the sentinel status: there is no sentinel here"),
-        loaded(lab),
+        sentinels.loaded(pacemaker.cluster),
     ):
         pytest.fail("the block must not run")
-    assert lab.xml == POLLING_CIB
+    assert pacemaker.xml == POLLING_CIB
 
 
 def test_loaded_changes_nothing_if_the_sentinel_is_configured() -> None:
-    lab = FakeLab(SENTINEL_CIB)
-    with loaded(lab):
+    pacemaker = Pacemaker(SENTINEL_CIB)
+    with sentinels.loaded(pacemaker.cluster):
         pass
-    assert lab.loaded == []
+    assert pacemaker.loaded == []
 
 
 def test_other_agents_are_not_replaced() -> None:
@@ -196,23 +169,26 @@ def test_other_agents_are_not_replaced() -> None:
         "keystone is run by ocf:heartbeat:anything, not by ocf:quorate:keystone",
         "web is run by ocf:heartbeat:apache, but is missing from the new CIB",
     ]
-    lab = FakeLab(xml)
-    with pytest.raises(Problem, match="cannot switch the sentinel"), loaded(lab):
+    pacemaker = Pacemaker(xml)
+    with pytest.raises(Problem, match="cannot switch the sentinel"), sentinels.loaded(pacemaker.cluster):
         pytest.fail("it must not get here")
-    assert lab.loaded == []
+    assert pacemaker.loaded == []
 
 
 def test_nodes_without_the_sentinel_program_are_rejected() -> None:
-    lab = FakeLab()
-    lab.program = False
-    with pytest.raises(Problem, match=r"node n1 has no /usr/sbin/quorate-sentinel: run `quorate lab up"), loaded(lab):
+    pacemaker = Pacemaker()
+    pacemaker.remote.on("test", Result(1, "", ""))
+    with (
+        pytest.raises(Problem, match=r"node n1 has no /usr/sbin/quorate-sentinel: run `quorate lab up"),
+        sentinels.loaded(pacemaker.cluster),
+    ):
         pytest.fail("it must not get here")
-    assert lab.loaded == []
+    assert pacemaker.loaded == []
 
 
 @pytest.mark.parametrize(("initial", "loads"), [(SENTINEL_CIB, [POLLING_CIB, SENTINEL_CIB]), (POLLING_CIB, [])])
 def test_polling_removes_the_sentinel_and_restores_the_cib(initial: str, loads: list[str]) -> None:
-    lab = FakeLab(initial)
-    with sentinels.polling(lab):  # type: ignore[arg-type]
-        assert lab.xml == POLLING_CIB
-    assert lab.loaded == loads
+    pacemaker = Pacemaker(initial)
+    with sentinels.polling(pacemaker.cluster):
+        assert pacemaker.xml == POLLING_CIB
+    assert pacemaker.loaded == loads

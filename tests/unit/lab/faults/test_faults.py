@@ -6,7 +6,6 @@ import dataclasses
 import random
 import re
 
-import docker.errors
 import pytest
 
 from quorate.lab import faults, workloads
@@ -15,6 +14,8 @@ from quorate.lab.faults import helpers
 from quorate.lab.healing import healed_by
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem, with_notes
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 KEBAB = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
 
@@ -88,31 +89,6 @@ def test_failed_healing_preserves_the_original_exception(error: BaseException) -
     assert with_notes(error) == f"{error}; healing: n1 does not answer"
 
 
-class SlowToFreeze:
-    """A container that Docker can pause only on the second attempt."""
-
-    def __init__(self) -> None:
-        self.attrs = {"State": {"Status": "running", "StartedAt": "now"}}
-        self.tries = 0
-
-    def container(self, node: str) -> SlowToFreeze:
-        return self
-
-    def pause(self) -> None:
-        self.tries += 1
-        if self.tries < 2:
-            raise docker.errors.APIError("unable to freeze")
-        self.attrs["State"]["Status"] = "paused"
-
-
-def test_freeze_is_retried() -> None:
-    lab = SlowToFreeze()
-    helpers.freeze(lab, "n1")  # type: ignore[arg-type]
-    assert lab.attrs["State"]["Status"] == "paused"
-    helpers.freeze(lab, "n1")  # type: ignore[arg-type]
-    assert lab.tries == 2
-
-
 def test_every_node_subset_has_every_fault_type() -> None:
     for service in scenarios.LOADS:
         found = names(scenarios.subsets(service))
@@ -126,15 +102,12 @@ def test_every_node_subset_has_every_fault_type() -> None:
     )
 
 
-@dataclasses.dataclass
-class FakeLab:
-    nodes: tuple[str, ...]
-
-
 def test_nodes_are_selected_by_position_or_by_count() -> None:
-    lab, rng = FakeLab(("a", "b", "c")), random.Random(1)
-    assert helpers.choose(lab, rng, (3, 1)) == ("a", "c")  # type: ignore[arg-type]
-    assert helpers.choose(lab, rng, helpers.ALL) == lab.nodes  # type: ignore[arg-type]
-    assert len(helpers.choose(lab, rng, 2)) == 2  # type: ignore[arg-type]
-    assert helpers.node_count_problem(lab, (1, 3)) == ""  # type: ignore[arg-type]
-    assert helpers.node_count_problem(FakeLab(("a",)), (2,)) == "requires 2 nodes, but the lab has 1"  # type: ignore[arg-type]
+    lab, rng = fake_cluster(FakeRemote(("a", "b", "c"))), random.Random(1)
+    assert helpers.choose(lab, rng, (3, 1)) == ("a", "c")
+    assert helpers.choose(lab, rng, helpers.ALL) == lab.nodes
+    assert len(helpers.choose(lab, rng, 2)) == 2
+    assert helpers.node_count_problem(lab, (1, 3)) == ""
+    assert (
+        helpers.node_count_problem(fake_cluster(FakeRemote(("a",))), (2,)) == "requires 2 nodes, but the cluster has 1"
+    )

@@ -3,30 +3,31 @@
 from __future__ import annotations
 
 import random
-from unittest.mock import MagicMock
 
 import pytest
 
-from quorate.lab.cluster import health
 from quorate.lab.faults import operations
-from quorate.lib.errors import Failed
+from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
+from tests.support.remote import FakeRemote
 
 
 @pytest.fixture
-def lab(monkeypatch: pytest.MonkeyPatch) -> MagicMock:
+def remote(monkeypatch: pytest.MonkeyPatch) -> FakeRemote:
     monkeypatch.setattr(operations, "await_state", lambda *_: None)
-    lab = MagicMock(nodes=("n1", "n2"))
-    monkeypatch.setattr(health, "wait_serving", lab.wait_serving)
-    lab.wait_serving.side_effect = Failed("no quorum")
-    return lab
+    monkeypatch.setattr(operations, "_RECOVERY_TIMEOUT", 0.0)
+    remote = answer_healthy(FakeRemote(default=""))
+    return remote.on("crm_mon", crm_mon_xml(remote.nodes, quorate=False))
 
 
-def test_strict_rolling_restart_raises(lab: MagicMock) -> None:
-    with pytest.raises(operations.RecoveryFailed), operations.RollingRestart(strict=True).inject(lab, random.Random()):
+def test_strict_rolling_restart_raises(remote: FakeRemote) -> None:
+    with (
+        pytest.raises(operations.RecoveryFailed),
+        operations.RollingRestart(strict=True).inject(fake_cluster(remote), random.Random()),
+    ):
         pytest.fail("the block must not run")
 
 
-def test_rolling_restart_ends_early_and_counts_as_injected(lab: MagicMock) -> None:
-    with operations.RollingRestart().inject(lab, random.Random()) as injected:
+def test_rolling_restart_ends_early_and_counts_as_injected(remote: FakeRemote) -> None:
+    with operations.RollingRestart().inject(fake_cluster(remote), random.Random()) as injected:
         assert "no quorum" in injected.message
-    lab.wait_serving.assert_called_once()
+    assert [line for line in remote.lines() if "--update" in line] == ["crm_standby --node n1 --update on"]

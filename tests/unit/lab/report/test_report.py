@@ -6,15 +6,20 @@ import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.history import FAULT, INFO, OK, History, Mark, Op
 from quorate.lab.report import formatting, header, metrics, model, write
 from quorate.lab.report.model import Machine, Report, read_report, write_report
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support import chaos_runs as runs
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 KILL, POWER = replace(runs.KILL, rate=5.0), replace(runs.POWER, rate=5.0)
 
@@ -215,25 +220,14 @@ def test_outside_of_a_checkout_there_is_no_commit(tmp_path: Path) -> None:
     assert header.commit(tmp_path) == ""
 
 
-class UnreachableLab:
-    """A lab whose container engine is down."""
-
-    nodes = ("n1",)
-
-    class topology:
-        name = "quorate"
-
-    class client:
-        @staticmethod
-        def version() -> dict[str, str]:
-            raise OSError("gone")
-
-    def running(self) -> tuple[str, ...]:
-        raise Failed("gone")
+def unreachable() -> ClusterUnderTest:
+    """Return a cluster whose container engine is down."""
+    machines = Mock(version=Mock(side_effect=Unavailable("gone")))
+    return fake_cluster(FakeRemote(default=Unreachable("gone")), machines=machines)
 
 
 def test_header_tolerates_an_unreachable_lab(tmp_path: Path) -> None:
-    result = header.header(UnreachableLab(), [runs.outcome(KILL, tmp_path)])  # type: ignore[arg-type]
+    result = header.header(unreachable(), [runs.outcome(KILL, tmp_path)])
     assert (result.machine.engine, result.versions, result.agents, result.seed) == ("unknown", {}, {}, 7)
     assert result.machine.cores >= 1
     assert result.machine != Machine(0, 0.0, "", "")
@@ -252,7 +246,7 @@ def test_header_is_cached_and_has_a_seed_only_if_all_scenarios_share_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     calls: list[str] = []
-    lab: Any = UnreachableLab()
+    lab = unreachable()
 
     def versions(of: object) -> dict[str, str]:
         calls.append("versions")
@@ -268,7 +262,7 @@ def test_header_is_cached_and_has_a_seed_only_if_all_scenarios_share_it(
 
 
 def test_json_is_written_after_each_scenario_and_html_on_exit(tmp_path: Path) -> None:
-    with write.ReportWriter(tmp_path, UnreachableLab(), runs.HEADER) as writer:  # type: ignore[arg-type]
+    with write.ReportWriter(tmp_path, unreachable(), runs.HEADER) as writer:
         for number, plan in enumerate((KILL, POWER), 1):
             writer.add(runs.outcome(plan, tmp_path))
             assert read_report(tmp_path).entries == writer.entries
@@ -280,13 +274,13 @@ def test_json_is_written_after_each_scenario_and_html_on_exit(tmp_path: Path) ->
 
 
 def test_page_of_a_killed_run_can_be_rebuilt(tmp_path: Path) -> None:
-    write.ReportWriter(tmp_path, UnreachableLab(), runs.HEADER).add(runs.outcome(KILL, tmp_path))  # type: ignore[arg-type]
+    write.ReportWriter(tmp_path, unreachable(), runs.HEADER).add(runs.outcome(KILL, tmp_path))
     assert [entry.name for entry in write.rebuild(tmp_path).entries] == [KILL.name]
     assert (tmp_path / write.PAGE).exists()
 
 
 def abort_run(folder: Path, ending: BaseException) -> None:
-    with write.ReportWriter(folder, UnreachableLab(), runs.HEADER) as writer:  # type: ignore[arg-type]
+    with write.ReportWriter(folder, unreachable(), runs.HEADER) as writer:
         writer.add(runs.outcome(KILL, folder))
         raise ending
 
@@ -310,7 +304,7 @@ def test_a_page_that_cannot_be_written_does_not_hide_why_the_run_ended(tmp_path:
 
 
 def test_no_files_are_written_without_scenarios(tmp_path: Path) -> None:
-    with write.ReportWriter(tmp_path, UnreachableLab(), runs.HEADER):  # type: ignore[arg-type]
+    with write.ReportWriter(tmp_path, unreachable(), runs.HEADER):
         pass
     assert list(tmp_path.iterdir()) == []
 

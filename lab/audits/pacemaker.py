@@ -7,19 +7,20 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from lxml import etree
 
-from quorate.admin.cluster_health import Health, clones_of, parse_crm_mon
+from quorate.admin.cluster_health import clones_of, health_problems, membership_problems
 from quorate.cib.safe_xml import parse_xml
-from quorate.lab.audits.evidence import RUNNING, Assessment, Audit, Evidence, Query, Response
-from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, PROMOTED
+from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
+from quorate.lab.cluster.power import RUNNING
+from quorate.lib.cluster import crm_mon
+from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, PROMOTED, ClusterStatus
 from quorate.lib.errors import Failed
 
-CRM_MON = Query("crm_mon", ("crm_mon", "-1", "--inactive", "--fence-history=2", "--output-as=xml"))
+CRM_MON = Query("crm_mon", (*crm_mon.COMMAND, "--fence-history=2"))
 CIB = Query("cib", ("cibadmin", "--query", "--local"))
 VERIFY = Query("crm_verify", ("crm_verify", "--live-check", "--verbose"), once=True)
 
 CLI_CONSTRAINT_PREFIXES = ("cli-ban-", "cli-prefer-", "cli-standby-")
 """Id prefixes of the constraints that `crm_resource --move` and `--ban` create."""
-INFINITY = 1000000
 _SETS = ("instance_attributes", "meta_attributes")
 
 
@@ -43,23 +44,21 @@ def first_cib(evidence: Evidence) -> str:
     return next((response.out for response in evidence.responses_to(CIB) if response.rc == 0), "")
 
 
-def _views(evidence: Evidence) -> tuple[dict[str, Health], dict[str, etree._Element], list[str], list[str]]:
-    """Return each node's crm_mon output as Health and as XML, followed by the problems and the unknowns."""
-    views: dict[str, Health] = {}
-    trees: dict[str, etree._Element] = {}
+def _views(evidence: Evidence) -> tuple[dict[str, ClusterStatus], list[str], list[str]]:
+    """Return each node's status, followed by the problems and the unknowns."""
+    views: dict[str, ClusterStatus] = {}
     problems: list[str] = []
     for response in evidence.responses_to(CRM_MON):
         try:
             if response.rc:
                 raise Failed(response.error_summary)
-            views[response.node] = parse_crm_mon(response.out)
-            trees[response.node] = parse_xml(response.out)
+            views[response.node] = crm_mon.parse(response.out)
         except Failed as failure:
             problems.append(f"{response.node}: crm_mon failed: {failure}")
-    return views, trees, problems, list(evidence.errors_for(CRM_MON))
+    return views, problems, list(evidence.errors_for(CRM_MON))
 
 
-def _preferred_node(views: dict[str, Health]) -> str:
+def _preferred_node(views: dict[str, ClusterStatus]) -> str:
     """Return the node whose status to use, preferring one with quorum and a DC."""
     return next((node for node, view in views.items() if view.quorate and view.dc), next(iter(views), ""))
 
@@ -69,10 +68,9 @@ def _preferred_node(views: dict[str, Health]) -> str:
 
 def membership(evidence: Evidence) -> Assessment:
     """Check that every node sees all nodes online, and that all agree on the DC."""
-    views, _, problems, unknowns = _views(evidence)
+    views, problems, unknowns = _views(evidence)
     for node, view in views.items():
-        nodes_only = Health(view.dc, view.quorate, view.nodes, (), ())
-        problems += [f"{node} sees: {message}" for message in nodes_only.health_problems(evidence.nodes, {})]
+        problems += [f"{node} sees: {message}" for message in membership_problems(view, evidence.nodes)]
     dcs = sorted({view.dc for view in views.values() if view.dc})
     if len(dcs) > 1:
         problems.append(f"more than one DC: {', '.join(dcs)}")
@@ -81,34 +79,29 @@ def membership(evidence: Evidence) -> Assessment:
 
 def resources(evidence: Evidence) -> Assessment:
     """Check that every resource is active exactly where it should be."""
-    views, trees, problems, unknowns = _views(evidence)
+    views, problems, unknowns = _views(evidence)
     cib = first_cib(evidence)
     best = _preferred_node(views)
     if not cib or not best:
         return Assessment("", tuple(problems), (*unknowns, "no node returned its CIB and resource status"))
     wanted = clones_of(cib)
-    powered_on = [
-        node for node in evidence.nodes if node in evidence.machines and evidence.machines[node].power == RUNNING
-    ]
+    powered_on = [node for node, status in evidence.power.items() if status == RUNNING]
     problems += misplaced(views[best], wanted, evidence.nodes, powered_on)
-    problems += [
-        f"{element.get('id')} is active but not in the CIB"
-        for element in trees[best].iterfind("resources//resource")
-        # A clone with fewer instances than nodes has an inactive orphan for each other node's probe.
-        if element.get("orphaned") == "true" and element.get("active") != "false"
-    ]
+    problems += [f"{each.resource} is active but not in the CIB" for each in views[best].instances if each.orphaned]
     active = sum(1 for each in views[best].instances if each.role in ACTIVE_ROLES)
     return Assessment(
         f"{active} resource instances ({len(wanted)} clones) active on the expected nodes", tuple(problems)
     )
 
 
-def misplaced(health: Health, wanted: Mapping[str, int], nodes: Sequence[str], powered_on: Sequence[str]) -> list[str]:
+def misplaced(
+    health: ClusterStatus, wanted: Mapping[str, int], nodes: Sequence[str], powered_on: Sequence[str]
+) -> list[str]:
     """Describe the instances that are missing, multiply active, or shown active on a powered-off node.
 
     *wanted* maps clone ids to their promoted-max.
     """
-    problems = list(health.health_problems(nodes, wanted))
+    problems = list(health_problems(health, nodes, wanted))
     active = [each for each in health.instances if each.node and each.role in ACTIVE_ROLES]
     for clone, promoted_max in wanted.items():
         promoted = [each.node for each in active if each.clone == clone and each.role == PROMOTED]
@@ -128,66 +121,53 @@ def misplaced(health: Health, wanted: Mapping[str, int], nodes: Sequence[str], p
 
 def failures(evidence: Evidence) -> Assessment:
     """Check that no failure blocks a resource and no fencing is pending. Recovered failures are only listed."""
-    views, trees, problems, unknowns = _views(evidence)
+    views, problems, unknowns = _views(evidence)
     best = _preferred_node(views)
     if not best:
         return Assessment("", tuple(problems), (*unknowns, "no node returned its failures"))
-    problems += blocking_failures(trees[best])
+    problems += blocking_failures(views[best])
     problems += [f"{e.resource} is blocked on {e.node or 'no node'}" for e in views[best].instances if e.blocked]
     past = [str(failure) for failure in views[best].failures]
     summary = f"{len(past)} recovered failures: {'; '.join(past)[:300]}" if past else "none recorded"
     return Assessment(summary, tuple(problems))
 
 
-def blocking_failures(root: etree._Element) -> list[str]:
-    """Describe fail counts that have reached migration-threshold, and pending fencing, in crm_mon's XML."""
-    problems = []
-    for history in root.iterfind("node_history/node/resource_history"):
-        count = _number(history.get("fail-count"))
-        threshold = _number(history.get("migration-threshold")) or INFINITY
-        if count >= threshold:
-            node = history.getparent().get("name")  # type: ignore[union-attr]
-            count_text = "INFINITY" if count >= INFINITY else str(count)
-            problems.append(f"{history.get('id')} has failed {count_text} times on {node}: migration-threshold reached")
-    for event in root.iterfind("fence_history/fence_event"):
-        if event.get("status") == "pending":
-            problems.append(f"fencing ({event.get('action')}) of {event.get('target')} is pending")
-    return problems
-
-
-def _number(text: str | None) -> int:
-    if not text:
-        return 0
-    return INFINITY if text.upper().lstrip("+") == "INFINITY" else int(text)
+def blocking_failures(status: ClusterStatus) -> list[str]:
+    """Describe fail counts that have reached migration-threshold, and pending fencing."""
+    problems = [
+        f"{each.resource} has failed {'INFINITY' if each.count >= INFINITY else each.count} times on {each.node}: "
+        "migration-threshold reached"
+        for each in status.fail_counts
+        if each.count >= each.threshold
+    ]
+    return problems + [f"fencing ({action}) of {node} is pending" for action, node in status.pending_fencing]
 
 
 def maintenance(evidence: Evidence) -> Assessment:
     """Check that nothing is in maintenance mode, in standby, unmanaged or disabled."""
-    views, trees, problems, unknowns = _views(evidence)
+    views, problems, unknowns = _views(evidence)
     best = _preferred_node(views)
     if not best:
         return Assessment("", tuple(problems), (*unknowns, "no node returned its state"))
-    return Assessment("everything is managed", (*problems, *unmanaged(trees[best])))
+    return Assessment("everything is managed", (*problems, *unmanaged(views[best])))
 
 
-def unmanaged(root: etree._Element) -> list[str]:
-    """Describe the settings in crm_mon's XML that keep Pacemaker from running or managing resources."""
+def unmanaged(status: ClusterStatus) -> list[str]:
+    """Describe the settings that keep Pacemaker from running or managing resources."""
     problems = []
-    options = root.find("summary/cluster_options")
     for flag in ("maintenance-mode", "stop-all-resources"):
-        if options is not None and options.get(flag) == "true":
+        if status.options.get(flag) == "true":
             problems.append(f"the cluster has {flag} set")
-    if options is not None and options.get("stonith-enabled") == "false":
+    if status.options.get("stonith-enabled") == "false":
         problems.append("the cluster has fencing disabled")
-    for node in root.iterfind("nodes/node"):
-        for flag in ("maintenance", "standby", "standby_onfail"):
-            if node.get(flag) == "true":
-                problems.append(f"{node.get('name')} is in {flag.replace('_', ' ')}")
-    for resource in root.iterfind("resources//resource"):
-        if resource.get("managed") == "false":
-            problems.append(f"{resource.get('id')} is not managed")
-        if (resource.get("target_role") or "").lower() in ("stopped", "slave", "unpromoted"):
-            problems.append(f"{resource.get('id')} has target-role={resource.get('target_role')}")
+    for node in status.nodes:
+        flags = {"maintenance": node.maintenance, "standby": node.standby, "standby onfail": node.standby_on_fail}
+        problems += [f"{node.name} is in {flag}" for flag, is_set in flags.items() if is_set]
+    for each in status.instances:
+        if not each.managed:
+            problems.append(f"{each.resource} is not managed")
+        if each.target_role.lower() in ("stopped", "slave", "unpromoted"):
+            problems.append(f"{each.resource} has target-role={each.target_role}")
     return list(dict.fromkeys(problems))
 
 

@@ -1,0 +1,164 @@
+"""A lab's containers as the :class:`~quorate.lab.cluster.power.Power` and ``Machines`` of its cluster."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from http import HTTPStatus
+from typing import TYPE_CHECKING
+
+import docker
+import docker.errors
+
+from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
+from quorate.lab.docker import containers, disks, engine, fence_gateway
+from quorate.lab.docker.archive import regular_files
+from quorate.lab.layout import GATEWAY, Layout
+from quorate.lab.services import Service
+from quorate.lib.errors import Failed
+
+if TYPE_CHECKING:
+    from docker.models.containers import Container
+
+_EXIT_TIMEOUT = 10.0
+"""Seconds to wait for a killed container to exit."""
+_KILLED = 137
+"""The exit code after SIGKILL."""
+
+
+class DockerMachines:
+    """Implements ``Power`` and ``Machines``, which document the methods, for the containers of *layout*."""
+
+    def __init__(self, client: docker.DockerClient, layout: Layout) -> None:
+        self._client = client
+        self._layout = layout
+
+    def container(self, name: str) -> Container:
+        """Return the container of a node or another server. Raises Failed if it does not exist."""
+        if container := self._find(name):
+            return container
+        raise Failed(f"node {name} of the lab {self._layout.name!r} does not exist: run `quorate lab up`")
+
+    def _find(self, name: str) -> Container | None:
+        if name != GATEWAY:
+            self._layout.address(name)
+        with engine.errors(f"cannot inspect node {name}"), suppress(docker.errors.NotFound):
+            return self._client.containers.get(self._layout.container(name))
+        return None
+
+    def containers(self) -> dict[str, Container]:
+        """Return the existing containers by the name of their node or server."""
+        with engine.errors("cannot list the lab's containers"):
+            found = containers.of_lab(self._client, self._layout.name)
+        return {each.labels.get(engine.NODE_LABEL) or each.labels.get(engine.ROLE_LABEL, ""): each for each in found}
+
+    # -- Power --------------------------------------------------------------------------------------------------------
+
+    def state(self, node: str) -> BootState:
+        """A container's start time identifies its boot. A missing container is off."""
+        container = self._find(node)
+        if container is None:
+            return BootState(OFF, "")
+        status = {"running": RUNNING, "paused": PAUSED}.get(container.status, OFF)
+        return BootState(status, str(container.attrs["State"]["StartedAt"]))
+
+    def off(self, node: str) -> None:
+        with engine.errors(f"node {node} cannot be powered off"):
+            try:
+                self.container(node).kill()
+            except docker.errors.APIError as error:
+                if error.status_code != HTTPStatus.CONFLICT:  # it is off already
+                    raise
+
+    def on(self, node: str) -> None:
+        with engine.errors(f"node {node} cannot be powered on"):
+            self.container(node).start()
+
+    # -- Machines -----------------------------------------------------------------------------------------------------
+
+    def version(self) -> str:
+        with engine.errors("cannot read Docker's version"):
+            return str(self._client.version().get("Version", ""))
+
+    def problems(self) -> tuple[str, ...]:
+        found, problems = self.containers(), []
+        for name in (*(node.name for node in self._layout.nodes), GATEWAY):
+            container, expected = found.get(name), self._layout.hosts[name]
+            if container is None:
+                problems.append(f"{name} does not exist")
+            elif container.status == "running":
+                endpoint = container.attrs["NetworkSettings"]["Networks"].get(self._layout.network) or {}
+                if (address := endpoint.get("IPAddress")) != expected:
+                    problems.append(f"{name} has the address {address or '(none)'} in the lab, not {expected}")
+                if name == GATEWAY and (problem := _gateway_problem(expected)):
+                    problems.append(f"the fencing gateway {problem}")
+            elif name == GATEWAY:
+                problems.append(f"{name} is {container.status}")
+        return tuple(problems)
+
+    def pause(self, node: str) -> None:
+        with engine.errors(f"node {node} cannot be paused"):
+            self.container(node).pause()
+
+    def resume(self, node: str) -> None:
+        with engine.errors(f"node {node} cannot be resumed"):
+            self.container(node).unpause()
+
+    def shut_down(self, node: str, timeout: int) -> bool:
+        with engine.errors(f"node {node} cannot be shut down"):
+            self.container(node).stop(timeout=timeout)
+        return bool(self.container(node).attrs["State"]["ExitCode"] != _KILLED)
+
+    def cut_power(self, node: str) -> None:
+        """Stop the disks before killing the node. Killing it first would give the kernel seconds to write back."""
+        own = disks.disks_of(self._layout.name, (node,))
+        try:
+            for disk in own:
+                disk.drop_unsynced_writes()
+        finally:
+            self.off(node)
+            # Docker releases the volumes before it reports the exit.
+            with engine.errors(f"node {node} did not exit"):
+                self.container(node).wait(timeout=_EXIT_TIMEOUT)
+            for disk in own:
+                disk.remount()
+
+    def disk(self, node: str, service: Service) -> disks.Disk:
+        return disks.Disk(self._layout.name, node, service)
+
+    def missing_disk_reason(self, node: str, service: Service | None = None) -> str:
+        container = self.container(node)
+        wanted = (self.disk(node, service),) if service else disks.disks_of(self._layout.name, (node,))
+        return next(filter(None, (disks.missing_reason(container, disk) for disk in wanted)), "")
+
+    def switch_fence_device(self, *, on: bool) -> None:
+        with engine.errors(f"cannot {'start' if on else 'stop'} the fencing gateway"):
+            if on:
+                self.container(GATEWAY).start()
+            else:
+                self.container(GATEWAY).stop(timeout=1)
+        if not on and self.state(GATEWAY).status == RUNNING:
+            raise Failed("the fencing gateway is still running")
+
+    def console(self, name: str, *, lines: int | None = None, since: float | None = None) -> str:
+        with engine.errors(f"cannot read the console of {name}"):
+            output = self.container(name).logs(
+                timestamps=True, tail=lines or "all", since=int(since) if since else None
+            )
+        return output.decode("utf-8", "replace")
+
+    def files(self, node: str, path: str) -> Iterator[tuple[str, bytes]]:
+        with engine.errors(f"node {node}: Docker could not read {path}"), suppress(docker.errors.NotFound):
+            stream, _ = self.container(node).get_archive(path)
+            for name, content in regular_files(stream):
+                yield f"{path.rpartition('/')[0]}/{name}", content
+
+
+def _gateway_problem(address: str, timeout: float = 2.0) -> str:
+    """Return an empty string if the gateway sends its nonce, or else a description of the failure."""
+    try:
+        with socket.create_connection((address, fence_gateway.PORT), timeout) as sock:
+            return "" if sock.recv(64) else "closes the connection"
+    except OSError as error:
+        return f"does not answer ({error})"
