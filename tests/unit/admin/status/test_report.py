@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from quorate.admin.doctor.node import Node, Request
 from quorate.admin.doctor.resources import Resource
+from quorate.admin.status import observe
 from quorate.admin.status.command import OBSERVE, collect, main, show
 from quorate.admin.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.admin.status.observe import Check, Observation
@@ -21,6 +22,7 @@ from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
 from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
+from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.remote import Answer, Call, FakeRemote
@@ -241,3 +243,26 @@ def test_restart_loop_shows_the_exit_reason() -> None:
 def test_missing_safeguard_warns_but_leaves_the_resource_available() -> None:
     found = report(crm_mon(), **dict.fromkeys(NODES, Check(True, True, missing_safeguard="No guard")))
     assert (found.summary, found.unavailable) == ("WARNING: n1, n2, n3: No guard", ())
+
+
+@pytest.mark.parametrize("attrd_answers", [True, False])
+def test_a_node_reports_what_it_knows_about_the_others(attrd_answers: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise OcfError(ERR_GENERIC, "attrd is down")
+
+    cluster = FakeCluster(NODES)
+    FakeHost("n3", cluster).attributes.set("quorate-db", "non-primary:u")
+    host = FakeHost("n1", cluster)
+    primitive = '<primitive id="db" class="ocf" provider="quorate" type="galera"/>'
+    cib = (
+        f"<cib><configuration><nodes><node uname='n1'/></nodes><resources>{primitive}</resources></configuration></cib>"
+    )
+    for program, output in {"cibadmin": cib, "crm_node": "n1", "crm_mon": crm_mon()}.items():
+        host.commands[program] = Result(0, output, "")
+    monkeypatch.setattr(observe, "RealHost", lambda: host)
+    monkeypatch.setattr(observe, "check", lambda *_: SYNCED)
+    if not attrd_answers:
+        monkeypatch.setattr(type(host.attributes), "all", refuse)
+    found = build_report([Observation.decode("host", observe.observe().encode(), "")])
+    expected = ("n3", Verdict.WARNING) if attrd_answers else ("", Verdict.UNKNOWN)
+    assert [(row.node, row.verdict) for row in found.problems] == [expected]
