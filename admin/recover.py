@@ -311,13 +311,13 @@ def _stop_server(agent: Clustered, timeout: int) -> None:
     """Have Pacemaker stop the local server, and wait until it is gone. The caller's lock prevents the next start."""
     host, resource, node = agent.host, agent.context.instance, agent.node()
     _renew_deadline(agent)
-    if agent.main_process() or agent.data_users():
+    if agent.processes.main() or agent.data_users():
         if unmanaged := host.attributes.unmanaged_reason(resource, node):
             raise Refused(f"The server is running, and Pacemaker cannot stop it ({unmanaged}). Stop it first")
         print(f"Waiting for Pacemaker to stop {resource} on {node} ...", flush=True)
         _crm_resource(host, "--fail", resource, node)
     deadline = Deadline(host.clock, timeout)
-    while agent.main_process() or agent.data_users():
+    while agent.processes.main() or agent.data_users():
         if deadline.passed():
             raise Refused(f"A server still uses the data after {timeout} s. Stop it first. The data was not changed")
         host.clock.sleep(POLL_INTERVAL)
@@ -355,7 +355,7 @@ def _describe_rebuild(agent: Clustered, serving: list[str], target: str, caveat:
     ]
     if not rebuild.is_majority(len(serving), len(agent.peers())):
         lines.append(f"NO MAJORITY IS RUNNING: {node} may have acknowledged writes that the cluster will then lack.")
-    if not serving and agent.main_process():
+    if not serving and agent.processes.main():
         lines.append(f"{node} runs the only server, which will be stopped.")
     return "\n".join(filter(None, lines))
 

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from quorate.agents import registry
-from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
@@ -23,7 +24,7 @@ _UNITS = {
     **{
         name: each.name
         for each in registry.SERVICE_AGENTS
-        if issubclass(each, OsloService)
+        if issubclass(each, (ApiService, RpcService))
         for name in (each.name, each.default_unit)
     },
     "neutron-server": "neutron-api",

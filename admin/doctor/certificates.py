@@ -11,7 +11,8 @@ from datetime import datetime, timezone
 from quorate.admin.doctor.model import ERROR, WARNING, Check, Finding
 from quorate.admin.doctor.node import Node, Service
 from quorate.agents.galera.layout import server_options
-from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
 
 WARNING_DAYS = 60
 _DAY = 86400
@@ -99,7 +100,7 @@ def _files_of(node: Node, service: Service) -> Iterator[tuple[str, bool]]:
     elif service.name == "dashboard" or service.get("unit") == "apache2":
         for directory in ("conf-enabled", "sites-enabled"):
             yield from _named_in(node, _APACHE, *_listed(node, f"/etc/apache2/{directory}", (".conf",)))
-    elif isinstance(agent := service.agent, OsloService):
+    elif isinstance(agent := service.agent, (ApiService, RpcService)):
         yield from ((path, False) for path in _listed(node, f"/etc/{agent.project}/ssl/public", (".crt",)))
         yield from _named_in(node, _UWSGI, f"/etc/default/{agent.default_file or agent.default_unit}")
         yield from _named_in(node, _OSLO, *_listed(node, f"{service.get('config')}.d", (".conf",)))

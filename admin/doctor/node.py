@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.admin.doctor.resources import QUORATE, Resource, members, read_cib, resources_on
 from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.supervised import Supervised
 from quorate.lib.system import systemd
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import BASE_PATH
@@ -76,12 +76,12 @@ class Service:
     @property
     def unit(self) -> str:
         """The service's systemd unit, even under direct supervision, or ""."""
-        return self.agent.unit_name() if isinstance(self.agent, Supervised) and self.get("unit") else ""
+        return self.agent.unit_name() if isinstance(self.agent, Daemon) and self.get("unit") else ""
 
     @property
     def uses_systemd(self) -> bool:
         """Whether our agent would start :attr:`unit`."""
-        return isinstance(self.agent, Supervised) and self.agent.uses_systemd()
+        return isinstance(self.agent, Daemon) and self.agent.uses_systemd()
 
     @property
     def peers(self) -> dict[str, str]:

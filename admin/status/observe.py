@@ -134,7 +134,7 @@ def _check_instance(agent: Daemon, node: Node) -> Check:
     process = None
     try:
         # During maintenance, no monitor adopts a server that was restarted by hand.
-        process = agent.main_process() or next(iter(agent.servers_on_data()), None)
+        process = agent.processes.main() or next(iter(agent.servers_on_data()), None)
         if isinstance(agent, Clustered):
             agent.require_not_diverged()
         if process is None:

@@ -188,11 +188,11 @@ class Clustered(Daemon):
         # Clear the state first, so that no peer joins a service that is about to stop.
         StateStore(self.context).clear()
 
-    def terminate(self, deadline: Deadline | None = None) -> None:
+    def terminate(self, deadline: Deadline) -> None:
         # A suspended member must not resume, even to shut down. A broker that boots at that moment would copy its
         # outdated tables and lose messages. Galera's survivors would disagree on whether it is alive, and then
         # exclude each other, which ends the primary component.
-        process = self.main_process()
+        process = self.processes.main()
         if process and process.stopped:
             self.log.warning(f"{self.context.action}: killing {processes.describe([process])}: suspended by a signal")
             self.host.kill(process.pid, processes.SIGKILL)

@@ -195,10 +195,7 @@ class Galera(Clustered):
     # --- start
 
     def command(self) -> Command:
-        return self.server_command()
-
-    def server_command(self, *extra: str) -> Command:
-        """Return the server's command line, with the *extra* bootstrap or join options."""
+        """Return the server's command line, to which a start appends the bootstrap or join options."""
         params = self.params
         peers = self.peers()
         node = self.node()
@@ -212,7 +209,6 @@ class Galera(Clustered):
             f"--wsrep-node-name={node}",
             f"--wsrep-node-address={with_port(peers[node], params.number('group_port'))}" if node in peers else "",
             *params.text("options").split(),
-            *extra,
         ]
         return Command([arg for arg in argv if arg], user=params.text("user"), log=params.text("log"))
 
@@ -241,7 +237,8 @@ class Galera(Clustered):
     def start_procedure(self) -> Start:
         from quorate.agents.galera.start import Start
 
-        return Start(self.context, self.params, self.deadline, self.store(), self.datadir(), self.client(), server=self)
+        store, datadir, client = self.store(), self.datadir(), self.client()
+        return Start(self.params, store, datadir, client, self.startup, self.command(), self.on_running)
 
     def launch(self) -> None:
         self._launched = True
@@ -305,17 +302,17 @@ class Galera(Clustered):
     def before_stop(self) -> None:
         self.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
         super().before_stop()
-        if self.datadir().joining and self.pid_record() and not self.main_process():
+        if self.datadir().joining and self.processes.record() and not self.processes.main():
             from quorate.agents.galera.transfer import record_failure
 
             record_failure(self.store(), self.host.files.tail(self.params.text("log"), LOG_LINES))
 
-    def terminate(self, deadline: Deadline | None = None) -> None:
+    def terminate(self, deadline: Deadline) -> None:
         from quorate.agents.galera.transfer import end_helpers
 
-        if (main := self.main_process()) and not main.stopped:
-            until = Deadline(self.host.clock, min(HELPER_TIMEOUT, (deadline or self.deadline).remaining() / 3))
-            self.best_effort("ending the SST", lambda: end_helpers(self.host, main, self.service_processes, until))
+        if (main := self.processes.main()) and not main.stopped:
+            until = Deadline(self.host.clock, min(HELPER_TIMEOUT, deadline.remaining() / 3))
+            self.best_effort("ending the SST", lambda: end_helpers(self.host, main, self.processes.members, until))
         super().terminate(deadline)
 
     def port_block(self) -> PortBlock:
@@ -390,7 +387,7 @@ class Galera(Clustered):
         except ReplicationOff as error:
             if self._launched:
                 # The configuration is wrong, and no client has been directed here yet.
-                self.abort_start()
+                self.startup.abort()
                 raise OcfError(ERR_GENERIC, error.detail) from None
             if len(self.peers()) > 1 and self.datadir().last_cluster() != NO_UUID:
                 from quorate.agents.galera.divergence import REPLICATION_OFF
@@ -474,10 +471,10 @@ class Galera(Clustered):
         from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS, follow_transfer
 
         datadir = self.datadir()
-        if datadir.joining and (main := self.main_process()):
+        if datadir.joining and (main := self.processes.main()):
             idle = min(age(self.host, main), self.host.clock.time() - datadir.last_change())
             return follow_transfer(self.store(), datadir, self.log, idle, self.params.seconds("transfer_stall_timeout"))
         # A server that this agent did not start has no marker.
-        if error.refused and any(process.comm.startswith("wsrep_sst") for process in self.service_processes()):
+        if error.refused and any(process.comm.startswith("wsrep_sst") for process in self.processes.members()):
             return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)
         return None

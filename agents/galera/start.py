@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from collections.abc import Callable
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
@@ -32,14 +32,14 @@ from quorate.agents.galera.state import (
     NodeState,
 )
 from quorate.agents.galera.stop import confirm_eviction
-from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.startup import Startup
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
-from quorate.lib.system.process import BASE_PATH, TAG, PidRecord, read_recorded_process
+from quorate.lib.system.process import BASE_PATH, TAG
 
 # All times are in seconds. Each poll runs several Pacemaker commands.
 POLL_INTERVAL = 0.5
@@ -65,46 +65,31 @@ DRY_RUN_TIMEOUT = 10.0
 LOG_LINES = 500
 
 
-class Server(Protocol):
-    """The process control that a start needs. See :class:`quorate.lib.ocf.daemon.Daemon`."""
-
-    def server_command(self, *extra: str) -> Command: ...
-    def require_datadir_unused(self) -> None: ...
-    def spawn(self, command: Command) -> None: ...
-    def pid_record(self) -> PidRecord | None: ...
-    def check_deadline(self) -> Deadline: ...
-    def startup_problem(self) -> str: ...
-    def wait_until_ready(self, deadline: Deadline) -> None: ...
-    def on_running(self) -> None: ...
-    def abort_start(self) -> None: ...
-    def log_excerpt(self) -> str: ...
-    def logged_error(self) -> str: ...
-    def boot_log(self, lines: int) -> list[str]: ...
-
-
 class Start:
-    """One start action, which must finish before *deadline*."""
+    """One start action, which runs *command* through *startup*, and calls *on_running* once the server is ready."""
 
     def __init__(
         self,
-        context: Context,
         params: Params,
-        deadline: Deadline,
         store: GaleraStore,
         datadir: Datadir,
         client: GaleraClient,
-        server: Server,
+        startup: Startup,
+        command: Command,
+        on_running: Callable[[], None],
     ) -> None:
-        self._context = context
+        context = startup.processes.context
         self._host = context.host
         self._log = context.log
         self._instance = context.instance
         self._params = params
-        self._deadline = deadline
+        self._deadline = startup.processes.deadline
         self._store = store
         self._datadir = datadir
         self._client = client
-        self._server = server
+        self._startup = startup
+        self._command = command
+        self._on_running = on_running
         self._me = store.node()
         self._peers = tuple(store.peers())
         self._absent = store.absent()
@@ -294,7 +279,7 @@ class Start:
         try:
             self.bootstrap(own)
         except OcfError as error:
-            if self._server_is_alive():
+            if self._startup.processes.main():
                 raise
             self._store.record_failed_start()
             # The flag would elect this node again. But if a peer is absent, it is now the only proof of our data.
@@ -307,13 +292,13 @@ class Start:
         """Return the error for a server that has exited: its own words, and the command that rebuilds the node."""
         if error.reason == DISABLED:
             return error
-        if failure := transfer.find_failure(self._server.boot_log(LOG_LINES)):
+        if failure := transfer.find_failure(self._startup.boot_log(LOG_LINES)):
             return OcfError(ERR_GENERIC, f"SST{f' from {failure[0]}' if failure[0] else ''} failed: {failure[1]}")
-        return advise_rebuild(self._server.logged_error() or error.reason, self._instance, self._me)
+        return advise_rebuild(self._startup.logged_error() or error.reason, self._instance, self._me)
 
-    def _server_is_alive(self) -> bool:
-        record = self._server.pid_record()
-        return bool(record and read_recorded_process(self._host, record))
+    def _spawn(self, *extra: str) -> None:
+        command = self._command
+        self._startup.spawn(Command([*command.argv, *extra], user=command.user, log=command.log))
 
     def _wait_for_acknowledgement(self, elected_by: dict[str, NodeState]) -> dict[str, NodeState]:
         """Wait until attrd shows our BOOT, and the peers have dropped their views or we have lost the election.
@@ -324,7 +309,7 @@ class Start:
         Returns:
             The current states, with the views that they had in *elected_by*.
         """
-        deadline = Deadline(self._host.clock, self._deadline.at_most(PEER_START_TIMEOUT))
+        deadline = self._deadline.within(PEER_START_TIMEOUT)
         while True:
             current = self._store.node_states()
             confirmed = self._me in current and current[self._me].phase == BOOT
@@ -347,7 +332,7 @@ class Start:
             self._log.info(f"start: bootstrapping {where}, which left the primary component earlier")
             return
         self._log.warning(f"start: forced bootstrap {where}; later transactions there may be lost")
-        deadline = Deadline(self._host.clock, self._deadline.at_most(PEER_START_TIMEOUT))
+        deadline = self._deadline.within(PEER_START_TIMEOUT)
         while True:
             stored = self._recovery.timelines()
             pending = [name for name in states if name not in decision.without and stored.get(name) != target]
@@ -364,9 +349,9 @@ class Start:
         self._recovery.publish()
         self._datadir.prepare_bootstrap(own.uuid, own.seqno)
         extra = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_position_option(own))
-        self._server.spawn(self._server.server_command(*extra))
-        self._server.wait_until_ready(self._deadline)
-        self._server.on_running()
+        self._spawn(*extra)
+        self._startup.wait_until_ready(self._deadline)
+        self._on_running()
 
     # --- join
 
@@ -392,7 +377,7 @@ class Start:
         try:
             return self.join(own, cluster)
         except OcfError as error:
-            if self._server_is_alive():
+            if self._startup.processes.main():
                 raise
             if self._datadir.members():
                 # It crashed as a member. A server that found no primary component is not at fault.
@@ -408,7 +393,7 @@ class Start:
 
     def join(self, own: NodeState, cluster: str) -> bool:
         """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
-        server, clock = self._server, self._host.clock
+        startup, clock, check_timeout = self._startup, self._host.clock, self._params.seconds("check_timeout")
         settings = layout.server_options(self._host, self._params, self._deadline)
         layout.require_state_in_datadir(settings, self._datadir.path)
         # The data is about to change, so the published position must no longer count in an election.
@@ -423,7 +408,7 @@ class Start:
         # rsync overwrites files in place, so their names would not show that it has begun.
         replaces_files = "rsync" not in settings.get("wsrep_sst_method", "rsync")
         self._datadir.begin_join(cluster, own.seqno if start_position and replaces_files else -1)
-        server.spawn(server.server_command(self._cluster_address(), *start_position))
+        self._spawn(self._cluster_address(), *start_position)
         primary_seen_at = connected_at = in_primary_at = clock.monotonic()
         entered_view_at: float | None = None
         while True:
@@ -432,32 +417,32 @@ class Start:
                 self._publish(NodeState(SYNC, own.uuid))
             problem = self._joiner_problem()
             if not problem:
-                server.on_running()
+                self._on_running()
                 return True
             now = clock.monotonic()
-            error = None if entered_view_at is None else self._client.problem(server.check_deadline())
+            error = None if entered_view_at is None else self._client.problem(self._deadline.within(check_timeout))
             if not isinstance(error, Disconnected):
                 connected_at = now
             elif now - connected_at > DISCONNECTED_TIMEOUT:
                 self._log.warning(f"start: restarting the server, which disconnected after joining: {problem}")
-                server.abort_start()
+                startup.abort()
                 return False
             in_primary_at = in_primary_at if isinstance(error, NotPrimary) else now
             states = self._store.node_states()
             if any(state.phase in (RUN, BOOT) for name, state in states.items() if name != self._me):
                 primary_seen_at = now
                 if now - in_primary_at > NON_PRIMARY_TIMEOUT:
-                    raise OcfError(ERR_GENERIC, f"Left the primary component while joining{server.log_excerpt()}")
+                    raise OcfError(ERR_GENERIC, f"Left the primary component while joining{startup.log_excerpt()}")
                 if not isinstance(error, NotPrimary) and self._leave_transfer_to_monitor(cluster, entered_view_at):
                     return True
             timeout = DEAD_PEER_TIMEOUT if election.peer_needs_recovery(self._me, states) else NO_PRIMARY_TIMEOUT
             if now - primary_seen_at > timeout:
                 self._log.warning(f"start: no primary component is left to join; repeating the election: {problem}")
-                server.abort_start()
+                startup.abort()
                 return False
             if self._deadline.passed():
                 raise OcfError(
-                    ERR_GENERIC, f"Join timed out after {self._deadline.length:.0f} s: {problem}{server.log_excerpt()}"
+                    ERR_GENERIC, f"Join timed out after {self._deadline.length:.0f} s: {problem}{startup.log_excerpt()}"
                 )
             self._wait_for_next_poll()
 
@@ -478,10 +463,10 @@ class Start:
     def _joiner_problem(self) -> str:
         """Return why the server is not ready, or "". If it has exited, raise OcfError only while a peer is running."""
         try:
-            return self._server.startup_problem()
+            return self._startup.problem()
         except OcfError:
             peers_up = any(state.phase == RUN for name, state in self._store.node_states().items() if name != self._me)
-            if peers_up or self._server_is_alive():
+            if peers_up or self._startup.processes.main():
                 raise
             return "the server exited and no peer is running"
 
@@ -508,20 +493,19 @@ class Start:
 
     def _rejected_options(self) -> set[str]:
         timeout = self._deadline.at_most(DRY_RUN_TIMEOUT)
-        return options.rejected_by_dry_run(self._host, self._server.server_command(), timeout)
+        return options.rejected_by_dry_run(self._host, self._command, timeout)
 
     def position(self) -> NodeState:
         """Return the state of the datadir. See :func:`read_position` for errors."""
         return read_position(self._datadir, self._wsrep_recover, self._log)
 
     def _wsrep_recover(self) -> Result:
-        self._server.require_datadir_unused()
-        command = self._server.server_command(self._cluster_address())
+        self._startup.require_datadir_unused()
         return self._host.run(
-            [*command.argv, "--wsrep-recover", "--skip-log-error", "--skip-networking"],
+            [*self._command.argv, self._cluster_address(), "--wsrep-recover", "--skip-log-error", "--skip-networking"],
             # Crash recovery is not repeated, so the real start needs little time afterwards.
             timeout=self._deadline.share(0.9).remaining(),
-            user=command.user,
+            user=self._command.user,
             # Tagged, so that a stop finds it if this agent is killed meanwhile.
             env={"PATH": BASE_PATH, "LANG": "C.UTF-8", TAG: self._instance},
         )

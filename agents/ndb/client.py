@@ -81,7 +81,7 @@ class ManagementClient:
         first_error = ""
         responded = False
         for address in self._addresses:
-            limit = Deadline(self._host.clock, deadline.at_most(STATUS_TIMEOUT))
+            limit = deadline.within(STATUS_TIMEOUT)
             try:
                 statuses = status(self._host, address, node_type, limit, self._certificate)
             except HealthCheckError as error:

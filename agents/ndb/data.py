@@ -175,7 +175,10 @@ class NdbData(NdbNode):
 
         store = self.store()
         try:
-            Start(self.context, self.params, self.deadline, store, self.management_client(), data_node=self).run()
+            client, own_id, groups = self.management_client(), self.own_id(), self.groups()
+            Start(
+                self.params, store, client, self.startup, own_id, groups, self.node_command, self.announce_running
+            ).run()
         except Exception:
             # Peers must not wait for this node: Pacemaker retries it only after their starts have returned.
             store.clear()
@@ -183,19 +186,11 @@ class NdbData(NdbNode):
 
     def boot_log(self, lines: int) -> list[str]:
         """Return the error log's entry for the current process, which is the only place that says why it exited."""
-        record = self.pid_record()
-        error = self.error_of(record.pid) if record else ""
+        from quorate.agents.ndb.error_log import read_error
+
+        pid = self.processes.pid()
+        error = read_error(self.host.files, self.params.text("datadir"), self.own_id(), pid) if pid else ""
         return [f"ERROR -- {error}"] if error else []
-
-    def error_of(self, pid: int) -> str:
-        """Return the error on which the data node with this *pid* exited, or ""."""
-        from quorate.agents.ndb.error_log import find_error
-
-        try:
-            text = self.host.files.read(f"{self.params.text('datadir')}/ndb_{self.own_id()}_error.log")
-        except OSError:
-            return ""
-        return find_error(text.decode("utf-8", "replace"), pid)
 
     def on_running(self) -> None:
         self.store().publish_running()
@@ -229,8 +224,8 @@ class NdbData(NdbNode):
 
         deadline = self.deadline.share(GRACEFUL_STOP_SHARE)
         try:
-            record = self.pid_record()
-            if record and self.main_process():
+            record = self.processes.record()
+            if record and self.processes.main():
                 # A node restart that is interrupted here has not failed.
                 self.store().forget_restart()
                 # NDB would refuse to stop the last node of a second cluster, which would go on accepting writes.
@@ -318,7 +313,7 @@ class NdbData(NdbNode):
     def require_not_diverged(self) -> None:
         from quorate.agents.ndb.election import divergence
 
-        if self.main_process():
+        if self.processes.main():
             return
         store = self.store()
         running = {node: state for node, state in store.node_states().items() if state.phase == RUN}

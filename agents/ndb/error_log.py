@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Files
 
-def find_error(text: str, pid: int) -> str:
+
+def read_error(files: Files, datadir: str, node_id: int, pid: int) -> str:
     """Return the error of process *pid* as one line, or "" if it has none. The file is a ring of entries."""
+    try:
+        text = files.read(f"{datadir}/ndb_{node_id}_error.log").decode("utf-8", "replace")
+    except OSError:
+        return ""
     for entry in text.split("***EOM***"):
         fields = {name: value.strip() for name, _, value in (line.partition(": ") for line in entry.splitlines())}
         if fields.get("Pid", "").partition(" ")[0] == str(pid):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from collections.abc import Callable
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.decision import Decision, Step
@@ -12,15 +12,14 @@ from quorate.agents.common.timeline import Survey
 from quorate.agents.ndb import checkpoint, config, sysfile
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementClient, ManagementUnavailable, NodeStatus
 from quorate.agents.ndb.election import check_join, decide, launch_is_obsolete, peer_needs_recovery, peers_not_starting
+from quorate.agents.ndb.error_log import read_error
 from quorate.agents.ndb.monitor import current_config_digest
 from quorate.agents.ndb.state import EMPTY, RUN, TRANSFER, UNREACHABLE, UNREADABLE, WAIT, DataNodeStore, NodeState
-from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.startup import Startup
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
-from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import PidRecord
 
 # All times are in seconds. Each poll runs several Pacemaker commands.
 POLL_INTERVAL = 0.5
@@ -34,44 +33,42 @@ LAST_WAITING_PHASE = 1
 PEER_FAILED = "(error 2308)"
 
 
-class DataNode(Protocol):
-    """The identity and process control that a start needs. See :class:`quorate.lib.ocf.daemon.Daemon`."""
-
-    def own_id(self) -> int: ...
-    def groups(self) -> tuple[tuple[str, ...], ...]: ...
-    def node_command(self, without: tuple[str, ...]) -> Command: ...
-    def spawn(self, command: Command) -> None: ...
-    def check_deadline(self) -> Deadline: ...
-    def startup_problem(self) -> str: ...
-    def announce_running(self) -> None: ...
-    def abort_start(self) -> None: ...
-    def log_excerpt(self) -> str: ...
-    def pid_record(self) -> PidRecord | None: ...
-    def error_of(self, pid: int) -> str: ...
-
-
 class Start:
-    """One start action, which must finish before *deadline*."""
+    """One start action, which runs the data node through *startup*.
+
+    Args:
+        own_id: This data node's id.
+        groups: The node names in each node group.
+        command: Returns the command that starts the data node without waiting for the given nodes.
+        announce_running: Called once the data node has started.
+    """
 
     def __init__(
         self,
-        context: Context,
         params: Params,
-        deadline: Deadline,
         store: DataNodeStore,
         client: ManagementClient,
-        data_node: DataNode,
+        startup: Startup,
+        own_id: int,
+        groups: tuple[tuple[str, ...], ...],
+        command: Callable[[tuple[str, ...]], Command],
+        announce_running: Callable[[], None],
     ) -> None:
+        context = startup.processes.context
         self._host = context.host
         self._log = context.log
         self._resource = context.instance
         self._params = params
-        self._deadline = deadline
+        self._deadline = startup.processes.deadline
         self._store = store
         self._client = client
-        self._data_node = data_node
+        self._startup = startup
+        self._groups = groups
+        self._command = command
+        self._announce_running = announce_running
         self._me = store.node()
         self._peers = tuple(store.peers())
+        self._own_id = own_id
         self._names = config.names_by_id(config.FIRST_DATA_ID, self._peers)
         self._own = NodeState(WAIT)
         # Why its position is UNREADABLE.
@@ -123,7 +120,7 @@ class Start:
 
     def _publish_position(self) -> None:
         """Read the stopped node's system files, and publish its position."""
-        own_id, directory = self._data_node.own_id(), self._params.text("datadir")
+        own_id, directory = self._own_id, self._params.text("datadir")
         if foreign := sysfile.foreign_file_systems(self._host.files, directory, own_id):
             # Treating the directory as empty could create a new cluster beside the old data.
             raise OcfError(
@@ -155,7 +152,7 @@ class Start:
         if self._me in states and states[self._me].attempt != self._own.attempt:
             del states[self._me]
         try:
-            self._statuses = self._client.data_node_statuses(Deadline(self._host.clock, self._deadline.at_most(3.0)))
+            self._statuses = self._client.data_node_statuses(self._deadline.within(3.0))
         except ManagementUnavailable:
             # Keep waiting: the local management node may still be starting.
             self._statuses = {}
@@ -198,7 +195,7 @@ class Start:
 
         With other files, NDB could create an empty cluster. After the correction, that would overwrite the real data.
         """
-        lines = self._client.show_config(self._data_node.own_id(), self._data_node.check_deadline())
+        lines = self._client.show_config(self._own_id, self._deadline.within(self._params.seconds("check_timeout")))
         settings = {name: value for name, _, value in (line.partition("=") for line in lines)}
         if settings.get("Diskless", "0") != "0":
             raise OcfError(ERR_GENERIC, "Diskless would lose all data in an outage: remove it from options of ndb-mgmd")
@@ -224,7 +221,7 @@ class Start:
     def _report_failed_restart(self) -> None:
         """Raise OcfError once if the last data node exited during its node restart, after its start had returned."""
         if pid := self._store.unfinished_restart():
-            cause = self._data_node.error_of(pid) or "it exited without logging an error"
+            cause = self._error_of(pid) or "it exited without logging an error"
             self._store.record_failed_restart(cause)
             raise self._explain_exit(f"Node restart failed: {cause}")
 
@@ -276,7 +273,7 @@ class Start:
         quorate = self._host.attributes.quorate()
         return decide(
             self._me,
-            self._data_node.groups(),
+            self._groups,
             states,
             quorate=quorate,
             ineligible=survey.ineligible,
@@ -294,25 +291,24 @@ class Start:
 
     # --- running the data node
 
-    def _pid(self) -> int:
-        record = self._data_node.pid_record()
-        return record.pid if record else 0
+    def _error_of(self, pid: int) -> str:
+        return read_error(self._host.files, self._params.text("datadir"), self._own_id, pid)
 
     def _launch(self, decision: Decision) -> bool:
         """Start the data node. Return False, with the node stopped, if the election must be repeated."""
-        data_node, clock = self._data_node, self._host.clock
-        data_node.spawn(data_node.node_command(decision.without))
+        startup, clock = self._startup, self._host.clock
+        startup.spawn(self._command(decision.without))
         last_progress_at = last_waiting_at = clock.monotonic()
         while True:
             try:
-                problem = data_node.startup_problem()
+                problem = startup.problem()
             except OcfError as error:
-                raise self._explain_exit(data_node.error_of(self._pid()) or error.reason) from None
+                raise self._explain_exit(self._error_of(startup.processes.pid()) or error.reason) from None
             if not problem:
                 self._adopt_cluster_timeline()
                 self._record_configuration()
                 # This only logs an attrd error, which is no reason to stop a working node.
-                data_node.announce_running()
+                self._announce_running()
                 return True
             now = clock.monotonic()
             try:
@@ -327,7 +323,7 @@ class Start:
                 # NDB's own heartbeats and watchdog end a node restart that hangs or loses its source.
                 self._adopt_cluster_timeline()
                 self._record_configuration()
-                self._store.record_restart(self._pid())
+                self._store.record_restart(startup.processes.pid())
                 self._store.mark_publish_pending()
                 # Until it has started, peers read this as UNREACHABLE, and so do not wait for it.
                 self._store.publish(TRANSFER)
@@ -337,19 +333,21 @@ class Start:
                 last_progress_at = now
             if now - last_progress_at > PEER_START_TIMEOUT:
                 self._log.warning(f"start: stopping the data node to repeat the election: {current.reason}. {problem}")
-                data_node.abort_start()
+                startup.abort()
                 self._publish_position()
                 return False
             if self._deadline.passed():
                 raise OcfError(
                     ERR_GENERIC,
-                    f"Start timed out after {self._deadline.length:.0f} s: {problem}{data_node.log_excerpt()}",
+                    f"Start timed out after {self._deadline.length:.0f} s: {problem}{startup.log_excerpt()}",
                 )
             clock.sleep(POLL_INTERVAL)
 
     def _record_configuration(self) -> None:
         try:
-            digest = current_config_digest(self._client, self._params, self._data_node.check_deadline())
+            digest = current_config_digest(
+                self._client, self._params, self._deadline.within(self._params.seconds("check_timeout"))
+            )
             self._store.save_config_digest(digest)
         except (HealthCheckError, OSError) as error:
             self._log.warning(
@@ -359,7 +357,7 @@ class Start:
 
     def _is_waiting_for_nodes(self) -> bool:
         """Return whether the data node is in a start phase in which it waits for other nodes."""
-        state = self._statuses.get(self._data_node.own_id())
+        state = self._statuses.get(self._own_id)
         return state is None or (state.status != STARTED and state.phase <= LAST_WAITING_PHASE)
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.agents.openstack import health, parameters
+from quorate.agents.openstack import health, oslo_service, parameters
 from quorate.agents.openstack.http_service import HttpService
-from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
+from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, Parameter
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
@@ -17,16 +17,21 @@ if TYPE_CHECKING:
 APACHE_NAMES = ("apache", "httpd")
 
 
-class ApiService(HttpService, OsloService):
+class ApiService(HttpService):
     """An API that runs under uWSGI, under Apache or standalone. Parameters ``binary`` and ``unit`` select the server.
 
-    Attributes:
+    Attributes, besides those in :mod:`.oslo_service`:
+        config_name: The configuration file, if it is not ``PROJECT.conf``.
         listen_options: The options for the address and port of the standalone binary, if there is one.
         listen_section: The section of the configuration that has those options.
         runs_own_command: Whether the standalone binary replaces the command of the default unit.
     """
 
+    project: str
     default_binary = "/usr/bin/uwsgi_python3"
+    default_file = ""
+    database_sections: tuple[str, ...] = ("database",)
+    config_name = ""
     listen_options: tuple[str, str] | None = None
     listen_section = "DEFAULT"
     runs_own_command = False
@@ -40,7 +45,8 @@ class ApiService(HttpService, OsloService):
 
     @classmethod
     def server_parameters(cls) -> tuple[Parameter, ...]:
-        return parameters.api(cls.default_unit, cls.project, cls.default_binary, cls.project_parameters())
+        common = oslo_service.project_parameters(cls.project, cls.config_name)
+        return parameters.api(cls.default_unit, cls.project, cls.default_binary, common)
 
     def create_server(self) -> Server:
         if self._under_apache():
@@ -90,7 +96,7 @@ class ApiService(HttpService, OsloService):
 
     def _describes(self, main: Process) -> bool:
         installed = self.host.files.exists(self.params.text("config"))
-        return installed and bool(health.bound_addresses(self.host, main.pid, self.endpoint().port))
+        return installed and bool(health.bound_addresses(self.host, main.pid, self.health.endpoint().port))
 
     def service_user(self) -> str:
         return "root" if self._under_apache() else super().service_user()
@@ -103,12 +109,18 @@ class ApiService(HttpService, OsloService):
                 ERR_ARGS, f"Apache is configured to serve {self.name}: set unit=apache2, or disable that site"
             )
         super().validate()
-        self.validate_config()
+        oslo_service.validate_config(self.host, self.params)
+
+    def known_secrets(self) -> list[str]:
+        return oslo_service.known_secrets(self.host, self.params)
+
+    def _backend_problem(self, *, deep: bool) -> str:
+        return oslo_service.backend_problem(self.host, self.params, self.database_sections, self.deadline, deep=deep)
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # If the workers are blocked on a dead database, a restart would only prolong the outage.
         if not error.refused and not isinstance(error, TlsVerificationError):
-            problem = self.backend_problem(deep=False) or self._database_rejection(error)
+            problem = self._backend_problem(deep=False) or self._database_rejection(error)
             if problem:
                 return OcfError(DEGRADED, f"Not restarted, because {problem}; {error.detail}")
         return super().diagnose(error)
@@ -125,7 +137,7 @@ class ApiService(HttpService, OsloService):
 
     def deep_check(self) -> None:
         failure = self.client_failure()
-        if (failure is None or failure.rc == DEGRADED) and (problem := self.backend_problem(deep=True)):
+        if (failure is None or failure.rc == DEGRADED) and (problem := self._backend_problem(deep=True)):
             raise OcfError(DEGRADED, f"The API responds, but {problem}")
         if failure:
             raise failure

@@ -1,16 +1,29 @@
-"""The health check of an HTTP service: verify its certificate, follow its redirects, and judge the response."""
+"""The health check of an HTTP service: find its endpoint, verify its certificate, and follow its redirects."""
 
 from __future__ import annotations
 
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.lib.probes import http
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
-from quorate.lib.system.addresses import ANY_IPV4, connectable, is_ipv6
+from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.system.addresses import (
+    ANY_IPV4,
+    bracketed,
+    connectable,
+    covers,
+    is_ipv6,
+    numeric,
+    parse_host,
+    split_port,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from ssl import SSLContext
 
+    from quorate.lib.ocf.params import Params
+    from quorate.lib.ocf.supervised import Processes
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
@@ -20,6 +33,147 @@ STATUS_HINTS = {400: ": is the Host header allowed? See parameter host_header", 
 
 class BadResponseError(HealthCheckError):
     """The server responded, but not as a working application would."""
+
+
+class HealthCheck:
+    """The request that shows whether the server in *processes* works, and the endpoint at which it answers.
+
+    Args:
+        params: Must include those of ``parameters.health_check()``.
+        path: The file in which the endpoint is kept for later actions.
+        configured: Returns the endpoint in the server's configuration, and reads that again if passed true.
+        text: Text by which the application's own page is recognised after a redirect.
+        also_healthy: Status codes other than 2xx that show a working application.
+    """
+
+    def __init__(
+        self,
+        processes: Processes,
+        params: Params,
+        path: str,
+        configured: Callable[[bool], Endpoint],
+        text: bytes,
+        also_healthy: tuple[int, ...],
+    ) -> None:
+        self._processes = processes
+        self._host = processes.host
+        self._params = params
+        self._configured = configured
+        self._text = text
+        self._also_healthy = also_healthy
+        self._path = path
+        self._endpoint: Endpoint | None = None
+        # Whether _endpoint has passed a health check and is stored for later actions.
+        self._endpoint_saved = False
+
+    def validate(self) -> None:
+        """Raise OcfError(ERR_ARGS) if a parameter of the check is invalid."""
+        given = self._params.given
+        for name in given.keys() & {"bind", "host_header"}:
+            address, port = split_port(given[name]) if name == "host_header" else (given[name], "")
+            try:
+                parse_host(address if port.isdecimal() else given[name])
+            except ValueError as error:
+                raise OcfError(ERR_ARGS, f"Parameter {name}: {error}") from None
+        path = self._params.text("probe_path")
+        if not (path.startswith("/") and path.isascii() and path.isprintable()) or " " in path:
+            raise OcfError(ERR_ARGS, "Parameter probe_path must begin with '/' and be URL-encoded")
+        if "ca_file" in given:
+            if given.get("tls") == "false":
+                raise OcfError(ERR_ARGS, "Parameter ca_file cannot be combined with tls=false")
+            try:
+                verifying_context(self._host, given["ca_file"], check_name=False)
+            except TlsVerificationError as error:
+                raise OcfError(ERR_ARGS, error.detail) from None
+
+    def requires_tls(self) -> bool:
+        """Return whether the operator has asked for HTTPS."""
+        return self._params.text("tls") == "true" or "ca_file" in self._params.given
+
+    def endpoint(self) -> Endpoint:
+        """Return the endpoint at which the running server last passed a check, or else the configured one."""
+        if self._endpoint is None:
+            try:
+                self._endpoint = Endpoint.decode(self._host.files.read(self._path), self._endpoint_key())
+            except OSError:
+                self._endpoint = None
+            self._endpoint_saved = self._endpoint is not None
+            self._endpoint = self._endpoint or self._discover()
+        return self._endpoint
+
+    def _discover(self, *, reread: bool = False) -> Endpoint:
+        """Combine the parameters, the server's sockets and its configuration, in this order of precedence."""
+        given, configured = self._params.given, self._configured(reread)
+        port = int(given.get("port", configured.port))
+        bound = bound_addresses(self._host, self._processes.pid(), port)
+        # A virtual host may be tied to one address of a wildcard socket.
+        reachable = configured.bind and any(covers(each, configured.bind) for each in bound)
+        bind = given.get("bind", configured.bind if reachable or not bound else bound[0])
+        tls = self.requires_tls() or (configured.tls and given.get("tls") != "false")
+        authority = given.get("host_header", configured.authority)
+        authority = bracketed(numeric(authority)) or authority
+        return Endpoint(numeric(bind) or bind, port, tls, authority, given.get("probe_path", configured.path))
+
+    def _endpoint_key(self) -> str:
+        return ascii((self._processes.pid(), self._params.given))
+
+    def run(self, deadline: Deadline) -> None:
+        """Send the request, and save the endpoint at which it succeeds. Raises HealthCheckError."""
+        try:
+            self._check(self.endpoint(), deadline)
+        except TlsVerificationError:
+            raise
+        except HealthCheckError as error:
+            if error.timed_out:
+                raise
+            self._check_again(deadline)
+        if not self._endpoint_saved:
+            try:
+                self._host.files.write(self._path, self.endpoint().encode(self._endpoint_key()))
+                self._endpoint_saved = True
+            except OSError as error:
+                self._processes.log.warning(f"{self._path} cannot be written: {error.strerror}")
+
+    def _check_again(self, deadline: Deadline) -> None:
+        """Repeat a failed check, because a reload of the server may have aborted it or moved the endpoint."""
+        reread, self._endpoint_saved = self._endpoint_saved, False
+        previous, endpoint = self.endpoint(), self._discover(reread=reread)
+        if endpoint.port != previous.port and not bound_addresses(self._host, self._processes.pid(), endpoint.port):
+            # The configuration has been edited but not loaded, or could not be read.
+            endpoint = previous
+        self._endpoint = endpoint
+        try:
+            self._check(endpoint, deadline)
+        except HealthCheckError as error:
+            answered = isinstance(error, BadResponseError)
+            if (
+                answered
+                or error.refused
+                or error.timed_out
+                or self.requires_tls()
+                or self._params.text("tls") != "auto"
+            ):
+                raise
+            # A server drops a connection that uses the other protocol.
+            other = Endpoint(endpoint.bind, endpoint.port, not endpoint.tls, endpoint.authority, endpoint.path)
+            try:
+                self._check(other, deadline)
+            except HealthCheckError as second:
+                raise (second if isinstance(second, BadResponseError) else error) from None
+            self._endpoint = other
+
+    def _check(self, endpoint: Endpoint, deadline: Deadline, *, verify: bool = True) -> None:
+        ca_file = self._params.text("ca_file") if verify else ""
+        check_name = "host_header" in self._params.given
+        try:
+            tls = verifying_context(self._host, ca_file, check_name=check_name) if ca_file else None
+            last, response = fetch(self._host, self._processes.pid(), endpoint, deadline, self._text, tls)
+        except TlsVerificationError:
+            if ca_file:
+                # A bad certificate must not hide a failed application.
+                self._check(endpoint, deadline, verify=False)
+            raise
+        require_healthy(endpoint, last, response, self._also_healthy)
 
 
 def bound_addresses(host: Host, pid: int, port: int) -> list[str]:

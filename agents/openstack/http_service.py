@@ -7,16 +7,17 @@ from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
-from quorate.lib.ocf.supervised import Supervised
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, OcfError, Rc
-from quorate.lib.system.addresses import ANY_IPV4, bracketed, connectable, covers, numeric, parse_host, split_port
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, OcfError, Rc
+from quorate.lib.system.addresses import ANY_IPV4, connectable
 from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.openstack.client_check import ClientRequest
     from quorate.agents.openstack.server import Server
+    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.params import Params
     from quorate.lib.system.port_block import PortBlock
     from quorate.lib.system.process import Process
 
@@ -72,11 +73,9 @@ class HttpService(Daemon):
     errors_may_come_from_backend = True
     # Every request is logged, and rendering Horizon's login page takes 9 ms.
     full_check_every = 5
+    process_markers = (ENDPOINT,)
 
     _server: Server | None = None
-    _endpoint: Endpoint | None = None
-    # Whether _endpoint has passed a health check and is stored for later actions.
-    _endpoint_saved = False
     # When the current series of bad responses during a start began, on the monotonic clock.
     _bad_responses_since: float | None = None
     # The sizes of the log files, in bytes, before a start or a request.
@@ -98,6 +97,17 @@ class HttpService(Daemon):
             Action("reload-agent", 20),
             Action("validate-all", 10),
             Action("meta-data", 5),
+        )
+
+    def __init__(self, context: Context, params: Params) -> None:
+        super().__init__(context, params)
+        self.health = health.HealthCheck(
+            self.processes,
+            params,
+            self._marker(ENDPOINT),
+            self._configured_endpoint,
+            self.health_text,
+            self.also_healthy,
         )
 
     # --- hooks for subclasses
@@ -126,52 +136,33 @@ class HttpService(Daemon):
             self._server = self.create_server()
         return self._server
 
+    def _configured_endpoint(self, reread: bool) -> Endpoint:
+        if reread:
+            self._server = None
+        return self.server.endpoint()
+
     def command(self) -> Command:
         return self.server.command()
 
     def validate(self) -> None:
-        self._validate_health_check()
+        self.health.validate()
         if self.uses_systemd() and self.server.replaces_unit_command():
             self.unit_override = UnitOverride()
         # Not Daemon.validate(): only the server knows which program will run.
-        Supervised.validate(self)
+        self.validate_supervisor()
         self.server.validate()
-
-    def _validate_health_check(self) -> None:
-        given = self.params.given
-        for name in given.keys() & {"bind", "host_header"}:
-            address, port = split_port(given[name]) if name == "host_header" else (given[name], "")
-            try:
-                parse_host(address if port.isdecimal() else given[name])
-            except ValueError as error:
-                raise OcfError(ERR_ARGS, f"Parameter {name}: {error}") from None
-        path = self.params.text("probe_path")
-        if not (path.startswith("/") and path.isascii() and path.isprintable()) or " " in path:
-            raise OcfError(ERR_ARGS, "Parameter probe_path must begin with '/' and be URL-encoded")
-        if "ca_file" in given:
-            if given.get("tls") == "false":
-                raise OcfError(ERR_ARGS, "Parameter ca_file cannot be combined with tls=false")
-            try:
-                health.verifying_context(self.host, given["ca_file"], check_name=False)
-            except TlsVerificationError as error:
-                raise OcfError(ERR_ARGS, error.detail) from None
-
-    def require_program(self, path: str) -> None:
-        """Raise OcfError(ERR_INSTALLED) unless the server program *path* is executable."""
-        if not self.host.files.executable(path):
-            raise OcfError(ERR_INSTALLED, f"{path} is not installed on this host (parameter binary)")
 
     def use_server(self, main: Process) -> None:
         """Record *main*, which this resource did not start, as its main process."""
-        if self.main_process():
+        if self.processes.main():
             return
         # The sentinel may still watch a previous server.
         self._unregister()
-        if self.context.action == "stop" or not self._adopt_unit():
-            self._adopt(main, "it serves this resource")
+        if self.context.action == "stop" or not self.processes.adopt_unit():
+            self.processes.adopt(main, "it serves this resource")
 
     def monitor(self, depth: int) -> Rc:
-        if (self.context.probe or not self.main_process()) and not self.server.attach():
+        if (self.context.probe or not self.processes.main()) and not self.server.attach():
             return NOT_RUNNING
         return super().monitor(depth)
 
@@ -200,7 +191,7 @@ class HttpService(Daemon):
         """Include the other logs that the service has open: oslo.log names its file after the WSGI script."""
         from quorate.lib.system.ownership import open_files
 
-        in_use = {path for process in self.service_processes() for path in open_files(self.host, process.pid)}
+        in_use = {path for process in self.processes.members() for path in open_files(self.host, process.pid)}
         own = self.command().log
         paths = [*(path for path in self._log_files() if path in in_use and path != own), own]
         sizes = self._log_sizes or {}
@@ -232,16 +223,16 @@ class HttpService(Daemon):
         else:
             self._bad_responses_since = None
             waited = self.deadline.length - self.deadline.remaining()
-            if waited < HUNG_START_TIMEOUT or not is_idle(self.host, self.service_processes()):
+            if waited < HUNG_START_TIMEOUT or not is_idle(self.host, self.processes.members()):
                 return
             try:
                 # It may have become idle because it has just finished loading.
-                self.check_health(Deadline(self.host.clock, self.deadline.at_most(CONFIRM_DELAY)))
+                self.check_health(self.deadline.within(CONFIRM_DELAY))
                 return
             except HealthCheckError as again:
                 problem = f"Hung while loading: {again.detail}"
         # crm_mon truncates, so the cause comes first.
-        cause = self.logged_error()
+        cause = self.startup.logged_error()
         raise OcfError(ERR_GENERIC, f"Application error: {cause}; {problem}" if cause else problem)
 
     def leave_server_running(self) -> bool:
@@ -250,109 +241,21 @@ class HttpService(Daemon):
     def after_stop(self, *, was_running: bool) -> None:
         self.server.after_stop()
 
-    def _remove_record(self) -> None:
-        super()._remove_record()
-        self.host.files.remove(self._marker(ENDPOINT))
-
     # --- the health check
 
-    def requires_tls(self) -> bool:
-        """Return whether the operator has asked for HTTPS."""
-        return self.params.text("tls") == "true" or "ca_file" in self.params.given
-
-    def endpoint(self) -> Endpoint:
-        """Return the endpoint at which the running server last passed a check, or else the configured one."""
-        if self._endpoint is None:
-            try:
-                self._endpoint = Endpoint.decode(self.host.files.read(self._marker(ENDPOINT)), self._endpoint_key())
-            except OSError:
-                self._endpoint = None
-            self._endpoint_saved = self._endpoint is not None
-            self._endpoint = self._endpoint or self._discover()
-        return self._endpoint
-
-    def _discover(self) -> Endpoint:
-        """Combine the parameters, the server's sockets and its configuration, in this order of precedence."""
-        given, configured = self.params.given, self.server.endpoint()
-        port = int(given.get("port", configured.port))
-        bound = health.bound_addresses(self.host, self._pid(), port)
-        # A virtual host may be tied to one address of a wildcard socket.
-        reachable = configured.bind and any(covers(each, configured.bind) for each in bound)
-        bind = given.get("bind", configured.bind if reachable or not bound else bound[0])
-        tls = self.requires_tls() or (configured.tls and given.get("tls") != "false")
-        authority = given.get("host_header", configured.authority)
-        authority = bracketed(numeric(authority)) or authority
-        return Endpoint(numeric(bind) or bind, port, tls, authority, given.get("probe_path", configured.path))
-
-    def _pid(self) -> int:
-        record = self.pid_record()
-        return record.pid if record else 0
-
-    def _endpoint_key(self) -> str:
-        return ascii((self._pid(), self.params.given))
-
     def listens_on(self) -> tuple[str, int]:
-        endpoint = self.endpoint()
+        endpoint = self.health.endpoint()
         return connectable(endpoint.bind or ANY_IPV4), endpoint.port
 
     def port_block(self) -> PortBlock:
         from quorate.lib.system.port_block import PortBlock
 
-        endpoint = self.endpoint()
+        endpoint = self.health.endpoint()
         bind = "" if self.server.may_have_several_sockets else endpoint.bind
         return PortBlock(self.host, self.log, self.context.instance, endpoint.port, bind, lifetime=self.context.timeout)
 
     def check_health(self, deadline: Deadline) -> None:
-        try:
-            self._check(self.endpoint(), deadline)
-        except TlsVerificationError:
-            raise
-        except HealthCheckError as error:
-            if error.timed_out:
-                raise
-            self._check_again(deadline)
-        if not self._endpoint_saved:
-            try:
-                self.host.files.write(self._marker(ENDPOINT), self.endpoint().encode(self._endpoint_key()))
-                self._endpoint_saved = True
-            except OSError as error:
-                self.log.warning(f"{self._marker(ENDPOINT)} cannot be written: {error.strerror}")
-
-    def _check_again(self, deadline: Deadline) -> None:
-        """Repeat a failed check, because a reload of the server may have aborted it or moved the endpoint."""
-        if self._endpoint_saved:
-            self._server, self._endpoint_saved = None, False
-        previous, endpoint = self.endpoint(), self._discover()
-        if endpoint.port != previous.port and not health.bound_addresses(self.host, self._pid(), endpoint.port):
-            # The configuration has been edited but not loaded, or could not be read.
-            endpoint = previous
-        self._endpoint = endpoint
-        try:
-            self._check(endpoint, deadline)
-        except HealthCheckError as error:
-            answered = isinstance(error, health.BadResponseError)
-            if answered or error.refused or error.timed_out or self.requires_tls() or self.params.text("tls") != "auto":
-                raise
-            # A server drops a connection that uses the other protocol.
-            other = Endpoint(endpoint.bind, endpoint.port, not endpoint.tls, endpoint.authority, endpoint.path)
-            try:
-                self._check(other, deadline)
-            except HealthCheckError as second:
-                raise (second if isinstance(second, health.BadResponseError) else error) from None
-            self._endpoint = other
-
-    def _check(self, endpoint: Endpoint, deadline: Deadline, *, verify: bool = True) -> None:
-        ca_file = self.params.text("ca_file") if verify else ""
-        check_name = "host_header" in self.params.given
-        try:
-            tls = health.verifying_context(self.host, ca_file, check_name=check_name) if ca_file else None
-            last, response = health.fetch(self.host, self._pid(), endpoint, deadline, self.health_text, tls)
-        except TlsVerificationError:
-            if ca_file:
-                # A bad certificate must not hide a failed application.
-                self._check(endpoint, deadline, verify=False)
-            raise
-        health.require_healthy(endpoint, last, response, self.also_healthy)
+        self.health.run(deadline)
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # A restart does not renew a certificate, and it usually expires on all nodes at once.
@@ -375,7 +278,7 @@ class HttpService(Daemon):
         That is ERR_GENERIC only if it fails here both before and after it has worked on a peer, so the last usable
         instance is never stopped. The marker ``unusable`` then makes each start repeat the check.
         """
-        address, endpoint = self.listens_on()[0], self.endpoint()
+        address, endpoint = self.listens_on()[0], self.health.endpoint()
         for request in self.client_requests:
             try:
                 problem = request.failure(self.host, address, endpoint, self.check_deadline())
@@ -396,7 +299,7 @@ class HttpService(Daemon):
                 # Not for a manual call or quorate status, which must change nothing.
                 if self.context.node:
                     self.host.files.write(self._marker(UNUSABLE), b"")
-                cause = self.logged_error() or problem
+                cause = self.startup.logged_error() or problem
                 return OcfError(ERR_GENERIC, f"{request.name} fails only on this node: {cause}; {request.advice}")
         return None
 
@@ -411,9 +314,9 @@ class HttpService(Daemon):
         except OcfError:
             return False
         for peer in peers:
-            deadline = Deadline(self.host.clock, self.deadline.at_most(PEER_TIMEOUT))
+            deadline = self.deadline.within(PEER_TIMEOUT)
             try:
-                if request.failure(self.host, peer, self.endpoint(), deadline) == "":
+                if request.failure(self.host, peer, self.health.endpoint(), deadline) == "":
                     return True
             except HealthCheckError:
                 continue

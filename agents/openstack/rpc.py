@@ -10,7 +10,9 @@ and restarting all daemons then would prolong the outage. So:
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
-from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT, OsloService
+from quorate.agents.openstack import oslo_service
+from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
@@ -38,19 +40,25 @@ class BackendDown(Exception):
     """The daemon cannot be checked, or a restart would not help. The message says why, without credentials."""
 
 
-class RpcService(OsloService):
+class RpcService(Daemon):
     """A daemon that uses oslo.messaging. A subclass is a declaration, from which its metadata is derived.
 
-    Attributes:
+    Attributes, besides those in :mod:`.oslo_service`:
         topic: The daemon's RPC topic, or "" if it has no RPC server and so cannot be pinged.
         uses_broker_when_idle: Whether a daemon without a topic always has a connection to a broker.
         default_options: The command line options that the daemon needs besides its configuration file.
     """
 
+    project: str
+    default_unit: str
+    default_binary: str
+    default_file = ""
+    database_sections: tuple[str, ...] = ("database",)
     topic = ""
     uses_broker_when_idle = True
     default_options = ""
     probes_tcp_port = False
+    process_markers = (UNRESPONSIVE,)
 
     actions = (
         Action("start", 180),
@@ -85,7 +93,7 @@ class RpcService(OsloService):
                 longdesc="The program to run. If binary, config or options is set and unit is not, the agent's command "
                 "replaces that of the default unit.",
             ),
-            *cls.project_parameters(),
+            *oslo_service.project_parameters(cls.project),
             Parameter(
                 "options",
                 default=cls.default_options,
@@ -129,7 +137,7 @@ class RpcService(OsloService):
         return [f"{self.topic}.{self.rpc_host(options)}"] if self.topic else []
 
     def command(self) -> Command:
-        return self.binary_command(*self.params.text("options").split())
+        return oslo_service.binary_command(self.host, self.params, *self.params.text("options").split())
 
     def validate(self) -> None:
         from quorate.agents.openstack.transport import read_transport
@@ -137,11 +145,17 @@ class RpcService(OsloService):
         if self.params.given.keys() & {"binary", "config", "options"} and "unit" not in self.params.given:
             self.unit_override = UnitOverride()
         super().validate()
-        self.validate_config()
+        oslo_service.validate_config(self.host, self.params)
         try:
             read_transport(self.options())
         except ValueError as error:
             raise OcfError(ERR_ARGS, f"{error}: see {self.params.text('config')}") from None
+
+    def known_secrets(self) -> list[str]:
+        return oslo_service.known_secrets(self.host, self.params)
+
+    def _backend_problem(self, *, deep: bool) -> str:
+        return oslo_service.backend_problem(self.host, self.params, self.database_sections, self.deadline, deep=deep)
 
     # --- health checks
 
@@ -161,9 +175,9 @@ class RpcService(OsloService):
         if not problem:
             return ""
         waited = self.deadline.length - self.deadline.remaining()
-        if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.service_processes()):
+        if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.processes.members()):
             # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
-            self._save_silence("", self.logged_error())
+            self._save_silence("", self.startup.logged_error())
             self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")
             return ""
         self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
@@ -173,7 +187,7 @@ class RpcService(OsloService):
         since, start_error = self._silence()
         try:
             problem = self._problem()
-            if database := self.backend_problem(deep=True):
+            if database := self._backend_problem(deep=True):
                 raise BackendDown(f"The daemon is running, but {database}")
         except BackendDown as error:
             if since:
@@ -199,13 +213,9 @@ class RpcService(OsloService):
                 raise HealthCheckError(self._with_start_error(problem))
         except BackendDown as error:
             raise OcfError(DEGRADED, str(error)) from None
-        if database := self.backend_problem(deep=True):
+        if database := self._backend_problem(deep=True):
             raise OcfError(DEGRADED, f"The daemon is running, but {database}")
         return ""
-
-    def _remove_record(self) -> None:
-        super()._remove_record()
-        self.host.files.remove(self._marker(UNRESPONSIVE))
 
     def _with_start_error(self, problem: str) -> str:
         error = self._silence()[1]
@@ -230,7 +240,7 @@ class RpcService(OsloService):
         """Return why the daemon is not working although a broker is, or "". Raises BackendDown."""
         from quorate.agents.openstack import transport
 
-        main, processes = self.main_process(), self.service_processes()
+        main, processes = self.processes.main(), self.processes.members()
         if suspended := [each for each in processes if each.stopped]:
             return f"Worker {suspended[0].pid} is suspended"
         if not self.topic and not self.uses_broker_when_idle:

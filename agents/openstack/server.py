@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+from quorate.lib.rc import ERR_INSTALLED, OcfError
 from quorate.lib.system import ownership
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from typing import Protocol
 
     from quorate.agents.openstack.endpoint import Endpoint
+    from quorate.agents.openstack.health import HealthCheck
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import Command
-    from quorate.lib.ocf.log import Log
     from quorate.lib.ocf.params import Params
+    from quorate.lib.ocf.supervised import Processes
     from quorate.lib.system.deadline import Deadline
-    from quorate.lib.system.process import PidRecord, Process
+    from quorate.lib.system.process import Process
 
     class Service(Protocol):
         """The part of ``HttpService`` that a server uses."""
@@ -29,21 +30,13 @@ if TYPE_CHECKING:
         apache_config_parameter: str
         context: Context
         params: Params
-        log: Log
+        processes: Processes
+        health: HealthCheck
         deadline: Deadline
 
-        def endpoint(self) -> Endpoint: ...
-        def requires_tls(self) -> bool: ...
         def choose_host(self, server_names: list[str]) -> str: ...
         def uses_systemd(self) -> bool: ...
-        def unit_name(self) -> str: ...
-        def service_user(self) -> str: ...
-        def pid_record(self) -> PidRecord | None: ...
-        def main_process(self) -> Process | None: ...
         def use_server(self, main: Process) -> None: ...
-        def require_program(self, path: str) -> None: ...
-        def require_files(self, *parameters: str) -> None: ...
-        def best_effort(self, description: str, step: Callable[[], object]) -> None: ...
 
     class Api(Service, Protocol):
         """The part of ``ApiService`` that a server uses."""
@@ -52,9 +45,6 @@ if TYPE_CHECKING:
         listen_options: tuple[str, str] | None
         listen_section: str
         runs_own_command: bool
-
-        def service_command(self, argv: list[str]) -> Command: ...
-        def binary_command(self, *options: str) -> Command: ...
 
 
 class Server:
@@ -82,6 +72,10 @@ class Server:
     def validate(self) -> None:
         """Raise OcfError with the reason if the layout on this host is not supported."""
 
+    def _require_program(self, path: str) -> None:
+        if not self.host.files.executable(path):
+            raise OcfError(ERR_INSTALLED, f"{path} is not installed on this host (parameter binary)")
+
     def replaces_unit_command(self) -> bool:
         """Return whether the parameters ask for something other than what the systemd unit would run."""
         return False
@@ -99,11 +93,11 @@ class Server:
     def _adopt_listener(self) -> None:
         """Record a server that was started manually or by another agent, recognised by account, port and command."""
         host, service = self.host, self.service
-        if service.pid_record():
+        if service.processes.record():
             # If that process has exited, the listener is an orphaned worker.
             return
-        sockets = {f"socket:[{each.inode}]" for each in host.listeners(service.endpoint().port)}
-        accounts = (0, host.user_id(service.service_user()))
+        sockets = {f"socket:[{each.inode}]" for each in host.listeners(service.health.endpoint().port)}
+        accounts = (0, host.user_id(service.processes.user))
         for process in sorted(ownership.all_processes(host) if sockets else (), key=lambda p: (p.start, p.pid)):
             pid = process.pid
             if ownership.runs_as(host, pid, accounts) and sockets.intersection(ownership.open_files(host, pid)):

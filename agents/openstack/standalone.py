@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.openstack import oslo_config
 from quorate.agents.openstack.endpoint import Endpoint
+from quorate.agents.openstack.oslo_service import binary_command
 from quorate.agents.openstack.server import Server
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, covers, numeric, with_port
@@ -20,7 +21,7 @@ class Standalone(Server):
     service: Api
 
     def command(self) -> Command:
-        return self.service.binary_command()
+        return binary_command(self.host, self.params)
 
     def is_own_command(self, argv: list[str]) -> bool:
         configs = [word.rpartition("=")[2] for word in argv if word.endswith(".conf")]
@@ -42,10 +43,10 @@ class Standalone(Server):
         return Endpoint(bind, int(port) if valid else self.service.port, False, "", self.service.health_path)
 
     def validate(self) -> None:
-        self.service.require_program(self.params.text("binary"))
+        self._require_program(self.params.text("binary"))
         if self.service.listen_options is None:
             raise OcfError(ERR_ARGS, f"{self.service.name} has no standalone server: use uWSGI, or set unit=apache2")
-        configured, wanted = self.endpoint(), self.service.endpoint()
+        configured, wanted = self.endpoint(), self.service.health.endpoint()
         address = numeric(wanted.bind)
         if configured.port != wanted.port or (configured.bind and address and not covers(configured.bind, address)):
             raise OcfError(

@@ -10,6 +10,7 @@ import shlex
 from functools import cached_property
 
 from quorate.agents.openstack.endpoint import Endpoint
+from quorate.agents.openstack.oslo_service import service_command
 from quorate.agents.openstack.server import Server
 from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
@@ -31,7 +32,7 @@ class Uwsgi(Server):
 
     def command(self) -> Command:
         # By default, uWSGI reloads on SIGTERM instead of exiting.
-        return self.service.service_command([*self._argv, "--die-on-term"])
+        return service_command(self.params, [*self._argv, "--die-on-term"])
 
     def endpoint(self) -> Endpoint:
         default = Endpoint("", self.params.number("port"), False, "", self.service.health_path)
@@ -47,7 +48,7 @@ class Uwsgi(Server):
     def validate(self) -> None:
         if not self._command_is_known:
             return
-        self.service.require_program(self._argv[0])
+        self._require_program(self._argv[0])
         user = self.params.text("user")
         if self.host.user_id(user) is None:
             raise OcfError(ERR_INSTALLED, f"there is no user {user} on this host")
@@ -56,14 +57,14 @@ class Uwsgi(Server):
             reason = f"'{self._script} show-args' printed no uWSGI command: fix it, or set parameter ini or binary"
             raise OcfError(ERR_GENERIC, reason)
         if _value(self._argv, "--ini") == self.params.text("ini"):
-            self.service.require_files("ini")
+            self.params.require_files(self.host.files, "ini")
         if not self._sockets(self._argv):
             raise OcfError(ERR_ARGS, "uWSGI behind a proxy is not supported without an http-socket on a TCP port")
         if self.endpoint().tls:
             return
         directory = f"/etc/{self.service.project}/ssl"
         fix = f"{user} must be able to read {directory}/private/*.pem and public/*.crt"
-        if self.service.requires_tls():
+        if self.service.health.requires_tls():
             raise OcfError(ERR_ARGS, f"TLS is required, but uWSGI would serve plain HTTP: {fix}")
         if self.params.text("tls") == "auto" and self._may_contain_key(f"{directory}/private"):
             raise OcfError(
@@ -77,7 +78,7 @@ class Uwsgi(Server):
             return True
         properties = ("ExecStart", "Environment", "EnvironmentFiles")
         try:
-            unit = Unit(self.host, self.service.unit_name()).show(self.service.deadline.share(0.2), *properties)
+            unit = Unit(self.host, self.service.processes.unit).show(self.service.deadline.share(0.2), *properties)
         except OcfError:
             return False
         customised = "UWSGI_" in unit["Environment"] or unit["EnvironmentFiles"].startswith("/etc/")

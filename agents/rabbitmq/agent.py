@@ -127,7 +127,7 @@ class RabbitMQ(Clustered):
             # An existing cluster has its policy, and checking it slows the start. But a database that this version has
             # not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
-            action = Start(self.broker, self._absent_peers(), server=self).run()
+            action = Start(self.broker, self._absent_peers(), self.startup).run()
             self._configure(with_policies=action is StartAction.FORM or policy_unchecked)
             self.on_running()
         except Exception:
@@ -222,7 +222,7 @@ class RabbitMQ(Clustered):
         if not self.state.minority.exists():
             from quorate.agents.rabbitmq.stop import wait_for_replicas
 
-            wait_for_replicas(self.broker, self.pid_record())
+            wait_for_replicas(self.broker, self.processes.record())
 
     def servers_on_data(self) -> list[Process]:
         return self.broker.find_processes()

@@ -12,7 +12,6 @@ from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, ru
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
-from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -184,7 +183,7 @@ class DeepMonitor:
     def _check_tls(self) -> list[str]:
         from quorate.agents.rabbitmq.amqp_check import tls_handshake
 
-        deadline = Deadline(self._host.clock, self._deadline.at_most(self._params.seconds("check_timeout")))
+        deadline = self._deadline.within(self._params.seconds("check_timeout"))
         try:
             tls_handshake(self._host, self._broker.endpoint("tls_port"), deadline)
         except HealthCheckError as error:

@@ -28,29 +28,12 @@ from quorate.agents.rabbitmq.state import (
 )
 from quorate.lib.probes.tcp import accepts
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
-from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Protocol
-
     from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.rabbitmq.state import States
-    from quorate.lib.ocf.declare import Command
-    from quorate.lib.system.process import Process
-
-    class Server(Protocol):
-        """The process control that a start needs from the agent."""
-
-        def spawn(self, command: Command) -> None: ...
-        def startup_problem(self) -> str: ...
-        def wait_until_ready(self, deadline: Deadline) -> None: ...
-        def boot_log(self, lines: int) -> list[str]: ...
-        def logged_error(self) -> str: ...
-        def main_process(self) -> Process | None: ...
-        def abort_start(self) -> None: ...
-        def terminate(self) -> None: ...
-
+    from quorate.lib.ocf.startup import Startup
 
 POLL_INTERVAL = 0.5
 # How long to wait for a peer that is not being started. Then this start fails, and Pacemaker starts both together.
@@ -201,7 +184,7 @@ class Coordinator:
         visible, so is every earlier one, and any node that writes later sees ours and waits.
         """
         self.publish(FORM)
-        deadline = Deadline(self._host.clock, self._broker.deadline().at_most(PEER_START_TIMEOUT))
+        deadline = self._broker.deadline().within(PEER_START_TIMEOUT)
         while (states := self.poll()).get(self._me) != FORM:
             if deadline.passed():
                 raise OcfError(ERR_GENERIC, "Timed out waiting for attrd to confirm this node as bootstrap node")
@@ -394,9 +377,9 @@ class Coordinator:
 class Start:
     """One start action. It may boot the broker several times if the decision changes."""
 
-    def __init__(self, broker: Broker, absent: AbsentPeers, server: Server) -> None:
+    def __init__(self, broker: Broker, absent: AbsentPeers, startup: Startup) -> None:
         self._broker = broker
-        self._server = server
+        self._startup = startup
         self._coordinator = Coordinator(broker, absent)
         self._clock = broker.host.clock
         self._log = broker.log
@@ -459,10 +442,10 @@ class Start:
         except OcfError:
             # Pacemaker stops this broker only after the peers have started. Until then they could load its old tables.
             if not boot.has_tables(self._boot_log()):
-                self._server.abort_start()
+                self._startup.abort()
             raise
         if not booted:
-            self._server.abort_start()
+            self._startup.abort()
             return False
         if action in JOINS and not self._is_clustered_with(decision.peers):
             self._undo_failed_join(decision.peers, had_data=had_data)
@@ -472,7 +455,7 @@ class Start:
                 self._coordinator.verify_same_cluster()
                 self._verify_stores()
             except OcfError:
-                self._server.terminate()
+                self._startup.terminate(self._deadline)
                 raise
         self._state.joining.remove()
         self._data.mark_separate(separate=False)
@@ -523,11 +506,11 @@ class Start:
         if self._collided:
             self._stagger_boot()
         alone = action is StartAction.FORCE_BOOT and coordinator.stopped_earlier.issuperset(self._others)
-        self._server.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
+        self._startup.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
         try:
             if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
                 return False
-            self._server.wait_until_ready(self._deadline)
+            self._startup.wait_until_ready(self._deadline)
         except OcfError as error:
             if action not in USES_PEER_TABLES:
                 raise
@@ -545,7 +528,7 @@ class Start:
             return
         self._clock.sleep(self._deadline.at_most(CRASH_LOOP_TIME))
         try:
-            self._server.wait_until_ready(self._deadline)
+            self._startup.wait_until_ready(self._deadline)
         except OcfError as error:
             raise self._explain(error) from None
         try:
@@ -554,12 +537,12 @@ class Start:
             # An unanswered question is no reason to stop a broker that serves.
             return
         if down := down or ("Virtual host" if stores.is_vhost_down(broker) else ""):
-            raise broker.needs_rebuild(f"{down} down: {self._server.logged_error()}", certain=False)
+            raise broker.needs_rebuild(f"{down} down: {self._startup.logged_error()}", certain=False)
 
     def _explain(self, error: OcfError) -> OcfError:
         """Add the rebuild command to the *error* of a broker that has begun to boot, but does not serve."""
-        cause = self._server.logged_error() if self._boot_log() else ""
-        exited = self._server.main_process() is None
+        cause = self._startup.logged_error() if self._boot_log() else ""
+        exited = self._startup.processes.main() is None
         return (
             self._broker.needs_rebuild(cause, certain=False) if cause and (exited or self._deadline.passed()) else error
         )
@@ -573,7 +556,7 @@ class Start:
         spawned_at = last_progress_at = clock.monotonic()
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
-        while not self._deadline.passed() and self._server.startup_problem():
+        while not self._deadline.passed() and self._startup.problem():
             log = self._boot_log()
             if boot.has_tables(log):
                 if action is not StartAction.FORGET_ABSENT:
@@ -612,7 +595,7 @@ class Start:
         if self._cookie_checked or not running or elapsed < COOKIE_CHECK_DELAY:
             return
         self._cookie_checked = True
-        control = self._broker.control(Deadline(self._clock, self._deadline.at_most(PEER_START_TIMEOUT)))
+        control = self._broker.control(self._deadline.within(PEER_START_TIMEOUT))
         try:
             control.text("await_startup", "--node", self._broker.name_of(running[0]))
         except ControlError as error:
@@ -630,7 +613,7 @@ class Start:
         return True
 
     def _boot_log(self) -> list[str]:
-        return self._server.boot_log(LOG_LINES)
+        return self._startup.boot_log(LOG_LINES)
 
     def _record_first_collision(self, log: list[str]) -> bool:
         """Return whether to retry after a boot collision. A second crash in one start has some other cause."""
@@ -660,6 +643,6 @@ class Start:
         if had_data or not any(reachable) or not host.attributes.quorate():
             raise OcfError(ERR_GENERIC, f"Broker started but did not join {', '.join(peers)}: check the RabbitMQ log")
         self._log.warning(f"start: broker formed its own cluster instead of joining {', '.join(peers)}; retrying")
-        self._server.terminate()
+        self._startup.terminate(self._deadline)
         removal.set_data_aside(self._broker)
         self._state.definitions_checksum.remove()

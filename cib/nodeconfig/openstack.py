@@ -8,7 +8,6 @@ from functools import partial
 from urllib.parse import quote
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.oslo_service import OsloService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.nodeconfig import database, memcached, rabbitmq, tls
 from quorate.cib.nodeconfig.model import ConfigFile
@@ -43,7 +42,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*. The services of one project share a fragment."""
     projects = defaultdict(list)
     for service in site.services.values():
-        if issubclass(service.agent, OsloService) and host.name in service.hosts:
+        if issubclass(service.agent, (ApiService, RpcService)) and host.name in service.hosts:
             projects[service.project].append(service)
             _warn_about_dependencies(site, service)
             yield _default_file(site, host, service, service.agent)
@@ -101,7 +100,7 @@ def _tls_files(site: Site, host: Host, services: list[Deployed], secrets: Secret
         yield tls.ca_file(secrets, f"{directory}/ca.pem")
 
 
-def _default_file(site: Site, host: Host, service: Deployed, agent: type[OsloService]) -> ConfigFile:
+def _default_file(site: Site, host: Host, service: Deployed, agent: type[ApiService | RpcService]) -> ConfigFile:
     path, directory = f"/etc/default/{agent.default_file or agent.default_unit}", f"{service.parameters['config']}.d"
     if "uwsgi" not in agent.default_binary:
         return ConfigFile(path, render_template("daemon.default", directory=directory))

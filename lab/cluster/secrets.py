@@ -10,7 +10,8 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
 
-from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lib.errors import Failed
 
@@ -63,7 +64,7 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
         for each in fields(Secrets)
         if each.name not in ("corosync_key", "fernet_keys", "credential_keys", "dns_key", "services", "certificates")
     }
-    projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, OsloService)})
+    projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, (ApiService, RpcService))})
     names = [
         "keystone-cache-key",
         "memcache-secret-key",

@@ -10,7 +10,8 @@ from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from quorate.agents.openstack.oslo_service import OsloService
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.layout import GATEWAY
@@ -43,7 +44,7 @@ LOGS = (
     "/var/log/corosync",
     "/var/log/rabbitmq",
     "/var/log/mysql",
-    *sorted({f"/var/log/{agent.project}" for agent in SERVICE_AGENTS if issubclass(agent, OsloService)}),
+    *sorted({f"/var/log/{agent.project}" for agent in SERVICE_AGENTS if issubclass(agent, (ApiService, RpcService))}),
     "/var/log/apache2",
     "/var/log/quorate",
 )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, START_FAILED, TIMEOUTS, WATCH_RECORD
-from quorate.lib.ocf.supervised import LOG_DIR, Supervised
+from quorate.lib.ocf.supervised import LOG_DIR, STEP_SHARE, Processes, best_effort
 from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError, Rc
+from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import covers
 from quorate.lib.system.deadline import Deadline
@@ -13,24 +14,42 @@ from quorate.lib.system.process import PidRecord
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.declare import Command, StateFile, UnitOverride
+    from quorate.lib.ocf.params import Params
+    from quorate.lib.ocf.startup import Startup
+    from quorate.lib.ocf.supervisors.base import Supervisor
     from quorate.lib.system.port_block import PortBlock
+    from quorate.lib.system.process import Process
 
 # Seconds for the health check that precedes the wait for open connections.
 DRAIN_CHECK_TIMEOUT = 1.0
-POLL_INTERVAL = 0.2
-# Seconds between checks for the first listening socket of a service. Clients that connect meanwhile are not rejected.
-LISTEN_POLL_INTERVAL = 0.01
 # Seconds that a start waits for a server that was started outside the agent.
 EXTERNAL_SERVER_TIMEOUT = 30.0
 # Fraction of a stop's remaining time for the graceful handover.
 HANDOVER_SHARE = 0.6
 
 
-class Daemon(Supervised):
-    """Base class for daemon agents. Subclasses implement at least :meth:`command` and :meth:`check_health`."""
+class Daemon(Agent):
+    """Base class for daemon agents. Subclasses implement at least :meth:`command` and :meth:`check_health`.
 
-    # Every subclass must declare this parameter and check_timeout.
-    binary_parameter = "binary"
+    They must declare the parameters ``binary`` and ``check_timeout``. They use systemd only if they also declare
+    ``supervisor`` and ``unit``.
+    """
+
+    # If None, the systemd unit runs its own command, and command() serves direct supervision only.
+    unit_override: UnitOverride | None = None
+    # Whether servers_on_data() recognises the service.
+    has_data = False
+    # Names of helper processes that outlive the service by design, such as epmd. They do not count as a running
+    # service. A stop terminates them unless another program uses them.
+    helpers: tuple[str, ...] = ()
+    # Wrappers that would restart a manually started server after a stop has killed it.
+    wrappers: tuple[str, ...] = ()
+    # The agent's own state files that a stop removes with the pid file.
+    process_markers: tuple[StateFile, ...] = ()
     # Whether check_health() connects to listens_on(), where another user's program could answer instead.
     probes_tcp_port = True
     # Whether to register the service with the local sentinel.
@@ -54,8 +73,72 @@ class Daemon(Supervised):
     _needs_full_check = True
     # Updated by sentinel_check().
     _healthy = False
+    _startup: Startup | None = None
+
+    def __init__(self, context: Context, params: Params) -> None:
+        super().__init__(context, params)
+        self.processes = Processes(
+            context,
+            lambda: self.deadline,
+            user=self.service_user(),
+            unit=self.unit_name(),
+            helpers=self.helpers,
+            wrappers=self.wrappers,
+            servers_on_data=self.servers_on_data,
+            create_supervisor=self._create_supervisor,
+        )
+
+    @property
+    def startup(self) -> Startup:
+        """The helper that spawns the service and reads its logs, which is loaded when it is first needed."""
+        if self._startup is None:
+            from quorate.lib.ocf.startup import Startup
+
+            self._startup = Startup(
+                self.processes,
+                self.unit_name() if self.uses_systemd() else "",
+                problem=self.startup_problem,
+                terminate=self.terminate,
+                boot_log=self.boot_log,
+                data_users=self.data_users,
+                known_secrets=self.known_secrets,
+            )
+        return self._startup
 
     # --- hooks for subclasses
+
+    def command(self) -> Command:
+        """Return the command that runs the service in the foreground."""
+        raise NotImplementedError
+
+    def service_user(self) -> str:
+        """Return the account that the main process runs under."""
+        return self.params.get("user", "root")
+
+    def servers_on_data(self) -> list[Process]:
+        """Return the servers that use this resource's data, whoever started them. Parameters may be invalid."""
+        return []
+
+    def data_users(self) -> list[Process]:
+        """Return the processes whose use of the data directory must prevent a start."""
+        return self.servers_on_data()
+
+    def helpers_in_use(self) -> bool:
+        """Return whether another program depends on the helpers. Called after the service has exited."""
+        return False
+
+    def known_secrets(self) -> list[str]:
+        """Return the secrets that the service might log without any recognisable context."""
+        return []
+
+    def unit_name(self) -> str:
+        """Return the systemd unit of the service."""
+        return self.params.get("unit", "")
+
+    def boot_log(self, lines: int) -> list[str]:
+        """Return the last *lines* that the service has written to its own log file since it was spawned."""
+        path = self.command().log
+        return self.host.files.tail(path, lines, self.startup.log_offset) if path else []
 
     def check_health(self, deadline: Deadline) -> None:
         """Send one request to the service. Raises HealthCheckError."""
@@ -66,8 +149,9 @@ class Daemon(Supervised):
 
     def launch(self) -> None:
         """Start the service and wait until it is ready."""
-        self.spawn(self.command())
-        self._block_port_once_listening()
+        self.startup.spawn(self.command())
+        if self._pending_block and (endpoint := self.listens_on()):
+            self.startup.block_port_once_listening(self._pending_block, endpoint)
         self.wait_until_ready(self.deadline)
 
     def deep_check(self) -> None:
@@ -137,6 +221,63 @@ class Daemon(Supervised):
     def after_stop(self, *, was_running: bool) -> None:
         """Clean up after the service has exited. An error or a timeout here is logged and does not fail the stop."""
 
+    def terminate(self, deadline: Deadline) -> None:
+        """Stop the service, with SIGKILL if necessary. Raises OcfError if a process remains at the deadline."""
+        self.processes.terminate(deadline, self.helpers_in_use)
+
+    # --- the supervisor
+
+    def uses_systemd(self) -> bool:
+        """Return whether a start would go through the systemd unit."""
+        from quorate.lib.system.systemd import is_booted, is_service_name
+
+        configured = self.params.get("supervisor", "direct")
+        return configured != "direct" and is_booted(self.host) and is_service_name(self.unit_name())
+
+    def _create_supervisor(self) -> Supervisor:
+        if not self.uses_systemd():
+            from quorate.lib.ocf.supervisors.direct import DirectSupervisor
+
+            return DirectSupervisor(self.context, f"{LOG_DIR}/{self.context.instance}.out")
+        from quorate.lib.ocf.supervisors.systemd import SystemdSupervisor
+
+        return SystemdSupervisor(
+            self.context,
+            self.unit_name(),
+            override=self.unit_override,
+            user=self.service_user(),
+            is_ours=self._owns_unit,
+        )
+
+    def _owns_unit(self, main: Process, started: bool) -> bool:
+        """Return false if the unit's *main* process belongs to another resource, or has *started* on other data."""
+        from quorate.lib.system.ownership import claimed_instance
+
+        recorded = self.processes.main()
+        if self.unit_override is None or (recorded and recorded.pid == main.pid):
+            return True
+        if instance := claimed_instance(self.host, main.pid):
+            return instance == self.context.instance
+        if not (self.has_data and started):
+            return True
+        return any(main.pid in (server.pid, server.parent) for server in self.servers_on_data())
+
+    def validate_supervisor(self) -> None:
+        """Raise OcfError unless the parameters ``supervisor`` and ``unit`` can be used on this host."""
+        from quorate.lib.system.systemd import is_booted, is_service_name
+
+        configured = self.params.get("supervisor", "direct")
+        if configured != "direct" and not is_service_name(self.unit_name()):
+            raise OcfError(ERR_CONFIGURED, f"Parameter unit must name one systemd service, not '{self.unit_name()}'")
+        if configured == "systemd" and not is_booted(self.host):
+            raise OcfError(ERR_INSTALLED, "This host does not run systemd: set parameter supervisor to auto or direct")
+        self.processes.supervisor.validate(self.deadline)
+
+    def _take_over(self) -> None:
+        # The pid file outlives the drop-in if the service was handed to another agent and back.
+        if self.processes.is_take_over_pending() or (self.context.probe and self.uses_systemd()):
+            self.best_effort("taking over the unit", lambda: self.processes.take_over(self.may_change))
+
     # --- sentinel interface
 
     def sentinel_check(self, deadline: Deadline) -> str:
@@ -160,7 +301,7 @@ class Daemon(Supervised):
 
     def is_healthy(self) -> bool:
         """Return whether, as of the last sentinel check, a depth-0 monitor would succeed and have no work to do."""
-        return self._healthy and not self._is_take_over_pending()
+        return self._healthy and not self.processes.is_take_over_pending()
 
     def _run_sentinel_check(self, deadline: Deadline, endpoint: tuple[str, int] | None) -> str:
         """Only connect to *endpoint* if it is given, otherwise run the full check. Return the failure, or ""."""
@@ -183,26 +324,19 @@ class Daemon(Supervised):
     # --- OCF actions
 
     def validate(self) -> None:
-        binary = self.params.text(self.binary_parameter)
+        binary = self.params.text("binary")
         if (self.unit_override or not self.uses_systemd()) and not self.host.files.executable(binary):
-            raise OcfError(ERR_INSTALLED, f"{binary} is not installed on this host (parameter {self.binary_parameter})")
-        super().validate()
-
-    def require_files(self, *parameters: str) -> None:
-        """Raise OcfError(ERR_ARGS) if a file named by one of *parameters* does not exist."""
-        for name in parameters:
-            path = self.params.text(name)
-            if not self.host.files.exists(path):
-                raise OcfError(ERR_ARGS, f"{path} does not exist on this host (parameter {name})")
+            raise OcfError(ERR_INSTALLED, f"{binary} is not installed on this host (parameter binary)")
+        self.validate_supervisor()
 
     def monitor(self, depth: int) -> Rc:
-        process = self.main_process()
+        process = self.processes.main()
         announce = self.context.probe
-        if process is None and (process := self._adopt_unit()):
+        if process is None and (process := self.processes.adopt_unit()):
             # The sentinel may still have the record of a previous main process.
             self._unregister()
             announce = True
-        process = process or self._adopt_external_server() or self._find_unrecorded_main(self.pid_record())
+        process = process or self.processes.adopt_external_server() or self.processes.find_unrecorded_main()
         if process is None:
             # A cleanup causes a probe. It would not remove the delay, which crm_failcount shows even after its end.
             if self.context.probe and self.host.files.exists(self._marker(START_FAILED)):
@@ -214,7 +348,8 @@ class Daemon(Supervised):
             self._check_health(self.check_deadline())
         except HealthCheckError as error:
             diagnosis = self.diagnose(error)
-            if diagnosis.rc == ERR_GENERIC and self._is_still_starting(process):
+            start_timeout = self.action_timeout("start", 0)
+            if diagnosis.rc == ERR_GENERIC and self.processes.is_still_starting(process, start_timeout):
                 diagnosis = OcfError(DEGRADED, f"{self.unit_name()} is still starting: {error.detail}")
             if announce and diagnosis.rc == DEGRADED:
                 # Pacemaker treats a degraded resource as running, so no start will follow to publish its state or to
@@ -224,7 +359,7 @@ class Daemon(Supervised):
                 if block is not None:
                     block.remove(self.deadline)
             raise diagnosis from None
-        self._mark_started()
+        self.processes.mark_started()
         if announce:
             self.announce_running()
         elif self.watched and not self.host.files.exists(self.watch_path()):
@@ -271,16 +406,16 @@ class Daemon(Supervised):
     def _start(self) -> None:
         self._unregister()
         if self._wait_for_running_service():
-            self._mark_started()
+            self.processes.mark_started()
             self.announce_running()
             return
-        self.supervisor.require_available()
-        if remaining := self.service_processes():
+        self.processes.supervisor.require_available()
+        if remaining := self.processes.members():
             self.log.warning(f"start: terminating leftover processes: {processes.describe(remaining)}")
-        if remaining or not self.supervisor.is_idle():
+        if remaining or not self.processes.supervisor.is_idle():
             # A unit without processes may still have a restart pending.
-            self._terminate_processes(self.deadline)
-        self.require_datadir_unused()
+            self.processes.terminate(self.deadline, self.helpers_in_use)
+        self.startup.require_datadir_unused()
         endpoint = self.listens_on()
         if endpoint and accepts(self.host, endpoint, 1.0):
             raise OcfError(
@@ -310,15 +445,15 @@ class Daemon(Supervised):
                 raise OcfError(
                     ERR_GENERIC, "cannot remove the port block, so clients are rejected: check 'iptables -S INPUT'"
                 )
-        self._mark_started()
-        self._save_worker_uids()
+        self.processes.mark_started()
+        self.processes.save_worker_uids()
         self._register()
         self.log.info(f"start: up after {self.deadline.length - self.deadline.remaining():.1f} s")
 
     def _wait_for_running_service(self) -> bool:
         """Return false if the service is not running. Otherwise wait until it is ready, or raise OcfError."""
-        recorded = self.main_process()
-        server = recorded or self._adopt_unit() or self._adopt_external_server()
+        recorded = self.processes.main()
+        server = recorded or self.processes.adopt_unit() or self.processes.adopt_external_server()
         if server is None:
             return False
         self._take_over()
@@ -327,7 +462,7 @@ class Daemon(Supervised):
             self.wait_until_ready(self.deadline)
             return True
         try:
-            self.wait_until_ready(Deadline(self.host.clock, self.deadline.at_most(EXTERNAL_SERVER_TIMEOUT)))
+            self.wait_until_ready(self.deadline.within(EXTERNAL_SERVER_TIMEOUT))
         except OcfError as error:
             reason = f"Data directory is in use by {processes.describe([server])}, started outside the cluster"
             raise OcfError(ERR_GENERIC, f"{reason}: {error.reason}") from None
@@ -345,22 +480,22 @@ class Daemon(Supervised):
         if any(shared):
             if block := self.port_block():
                 self.best_effort("unblocking the port", lambda: block and block.remove(self.deadline))
-            self.best_effort("removing the pid file", self._remove_record)
+            self.best_effort("removing the pid file", lambda: self.processes.forget(self.process_markers))
             return
-        if self.main_process() is None:
-            self.best_effort("recording an external server", self._adopt_external_server)
-        record = self.pid_record()
-        was_running = bool(record) or any(p.comm not in self.helpers for p in self.service_processes())
+        if self.processes.main() is None:
+            self.best_effort("recording an external server", self.processes.adopt_external_server)
+        record = self.processes.record()
+        was_running = bool(record) or any(p.comm not in self.helpers for p in self.processes.members())
         self.best_effort("preparing the shutdown", self.before_stop, HANDOVER_SHARE)
         block = self.port_block()
         if block is not None:
             self.best_effort("draining connections", lambda: self._drain_connections(block, record))
         try:
-            self.terminate()
+            self.terminate(self.deadline)
         finally:
             if block is not None:
                 self.best_effort("unblocking the port", lambda: block.remove(self.deadline), 1.0)
-        self.best_effort("removing the pid file", self._remove_record)
+        self.best_effort("removing the pid file", lambda: self.processes.forget(self.process_markers))
         self.best_effort("cleaning up", lambda: self.after_stop(was_running=was_running))
 
     def reloaded(self) -> None:
@@ -368,11 +503,18 @@ class Daemon(Supervised):
 
     # --- helpers
 
+    def best_effort(self, description: str, step: Callable[[], object], share: float = STEP_SHARE) -> None:
+        """Run *step* for at most *share* of the action's remaining time. Log any failure instead of raising it."""
+        best_effort(self.context, self.deadline, description, step, share)
+
+    def _marker(self, kind: StateFile) -> str:
+        return kind.path(self.context.instance)
+
     def describe_overload(self, unresponsive_since: float) -> str:
         """Return a message if load explains why the service has not answered since that Unix time, and otherwise ""."""
         from quorate.lib.system.overload import describe_overload
 
-        return describe_overload(self.host, self.service_processes(), unresponsive_since)
+        return describe_overload(self.host, self.processes.members(), unresponsive_since)
 
     def _check_health(self, deadline: Deadline) -> None:
         """Run the health check. Raises HealthCheckError, also if the response came from another account's socket."""
@@ -383,7 +525,7 @@ class Daemon(Supervised):
 
     def _require_own_listener(self) -> None:
         endpoint = self.listens_on() if self.probes_tcp_port else None
-        record = self.pid_record() if endpoint else None
+        record = self.processes.record() if endpoint else None
         if endpoint is None or record is None:
             return
         address, port = endpoint
@@ -391,19 +533,11 @@ class Daemon(Supervised):
         # The kernel prefers an exact address to the wildcard.
         owners = {each.uid for each in listeners if each.address == address}
         owners = owners or {each.uid for each in listeners if covers(each.address, address)}
-        if owners and not owners & {0, *processes.user_ids(self.host, record.pid)} and not owners & self._member_uids():
+        expected = {0, *processes.user_ids(self.host, record.pid)} if owners else set()
+        if owners and not owners & expected and not owners & self.processes.uids():
             raise HealthCheckError(
                 f"port {port} on {address} is held by another program (uid {min(owners)})", refused=True
             )
-
-    def _block_port_once_listening(self) -> None:
-        block, endpoint = self._pending_block, self.listens_on()
-        while block and endpoint and not self.deadline.passed() and (main := self.main_process()):
-            # The service may turn out to listen on another address.
-            if block.apply(self.deadline, main.pid) or accepts(self.host, endpoint, self.deadline.at_most(1.0)):
-                block.apply(self.deadline, main.pid)
-                return
-            self.host.clock.sleep(LISTEN_POLL_INTERVAL)
 
     def _drain_connections(self, block: PortBlock, record: PidRecord | None) -> None:
         """Block new connections and wait for the open ones to finish, unless the service is unresponsive."""
@@ -411,11 +545,11 @@ class Daemon(Supervised):
         if process is None or process.stopped or not self.params.flag("block_port"):
             return
         try:
-            self.check_health(Deadline(self.host.clock, self.deadline.at_most(DRAIN_CHECK_TIMEOUT)))
+            self.check_health(self.deadline.within(DRAIN_CHECK_TIMEOUT))
         except HealthCheckError:
             return
         block.apply(self.deadline.share(0.1), process.pid)
-        deadline = Deadline(self.host.clock, self.deadline.at_most(self.drain_timeout))
+        deadline = self.deadline.within(self.drain_timeout)
         remaining = block.drain(deadline, self.close_idle_connections)
         if remaining:
             self.log.info(f"stop: {remaining} connections were still open after {self.drain_timeout:.0f} s")
@@ -440,7 +574,7 @@ class Daemon(Supervised):
 
     def _register(self) -> None:
         """Make the sentinel watch the running service. Never raises."""
-        record = self.pid_record() if self.watched else None
+        record = self.processes.record() if self.watched else None
         if record:
             from quorate.lib.ocf import sentinel_client
 
@@ -455,30 +589,20 @@ class Daemon(Supervised):
 
     def check_deadline(self) -> Deadline:
         """Return the deadline for one health check: ``check_timeout``, limited by the action's remaining time."""
-        return Deadline(self.host.clock, self.deadline.at_most(self.params.seconds("check_timeout")))
+        return self.deadline.within(self.params.seconds("check_timeout"))
 
     def wait_until_ready(self, deadline: Deadline) -> None:
         """Wait until the health check passes. Raises OcfError, quoting the service's log, on timeout or exit."""
-        while True:
-            problem = self.startup_problem()
-            if not problem:
-                return
-            if deadline.passed():
-                raise OcfError(
-                    ERR_GENERIC,
-                    f"service not ready after {deadline.length:.0f} s: {problem}{self.log_excerpt()}",
-                )
-            self.host.clock.sleep(min(POLL_INTERVAL, deadline.remaining() + 0.01))
+        self.startup.wait_until_ready(deadline)
 
     def startup_problem(self) -> str:
         """Return why the service is not ready, or "" if it is ready or degraded.
 
         Raises OcfError if it has exited, is suspended, or will not become ready.
         """
-        record = self.pid_record()
-        process = processes.read_recorded_process(self.host, record) if record else None
+        process = self.processes.main()
         if process is None:
-            raise self._exit_error(record.pid if record else 0)
+            raise self.startup.exit_error(self.processes.pid())
         _require_not_suspended(process)
         try:
             self._check_health(self.check_deadline())

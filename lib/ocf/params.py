@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.rc import ERR_CONFIGURED, OcfError
+from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, OcfError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Files
 
 TRUE = ("true", "yes", "on", "1", "y")
 FALSE = ("false", "no", "off", "0", "n")
@@ -107,6 +111,16 @@ class Params:
 
     def text(self, name: str) -> str:
         return self._values[name]
+
+    def get(self, name: str, fallback: str) -> str:
+        """Return the value of *name*, or *fallback* if the agent declares no such parameter."""
+        return self._values.get(name, fallback)
+
+    def require_files(self, files: Files, *names: str) -> None:
+        """Raise OcfError(ERR_ARGS) if a file that one of the parameters *names* refers to does not exist."""
+        for name in names:
+            if not files.exists(self.text(name)):
+                raise OcfError(ERR_ARGS, f"{self.text(name)} does not exist on this host (parameter {name})")
 
     def number(self, name: str) -> int:
         return int(self._values[name] or 0)

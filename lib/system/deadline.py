@@ -38,6 +38,10 @@ class Deadline:
         """Return a deadline that expires after *fraction* of the remaining time."""
         return Deadline(self.clock, self.remaining() * fraction)
 
+    def within(self, seconds: float) -> Deadline:
+        """Return a deadline that expires after *seconds*, or with this one if that is earlier. See :meth:`at_most`."""
+        return Deadline(self.clock, self.at_most(seconds))
+
     def at_most(self, seconds: float) -> float:
         """Limit *seconds* to the remaining time, but return at least 10 ms so that a socket call can be attempted."""
         return max(0.01, min(seconds, self.remaining()))

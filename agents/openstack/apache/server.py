@@ -14,13 +14,13 @@ from quorate.agents.openstack.apache.sharing import APACHE_RULE, STOPPED_MESSAGE
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.parameters import APACHE_BINARY, APACHE_LOG
 from quorate.agents.openstack.server import Server
-from quorate.lib.ocf.daemon import POLL_INTERVAL
 from quorate.lib.ocf.declare import Command
+from quorate.lib.ocf.startup import POLL_INTERVAL
+from quorate.lib.ocf.supervised import best_effort
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import numeric
-from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
@@ -85,15 +85,17 @@ class Apache(Server):
         if not found:
             path = self._mounts[0].prefix + path if self._mounts else service.health_path
             return Endpoint("", wanted, self._config.uses_tls(wanted), service.choose_host([]), path)
-        return max(found, key=lambda each: (each.tls and service.requires_tls(), each.port == wanted, each.port == 443))
+        return max(
+            found, key=lambda each: (each.tls and service.health.requires_tls(), each.port == wanted, each.port == 443)
+        )
 
     def validate(self) -> None:
         service, path, parameter = self.service, self._program.config, self.service.apache_config_parameter
-        service.require_program(self._program.binary)
-        service.require_files(*self.params.given.keys() & {"envvars"})
+        self._require_program(self._program.binary)
+        self.params.require_files(self.host.files, *self.params.given.keys() & {"envvars"})
         if not self.host.files.exists(path):
             raise OcfError(ERR_ARGS, f"{path} does not exist on this host (parameter {parameter})")
-        unit = service.unit_name().removesuffix(".service")
+        unit = service.processes.unit.removesuffix(".service")
         default = path == apache_processes.default_config(self._program.binary)
         if service.uses_systemd() and ("@" in unit if default else "unit" not in self.params.given):
             raise OcfError(ERR_ARGS, f"Unit {unit} does not read {path}: set both unit and {parameter}")
@@ -103,12 +105,12 @@ class Apache(Server):
             )
         if not self._mounts:
             return
-        endpoint = service.endpoint()
+        endpoint = service.health.endpoint()
         if "wsgi" not in self._config.modules:
             raise OcfError(ERR_INSTALLED, f"mod_wsgi is not loaded in {path}")
         if all(port != endpoint.port for _, port in self._config.listens):
             raise OcfError(ERR_ARGS, f"Apache has no Listen directive for port {endpoint.port} (parameter port)")
-        if service.requires_tls() and not self._config.uses_tls(endpoint.port):
+        if service.health.requires_tls() and not self._config.uses_tls(endpoint.port):
             raise OcfError(ERR_ARGS, f"TLS is required, but Apache has no 'SSLEngine on' for port {endpoint.port}")
         if self._has_other_applications():
             self._validate_sharing()
@@ -144,7 +146,7 @@ class Apache(Server):
         return Command(self._program.argv("-DFOREGROUND"), log=self.params.given.get("log", APACHE_LOG))
 
     def _find_main(self) -> Process | None:
-        for record in (self.service.pid_record(), *self._shared.other_users().values()):
+        for record in (self.service.processes.record(), *self._shared.other_users().values()):
             if record and (main := processes.read_recorded_process(self.host, record)):
                 return main
         return next(iter(apache_processes.main_processes(self.host, self._program.binary, self._program.config)), None)
@@ -155,8 +157,10 @@ class Apache(Server):
             self._shared.register(mount.script for mount in self._mounts)
 
     def attach(self) -> bool:
-        self.service.best_effort("registering with Apache's other resources", self._register)
-        if self._shared.is_marked() or not (self.service.pid_record() or self._is_configured()):
+        best_effort(
+            self.service.context, self.service.deadline, "registering with Apache's other resources", self._register
+        )
+        if self._shared.is_marked() or not (self.service.processes.record() or self._is_configured()):
             return False
         if main := self._find_main():
             self.service.use_server(main)
@@ -171,7 +175,7 @@ class Apache(Server):
             self._shared.mark_non_users()
             if self._has_other_applications():
                 self._install_rule()
-        elif not self.service.main_process():
+        elif not self.service.processes.main():
             self.service.use_server(main)
             self._reload_application(main)
         self._shared.unmark()
@@ -180,11 +184,13 @@ class Apache(Server):
         """Make a stopped or newly configured application read its current code and settings."""
         ports = {port for _, port in self._config.listens if health.bound_addresses(self.host, main.pid, port)}
         # A server that listens nowhere is still starting.
-        is_current = not ports or self.service.endpoint().port in ports
+        is_current = not ports or self.service.health.endpoint().port in ports
         if is_current and self._shared.is_marked():
             is_current = (self._unload(main) and "" not in self._groups()) or not self._shared.was_loaded()
         if not is_current:
-            self.service.log.warning("start: reloading Apache, because the application has no daemon process in it")
+            self.service.context.log.warning(
+                "start: reloading Apache, because the application has no daemon process in it"
+            )
             self._program.reload(main.pid, self.service.deadline)
 
     def prepare(self) -> None:
@@ -198,7 +204,7 @@ class Apache(Server):
 
     def leave_running(self) -> bool:
         service = self.service
-        if not service.pid_record() and not self._is_configured():
+        if not service.processes.record() and not self._is_configured():
             return True
         # On a timeout, the other resource is stopping a hung server.
         self._shared.lock(service.deadline.share(0.4))
@@ -216,9 +222,9 @@ class Apache(Server):
         if self._install_rule():
             self._program.reload(main.pid, service.deadline)
         if not self._rejects_requests(main):
-            service.log.warning(f"stop: Apache does not reject requests, so it also stops for {users}")
+            service.context.log.warning(f"stop: Apache does not reject requests, so it also stops for {users}")
             return False
-        service.log.info(f"stop: Apache keeps running for {users}")
+        service.context.log.info(f"stop: Apache keeps running for {users}")
         return True
 
     def _unload(self, main: Process) -> bool:
@@ -228,13 +234,13 @@ class Apache(Server):
         def remaining() -> list[Process]:
             return [p for p in daemons if processes.read_recorded_process(self.host, PidRecord(p.pid, p.start))]
 
-        processes.terminate(self.host, remaining, 0, self._within(UNLOAD_TIMEOUT), 0.75)
+        processes.terminate(self.host, remaining, 0, self.service.deadline.within(UNLOAD_TIMEOUT), 0.75)
         return bool(daemons)
 
     def _rejects_requests(self, main: Process) -> bool:
-        deadline, endpoint = self._within(CONFIRM_TIMEOUT), self.service.endpoint()
+        deadline, endpoint = self.service.deadline.within(CONFIRM_TIMEOUT), self.service.health.endpoint()
         while not deadline.passed():
-            attempt = self._within(ATTEMPT_TIMEOUT)
+            attempt = self.service.deadline.within(ATTEMPT_TIMEOUT)
             try:
                 if health.fetch(self.host, main.pid, endpoint, attempt, STOPPED_MESSAGE.encode())[1].matched:
                     return True
@@ -242,9 +248,6 @@ class Apache(Server):
                 pass
             self.host.clock.sleep(POLL_INTERVAL)
         return False
-
-    def _within(self, seconds: float) -> Deadline:
-        return Deadline(self.host.clock, self.service.deadline.at_most(seconds))
 
     def after_stop(self) -> None:
         if not self._find_main():

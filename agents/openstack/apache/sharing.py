@@ -11,8 +11,8 @@ Invariants, which hold whenever the lock is free:
 
 from __future__ import annotations
 
-from quorate.lib.ocf.daemon import POLL_INTERVAL
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, ServiceFile, StateFile
+from quorate.lib.ocf.startup import POLL_INTERVAL
 from quorate.lib.system.process import PidRecord
 
 TYPE_CHECKING = False

@@ -12,6 +12,7 @@ from quorate.agents.openstack.db_check import database_problem
 from quorate.agents.registry import BY_NAME
 from quorate.lib.ocf.dispatch import call, context_from
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.supervised import LOG_DIR
 from quorate.lib.redact import REDACTED, find_secrets, redact
 from tests.support.fake_host import FakeHost
 
@@ -109,9 +110,9 @@ def test_unescaped_at_sign_is_reported_without_the_password(password: str) -> No
 def test_quoted_service_log_is_redacted(line: str) -> None:
     host, keystone = host_with_password("a@XYZ"), BY_NAME["keystone"]
     agent = keystone(context_from(keystone, "start", {}, host), Params(keystone.parameters, {}))
-    host.files.put(agent.output_path(), line)
-    assert REDACTED in agent.log_excerpt()
-    assert "XYZ" not in agent.log_excerpt()
+    host.files.put(f"{LOG_DIR}/{agent.context.instance}.out", line)
+    assert REDACTED in agent.startup.log_excerpt()
+    assert "XYZ" not in agent.startup.log_excerpt()
 
 
 def test_exit_reason_and_log_are_redacted(tmp_path: Path) -> None:
