@@ -30,6 +30,7 @@ from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.remote import Remote, Unreachable
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
+from quorate.lib.untrusted import printable
 
 _POLL_INTERVAL = 0.5
 """Seconds between status checks."""
@@ -243,8 +244,7 @@ class Cluster:
         pattern = r"(error|warning|crit|notice: Result of .*:.*(error|fail|not))"
         command = f"grep -aE '{pattern}' /var/log/pacemaker/pacemaker.log | tail -n {lines}"
         output = self.exec(node, ["sh", "-c", command], timeout=10, check=False).out
-        # Anyone on the node can write to a log, so remove what a terminal would interpret.
-        return ["".join(c if c.isprintable() else " " for c in line) for line in output.splitlines()]
+        return [printable(line) for line in output.splitlines()]
 
     def load_cib(self, xml: str) -> None:
         """Load what the CIB *xml* states and keep everything else, as the README's command does.

@@ -19,9 +19,9 @@ PROFILES = ("default", "cloud", "full")
 class Service:
     """A service as seen from the operating system.
 
-    Its processes belong to *user* (any user if empty) and are named one of *commands*. Clients connect to *port*, and
-    cluster peers to *peer_ports*. Sending *hello* makes the service respond; if it is None, only the connection is
-    checked. *data* is the data directory, and *disk* the size of its lab disk in bytes.
+    Its processes belong to *user* (any user if empty) and are named one of *commands*. Clients connect to *port*.
+    Sending *hello* makes the service respond; if it is None, only the connection is checked. *data* is the data
+    directory, and *disk* the size of its lab disk in bytes.
 
     Attributes:
         argument: Text in the command line that tells its processes from those of another service.
@@ -35,7 +35,6 @@ class Service:
     user: str
     port: int = 0
     hello: bytes | None = None
-    peer_ports: tuple[int, ...] = ()
     data: str = ""
     disk: int = 0
     argument: str = ""
@@ -95,11 +94,11 @@ SERVICES = (
         "nova-api", _UWSGI, "nova", 8774, _HTTP, argument="api-uwsgi", catalog_type="compute", catalog_path="/v2.1"
     ),
     Service("dashboard", ("apache2",), "", 80, _HTTP),
-    Service("rabbitmq", ("beam.smp",), "rabbitmq", 5672, b"AMQP\0\0\t\1", (25672,), "/var/lib/rabbitmq", 1536 * _MIB),
-    Service("galera", ("mariadbd", "mysqld"), "mysql", 3306, b"", (4567,), "/var/lib/mysql", 1536 * _MIB),
+    Service("rabbitmq", ("beam.smp",), "rabbitmq", 5672, b"AMQP\0\0\t\1", "/var/lib/rabbitmq", 1536 * _MIB),
+    Service("galera", ("mariadbd", "mysqld"), "mysql", 3306, b"", "/var/lib/mysql", 1536 * _MIB),
     # A lab has either Galera or these three.
     Service("ndb-mgmd", ("ndb_mgmd",), "mysql", 1186, b"get status\ntypes: NDB\n\n"),
-    Service("ndb-data", ("ndbmtd",), "mysql", 2202, None, (2202,)),
+    Service("ndb-data", ("ndbmtd",), "mysql", 2202),
     Service("ndb-sql", ("mysqld",), "mysql", 3306, b""),
     _cloud("placement", _UWSGI, "placement", 8778, _HTTP, catalog_type="placement", migrate="placement-manage db sync"),
     _cloud("glance-api", ("glance-api",), "glance", 9292, _HTTP, catalog_type="image", migrate="glance-manage db_sync"),

@@ -10,7 +10,7 @@ import json
 import os
 import socket
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from http import HTTPStatus
 from urllib.parse import urlsplit
 
@@ -36,7 +36,6 @@ def run(
     *,
     timeout: float,
     stdin: bytes | None = None,
-    env: Mapping[str, str] | None = None,
     user: str = "root",
 ) -> Result:
     """Run *argv* in *container*. After *timeout* seconds, kill it and raise :class:`TimedOut`.
@@ -47,9 +46,7 @@ def run(
     # Closing the connection does not end the command, so run it under timeout(1).
     limited = ["timeout", "--signal=KILL", f"{timeout:.2f}", *argv]
     try:
-        created = client.api.exec_create(
-            container, limited, stdin=stdin is not None, environment=dict(env or {}), user=user
-        )
+        created = client.api.exec_create(container, limited, stdin=stdin is not None, user=user)
         out, err = attach(created["Id"], stdin, started + timeout + _KILL_GRACE_PERIOD)
         rc = client.api.exec_inspect(created["Id"])["ExitCode"]
     except TimeoutError:

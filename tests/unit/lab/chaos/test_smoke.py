@@ -11,9 +11,12 @@ from quorate.lab import paths, workloads
 from quorate.lab.chaos import runner, scenarios, suite
 from quorate.lab.chaos.scenario import Scenario, adapt_to_topology
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.history import FAIL, FAULT, INFO, INJECTED
 from quorate.lab.layout import read_topology
 from tests.support.histories import HistoryBuilder
+from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
+from tests.support.remote import FakeRemote
 
 SMOKE = scenarios.select(["smoke"])
 COMMON_SERVICES = ["keystone", "nova-api", "dashboard", "rabbitmq"]
@@ -24,18 +27,21 @@ def verdicts(scenario: str, builder: HistoryBuilder) -> dict[str, str]:
     return {checker.name: checker.check(builder.history).value for checker in checkers}
 
 
-def fake_lab(topology: Path) -> MagicMock:
-    lab = MagicMock(topology=read_topology(topology), nodes=("n1", "n2", "n3"))
-    lab.clones.return_value = {f"{service.name}-clone": 3 for service in lab.topology.services}
-    return lab
+def running(topology: Path, folder: Path) -> ClusterUnderTest:
+    """Return a cluster that runs the services of the file *topology*."""
+    described = read_topology(topology)
+    remote = answer_healthy(FakeRemote(), *(service.clone_id for service in described.services))
+    cluster = fake_cluster(remote, folder=folder)
+    cluster.topology = described
+    return cluster
 
 
 @pytest.mark.parametrize(
     ("topology", "database"),
     [(paths.DEFAULT_TOPOLOGY, ["galera"]), (paths.NDB_TOPOLOGY, ["ndb-mgmd", "ndb-data", "ndb-sql"])],
 )
-def test_faults_and_workloads_follow_the_topology(topology: Path, database: list[str]) -> None:
-    lab = fake_lab(topology)
+def test_faults_and_workloads_follow_the_topology(topology: Path, database: list[str], tmp_path: Path) -> None:
+    lab = running(topology, tmp_path)
     selected = [scenario for scenario in SMOKE if scenario.name not in suite.skipped(SMOKE, lab)]
     kills = [f"smoke-kill-{service}" for service in COMMON_SERVICES + database]
     assert [scenario.name for scenario in selected] == [*kills, "smoke-power-off"]
@@ -76,6 +82,6 @@ def test_only_the_last_scenario_is_audited(tmp_path: Path, monkeypatch: pytest.M
         return runner.Outcome(scenario, 0, tmp_path, builder.history, ())
 
     monkeypatch.setattr(runner, "run", run)
-    list(suite.run_all(SMOKE, fake_lab(paths.DEFAULT_TOPOLOGY), tmp_path, restorer))
+    list(suite.run_all(SMOKE, running(paths.DEFAULT_TOPOLOGY, tmp_path), tmp_path, restorer))
     assert [call.kwargs["audited"] for call in restorer.restore.call_args_list] == [True] * 6
     assert [each.name for each in SMOKE if "audits" in verdicts(each.name, builder)] == ["smoke-power-off"]

@@ -10,10 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.lab.faults import partitions
-from quorate.lab.faults.partitions import SHAPES, Shape
+from quorate.lab.faults.partitions import Shape
 
 clusters = st.integers(2, 7).map(lambda count: [f"n{number}" for number in range(1, count + 1)])
 SYMMETRIC = (partitions.ISOLATE, partitions.HALVES, partitions.BRIDGE, partitions.TOTAL)
+SHAPES = (*SYMMETRIC, partitions.INBOUND, partitions.OUTBOUND)
 
 
 def reaches(nodes: list[str], cut: frozenset[partitions.Pair], one: str, other: str) -> bool:
