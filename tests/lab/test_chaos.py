@@ -15,7 +15,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import docker
 import pytest
@@ -27,10 +26,12 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN
 from quorate.lab.cluster import iptables
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.process import Signal
+from quorate.lab.layout import GATEWAY
 
 
 def verdicts(directory: Path) -> dict[str, str]:
@@ -99,20 +100,16 @@ class PermanentPowerOff:
 
     name = "never-back"
     description = "a node is off and nobody can fence it"
-    needs_machines = False
+    needs_machines = True
 
-    def unavailable_reason(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: ClusterUnderTest) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
-        gateway(lab).pause()
+    def inject(self, lab: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        lab.require_machines().pause(GATEWAY)
         lab.power.off("n3")
         yield Injected(("n3",), "n3 is off")
-
-
-def gateway(lab: Lab) -> Any:
-    return lab.client.containers.get(lab.layout.gateway_container)
 
 
 def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path) -> None:
@@ -120,7 +117,7 @@ def test_a_node_that_never_comes_back_ends_in_a_verdict(lab: Lab, tmp_path: Path
     try:
         outcome = runner.run(scenario, lab, tmp_path / "out")
     finally:
-        gateway(lab).unpause()
+        lab.require_machines().resume(GATEWAY)
         lab.power.on("n3")
         lab.wait_healthy(180)
     assert outcome.value == INVALID
@@ -194,11 +191,11 @@ class DockerOutage:
     def __init__(self, relay: Relay) -> None:
         self._relay = relay
 
-    def unavailable_reason(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: ClusterUnderTest) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         with Signal("KILL", "galera").inject(lab, rng) as injected:
             self._relay.close()
             yield injected

@@ -19,6 +19,7 @@ from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.history import OK, Op
@@ -46,11 +47,11 @@ class Migration:
         self.shell = shell
         self.steps: dict[str, tuple[float, float]] = {}
 
-    def unavailable_reason(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: ClusterUnderTest) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         # This host cannot resolve the nodes' names.
         self.shell(guide.IMPORT.strip() + "".join(f" --address {node}={lab.address(node)}" for node in lab.nodes))
         self._step(lab, "switch", guide.SWITCH + guide.LOAD, "quorate", set())

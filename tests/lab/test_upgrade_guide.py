@@ -20,6 +20,7 @@ from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import sentinels
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
@@ -42,11 +43,11 @@ class Procedure:
     description: str = "follow the upgrade guide"
     needs_machines = False
 
-    def unavailable_reason(self, lab: Lab) -> str:
+    def unavailable_reason(self, lab: ClusterUnderTest) -> str:
         return ""
 
     @contextmanager
-    def inject(self, lab: Lab, rng: random.Random) -> Iterator[Injected]:
+    def inject(self, lab: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         # The checkers judge the requests that follow the injection, so the procedure must come after it.
         yield Injected(lab.nodes, self.description)
         self.perform()

@@ -69,7 +69,7 @@ def test_the_page_is_written_once_however_the_run_ends(
     plans = [replace(runs.KILL, name=name, rate=2.0) for name in ("kill-galera", "kill-keystone")]
     pages: list[int] = []
 
-    def fake(selected: list[Scenario], lab: object, into: Path, **_: object) -> Iterator[Outcome]:
+    def fake(selected: list[Scenario], lab: object, into: Path, restorer: object, **_: object) -> Iterator[Outcome]:
         for number, plan in enumerate(plans, 1):
             yield runs.outcome(plan, into)
             assert [entry.name for entry in read_report(into).entries] == [each.name for each in plans[:number]]
