@@ -69,6 +69,7 @@ class Start:
         self._me = store.node()
         self._peers = tuple(store.peers())
         self._own_id = own_id
+        self._check_timeout = params.seconds("check_timeout")
         self._names = config.names_by_id(config.FIRST_DATA_ID, self._peers)
         self._own = NodeState(WAIT)
         # Why its position is UNREADABLE.
@@ -195,7 +196,7 @@ class Start:
 
         With other files, NDB could create an empty cluster. After the correction, that would overwrite the real data.
         """
-        lines = self._client.show_config(self._own_id, self._deadline.within(self._params.seconds("check_timeout")))
+        lines = self._client.show_config(self._own_id, self._deadline.within(self._check_timeout))
         settings = {name: value for name, _, value in (line.partition("=") for line in lines)}
         if settings.get("Diskless", "0") != "0":
             raise OcfError(ERR_GENERIC, "Diskless would lose all data in an outage: remove it from options of ndb-mgmd")
@@ -345,9 +346,7 @@ class Start:
 
     def _record_configuration(self) -> None:
         try:
-            digest = current_config_digest(
-                self._client, self._params, self._deadline.within(self._params.seconds("check_timeout"))
-            )
+            digest = current_config_digest(self._client, self._params, self._deadline.within(self._check_timeout))
             self._store.save_config_digest(digest)
         except (HealthCheckError, OSError) as error:
             self._log.warning(

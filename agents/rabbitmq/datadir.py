@@ -163,8 +163,12 @@ class DataDirectory:
         caveat = "Queues without a replica on another node are deleted from the cluster, with their bindings."
         return Replica(self._user, paths, self.path, caveat)
 
-    def set_aside(self, path: str) -> str:
-        """Rename *path* durably and return its new name. Raises OcfError."""
+    def rename_aside(self, path: str) -> str:
+        """Rename *path* durably and return its new name. Raises OcfError.
+
+        A start does this without an operator, so it must be one atomic step. ``rebuild.set_aside`` moves the entries
+        one by one, and after an interruption it prevents every start until an operator repeats it.
+        """
         target = f"{path}{SET_ASIDE}{int(self._host.clock.time())}"
         self._change("mv", "-f", "-T", "--", path, target)
         self._change("sync", "--", path.rpartition("/")[0] or "/")

@@ -105,7 +105,7 @@ def set_data_aside(broker: Broker) -> None:
     """Rename the data directory, so that the broker starts empty and the operator can still recover the data."""
     directory = broker.data_directory()
     if directory.has_data():
-        new_path = directory.set_aside(directory.path)
+        new_path = directory.rename_aside(directory.path)
         broker.log.warning(f"start: this node's data directory was moved to {new_path}")
     if directory.has_corrupt_feature_flags():
-        directory.set_aside(directory.feature_flags_path)
+        directory.rename_aside(directory.feature_flags_path)

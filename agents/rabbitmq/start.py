@@ -431,7 +431,7 @@ class Start:
         if action is StartAction.JOIN_AS_NEW:
             removal.prepare_join_as_new(broker, decision.peers[0])
         for path in self._data.corrupt_status_files():
-            new_path = self._data.set_aside(path)
+            new_path = self._data.rename_aside(path)
             self._log.warning(f"start: moved corrupt {path} to {new_path}; RabbitMQ recreates it")
         for path in self._data.repair_vhost_configs():
             self._log.warning(f"start: {path} was empty, probably after a power loss; restored the default")
