@@ -36,7 +36,8 @@ def sources() -> Files:
 
 def code() -> Files:
     """Return the part of the ``quorate`` package that runs on nodes."""
-    excluded = ("admin/ndb_schema/", "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
+    workstation_only = ("admin/ndb_schema/", "admin/cluster.py", "admin/cluster_health.py")
+    excluded = (*workstation_only, "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
     return {
         path: (content, 0o644)
         for path, (content, _) in sources().items()

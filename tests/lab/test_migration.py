@@ -60,7 +60,7 @@ class Migration:
         self._step(lab, "switch back", guide.SWITCH_BACK, "heartbeat", set())
         yield Injected(lab.nodes, self.description)
 
-    def _step(self, lab: Lab, name: str, script: str, provider: str, restarted: set[str]) -> None:
+    def _step(self, lab: ClusterUnderTest, name: str, script: str, provider: str, restarted: set[str]) -> None:
         before, began, finished = server_pids(lab), time.time(), Event()
         with ThreadPoolExecutor(1) as pool:
             unreachable = pool.submit(nodes_not_serving, lab, finished)

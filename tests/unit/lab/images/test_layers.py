@@ -87,7 +87,7 @@ def test_no_file_of_the_image_names_a_mirror() -> None:
 
 def test_subpackages_and_scripts_affect_the_tag(copied: Path) -> None:
     before = tags()
-    (copied / "lib" / "sentinel" / "daemon.py").write_text("# changed")
+    (copied / "agents" / "sentinel" / "daemon.py").write_text("# changed")
     assert changed(before) == ["node"]
     before = tags()
     (copied / "agents" / "node-command").write_text("# changed")
