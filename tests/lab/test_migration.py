@@ -78,11 +78,11 @@ class Migration:
         assert {resources[each].provider for each in SERVICES} == {provider}, name
 
 
-def server_pids(lab: Lab) -> dict[str, str]:
+def server_pids(lab: ClusterUnderTest) -> dict[str, str]:
     return {node: lab.exec(node, ["sh", "-ec", f"{guide.SERVER_PIDS}; pgrep -ou nova uwsgi"]).out for node in lab.nodes}
 
 
-def nodes_not_serving(lab: Lab, finished: Event) -> set[str]:
+def nodes_not_serving(lab: ClusterUnderTest, finished: Event) -> set[str]:
     """Contact every instance once a second until *finished*, and return the nodes on which one did not respond."""
     found: set[str] = set()
     while not finished.wait(1):
