@@ -67,10 +67,6 @@ class CheckResult:
         self.check_timeout = check_timeout
         self.healthy = healthy
 
-    @property
-    def duration(self) -> float:
-        return self.ended - self.started
-
 
 class HealthChecker:
     """Checks one process of one instance. Not thread-safe.

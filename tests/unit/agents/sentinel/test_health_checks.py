@@ -97,7 +97,8 @@ def test_failure_at_the_deadline_is_a_timeout() -> None:
         return "did not answer"
 
     result = not_none(checker(host, host.add("x"), stub_agent(check)).check(1.0))
-    assert (result.detail, result.timed_out, result.duration) == ("did not answer", True, pytest.approx(1.0))
+    assert (result.detail, result.timed_out) == ("did not answer", True)
+    assert result.ended - result.started == pytest.approx(1.0)
 
 
 @pytest.mark.parametrize("state", ["T", "t"])
