@@ -36,6 +36,7 @@ SERVICE_CLASSES = {
 # All agents. The additional ones are configured by other keys of a topology.
 CLASSES = {
     **SERVICE_CLASSES,
+    "haproxy": ("quorate.agents.network.haproxy", "Haproxy"),
     "dns-alias": ("quorate.agents.network.dns_alias", "DnsAlias"),
     "metadata-redirect": ("quorate.agents.compute.metadata_redirect", "MetadataRedirect"),
     "ovs-redirect": ("quorate.agents.compute.ovs_redirect", "OvsRedirect"),

@@ -89,9 +89,8 @@ def _services(node: Node) -> Iterator[Finding]:
     for program, package in (("iptables", "iptables"), ("ss", "iproute2")) if services else ():
         if not node.which(program):
             yield missing(program, "ocf:quorate", package)
-    modules = {"pika" for service in services if service.name == "rabbitmq" and service.get("credentials_file")}
     # The agents of RPC daemons declare a topic.
-    modules |= {"pika" for service in services if hasattr(service.agent, "topic")}
+    modules = {"pika" for service in services if hasattr(service.agent, "topic")}
     modules |= {"pymysql" for service in services if getattr(service.agent, "database_sections", ())}
     for module in sorted(modules):
         result = node.run(PYTHON, "-IBc", _FIND_MODULE, module)

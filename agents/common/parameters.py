@@ -20,6 +20,26 @@ MYSQL_CREDENTIALS = Parameter(
     "A running server that refuses the login is reported as degraded, and is not restarted.",
     reloadable=True,
 )
+MYSQL_READINESS = Parameter(
+    "readiness_file",
+    default="/etc/quorate/readiness.cnf",
+    shortdesc="Credentials of the readiness check",
+    longdesc="An option file, readable only by root, with the user and password of an unprivileged account that may "
+    "write to the table quorate_readiness.writes. 'quorate config render' creates both. Without them the agent "
+    "works, but nothing verifies that the server accepts writes.",
+    reloadable=True,
+)
+READINESS_TIMEOUT = Parameter(
+    "readiness_timeout",
+    "time",
+    "2s",
+    shortdesc="Readiness check timeout",
+    longdesc="How long the sentinel waits for a test write. An instance loses its clients if two in a row fail while "
+    "another instance is ready.",
+    minimum=1,
+    maximum=60,
+    reloadable=True,
+)
 MYSQL_OPTIONS = Parameter(
     "options",
     default="",

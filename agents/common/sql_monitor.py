@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
+from quorate.lib.rc import ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,20 +43,6 @@ class SqlMonitor:
             error.detail = f"Monitor login refused: {fix}; {error.detail}"
             raise
 
-    def require_free_connections(self, deadline: Deadline) -> None:
-        """Raise OcfError(DEGRADED) if clients get error 1040. The monitor has a connection reserved for root.
-
-        Raises HealthCheckError if the query fails.
-        """
-        try:
-            # The count includes this connection.
-            used = int(self.query("SHOW GLOBAL STATUS LIKE 'Threads_connected'", deadline)[0][1]) - 1
-            limit = int(self.query("SELECT @@GLOBAL.max_connections", deadline)[0][0])
-        except (IndexError, ValueError):
-            return
-        if used >= limit:
-            raise OcfError(DEGRADED, f"Too many connections (error 1040): {used} in use, max_connections is {limit}")
-
     def validate(self, deadline: Deadline) -> None:
         """Raise OcfError (ERR_ARGS or ERR_PERM) if the file is unusable, or a running server refuses the login."""
         self._credentials()
@@ -69,11 +55,15 @@ class SqlMonitor:
     def _credentials(self) -> tuple[str, str]:
         if not self._path:
             return self._user, ""
-        from quorate.lib.system.option_file import client_options
-        from quorate.lib.system.secret_file import read_private
+        return read_account(self._host, self._path, "credentials_file", self._user)
 
-        content = read_private(self._host, self._path, "credentials_file")
-        options = client_options(content.decode("utf-8", "surrogateescape"))
-        if not options.keys() & {"user", "password"}:
-            raise OcfError(ERR_ARGS, f"{self._path} has no user or password in [client] (parameter credentials_file)")
-        return options.get("user") or self._user, options.get("password", "")
+
+def read_account(host: Host, path: str, parameter: str, default_user: str) -> tuple[str, str]:
+    """Return the user and password in the option file *path*, which *parameter* names. Raises OcfError."""
+    from quorate.lib.system.option_file import client_options
+    from quorate.lib.system.secret_file import read_private
+
+    options = client_options(read_private(host, path, parameter).decode("utf-8", "surrogateescape"))
+    if not options.keys() & {"user", "password"}:
+        raise OcfError(ERR_ARGS, f"{path} has no user or password in [client] (parameter {parameter})")
+    return options.get("user") or default_user, options.get("password", "")

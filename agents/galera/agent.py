@@ -13,8 +13,10 @@ from quorate.agents.common.clustered import (
 from quorate.agents.common.parameters import (
     MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
+    MYSQL_READINESS,
     MYSQL_SOCKET,
     MYSQL_USER,
+    READINESS_TIMEOUT,
     check_timeout_parameter,
     log_parameter,
     port_parameter,
@@ -38,6 +40,7 @@ if TYPE_CHECKING:
     from quorate.agents.galera.client import Component
     from quorate.agents.galera.datadir import Datadir
     from quorate.agents.galera.divergence import Guard
+    from quorate.agents.galera.readiness import ReadinessCheck
     from quorate.agents.galera.start import Start
     from quorate.lib.system.port_block import PortBlock
 
@@ -63,7 +66,8 @@ class Galera(Clustered):
         "newer data, unless an operator overrides this with quorate-recover. A long state transfer continues "
         "after the start has returned. A server that cannot start keeps its data until an operator rebuilds it. "
         "The monitor queries the wsrep status over the local socket with unix_socket authentication, or "
-        "with the password in credentials_file."
+        "with the password in credentials_file. At depth 10 it also "
+        "commits a write with the account in readiness_file."
     )
     parameters = (
         PEERS,
@@ -94,6 +98,8 @@ class Galera(Clustered):
             "in credentials_file.",
         ),
         MYSQL_CREDENTIALS,
+        MYSQL_READINESS,
+        READINESS_TIMEOUT,
         MYSQL_OPTIONS,
         Parameter(
             "block_port",
@@ -157,6 +163,9 @@ class Galera(Clustered):
     probes_tcp_port = False
     blocks_port_during_start = False
     drain_timeout = 6.0
+    readiness_interval = 1.0
+    client_ports, peer_ports = ("port",), ("group_port",)
+    _readiness: ReadinessCheck | None = None
     _login_deadline: Deadline | None = None
     # Whether this action has started the server itself, after an election.
     _launched = False
@@ -432,16 +441,28 @@ class Galera(Clustered):
         self._healthy = not self._is_minority(component)
         return ""
 
+    def check_readiness(self, deadline: Deadline) -> None:
+        self._ready_component(deadline)
+
+    def _ready_component(self, deadline: Deadline) -> Component:
+        from quorate.agents.galera.readiness import ReadinessCheck
+
+        self.require_not_diverged()
+        self._readiness = self._readiness or ReadinessCheck(self, self.client())
+        return self._readiness.run(deadline)
+
     def deep_check(self) -> None:
         from quorate.agents.galera.monitor import deep_check
 
+        self.require_ready()
         deep_check(self.client(), self.store(), self.log, self.check_deadline())
 
     def inspect(self) -> str:
-        from quorate.agents.galera.monitor import describe_joiner, inspect
+        from quorate.agents.galera.monitor import describe_joiner
 
         try:
-            return inspect(self.client(), self.check_deadline())
+            component = self._ready_component(self.check_deadline())
+            return f"{component.state_name}, Primary of {component.size}"
         except HealthCheckError as error:
             if self.datadir().joining and not isinstance(error, mysql.LoginRefused):
                 raise describe_joiner(self.store()) from None

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 STATUS_QUERY = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN"
     " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid',"
-    "'wsrep_cluster_size','wsrep_cluster_conf_id','wsrep_gcomm_uuid')"
+    "'wsrep_cluster_size','wsrep_cluster_conf_id','wsrep_gcomm_uuid','wsrep_local_state','wsrep_replicated')"
 )
 SETTINGS_QUERY = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on','wsrep_provider')"
 # TCP clients without an open transaction that have been idle for a number of milliseconds.
@@ -69,15 +69,20 @@ class Component:
         size: The number of members, or 0 if the server does not report it.
         view: Identifies the current membership as this server process sees it.
         is_first_view: Whether the membership has not changed since this server was bootstrapped.
+        state, state_name: This server's ``wsrep_local_state``, such as 4 and "Synced".
+        replicated: The number of write sets that this server has sent to the component.
     """
 
-    __slots__ = ("is_first_view", "size", "uuid", "view")
+    __slots__ = ("is_first_view", "replicated", "size", "state", "state_name", "uuid", "view")
 
     def __init__(self, status: dict[str, str]) -> None:
         self.uuid = status.get("wsrep_cluster_state_uuid", NO_UUID)
         self.size = parse_integer(status.get("wsrep_cluster_size", "")) or 0
         self.view = f"{status.get('wsrep_gcomm_uuid')}:{status.get('wsrep_cluster_conf_id')}"
         self.is_first_view = status.get("wsrep_cluster_conf_id") == "1"
+        self.state = parse_integer(status.get("wsrep_local_state", "")) or 0
+        self.state_name = status.get("wsrep_local_state_comment", "")
+        self.replicated = parse_integer(status.get("wsrep_replicated", "")) or 0
 
 
 class GaleraClient:
@@ -89,10 +94,6 @@ class GaleraClient:
     def variables(self, query: str, deadline: Deadline) -> dict[str, str]:
         """Run a *query* that returns name and value columns. Raises HealthCheckError."""
         return {row[0]: row[1] for row in self._monitor.query(query, deadline)}
-
-    def require_free_connections(self, deadline: Deadline) -> None:
-        """See :meth:`SqlMonitor.require_free_connections`."""
-        self._monitor.require_free_connections(deadline)
 
     def cluster_uuid(self, deadline: Deadline) -> str:
         """Return the cluster state UUID, whatever the server's state. Raises HealthCheckError."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import Diverged, Joining
-from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotServing, ReplicationOff
+from quorate.agents.common.clustered import Joining
+from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
 from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, TRANSFER, UNREACHABLE, WAIT, GaleraStore, NodeState
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
@@ -16,14 +16,10 @@ if TYPE_CHECKING:
 
 DEEP_QUERY = (
     "SELECT LOWER(variable_name), variable_value FROM information_schema.global_status"
-    " WHERE variable_name IN ('wsrep_local_state_comment', 'wsrep_cluster_size', 'wsrep_flow_control_paused_ns',"
+    " WHERE variable_name IN ('wsrep_local_state_comment', 'wsrep_flow_control_paused_ns',"
     " 'wsrep_flow_control_sent')"
-    " UNION SELECT 'read_only', @@GLOBAL.read_only UNION SELECT 'wsrep_desync', @@GLOBAL.wsrep_desync"
+    " UNION SELECT 'wsrep_desync', @@GLOBAL.wsrep_desync"
 )
-DEGRADING_SETTINGS = {
-    "read_only": "read_only is ON: the server rejects writes",
-    "wsrep_desync": "wsrep_desync is ON: the server may lag behind the cluster",
-}
 # Flow control is reported if it paused replication for this fraction of the time since the last check.
 FLOW_CONTROL_THRESHOLD = 0.1
 TRANSFER_IN_PROGRESS = "State transfer (SST or IST) in progress"
@@ -99,36 +95,18 @@ def _all_peers_crashed(store: GaleraStore, states: dict[str, NodeState]) -> bool
 
 
 def deep_check(client: GaleraClient, store: GaleraStore, log: Log, deadline: Deadline) -> None:
-    """Raise OcfError(DEGRADED) for problems that a restart would not fix.
-
-    These are a failing status query, error 1040, ``read_only``, ``wsrep_desync``, and flow control caused by this node.
-    """
+    """Raise OcfError(DEGRADED) if this server lags behind the cluster, or slows it down."""
     try:
-        client.require_free_connections(deadline)
         variables = client.variables(DEEP_QUERY, deadline)
     except HealthCheckError as error:
         raise OcfError(DEGRADED, f"Cannot query the wsrep status: {error.detail}") from None
-    problems = _degrading_settings(variables)
+    desynced = variables.get("wsrep_desync", "") not in ("", "0", "OFF")
+    problems = ["wsrep_desync is ON: the server may lag behind the cluster"] if desynced else []
     if not problems and variables.get("wsrep_local_state_comment") == "Donor/Desynced":
         log.info("monitor: this node is a state transfer donor and may lag behind the cluster")
     problems += _flow_control_problems(store, variables)
     if problems:
         raise OcfError(DEGRADED, "; ".join(problems))
-
-
-def inspect(client: GaleraClient, deadline: Deadline) -> str:
-    """Return the replication state of a usable server. See :meth:`Daemon.inspect` for the errors."""
-    try:
-        client.require_serving(deadline)
-    except ReplicationOff:
-        raise Diverged(DEGRADED, "Replication is off (wsrep_on), so it may have rows that its peers lack") from None
-    except NotServing as error:
-        raise OcfError(DEGRADED, error.detail) from None
-    client.require_free_connections(deadline)
-    variables = client.variables(DEEP_QUERY, deadline)
-    if problems := _degrading_settings(variables):
-        raise OcfError(DEGRADED, "; ".join(problems))
-    return f"{variables.get('wsrep_local_state_comment')}, Primary of {variables.get('wsrep_cluster_size')}"
 
 
 def describe_joiner(store: GaleraStore) -> OcfError:
@@ -139,10 +117,6 @@ def describe_joiner(store: GaleraStore) -> OcfError:
     except OcfError as error:
         return OcfError(DEGRADED, f"The server is joining, but its peers' states are unknown: {error.reason}")
     return _describe_transfer(store)
-
-
-def _degrading_settings(variables: dict[str, str]) -> list[str]:
-    return [text for name, text in DEGRADING_SETTINGS.items() if variables.get(name, "") not in ("", "0", "OFF")]
 
 
 def _flow_control_problems(store: GaleraStore, variables: dict[str, str]) -> list[str]:

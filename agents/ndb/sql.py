@@ -6,8 +6,10 @@ from quorate.agents.common.clustered import PEERS, disconnection_timeout_paramet
 from quorate.agents.common.parameters import (
     MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
+    MYSQL_READINESS,
     MYSQL_SOCKET,
     MYSQL_USER,
+    READINESS_TIMEOUT,
     check_timeout_parameter,
     log_parameter,
     port_parameter,
@@ -26,6 +28,8 @@ from quorate.lib.system.addresses import connectable, numeric
 from quorate.lib.system.deadline import Deadline
 
 STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
+# NDB assigns an epoch only to a transaction that all replicas have committed.
+COMMIT_EPOCH_QUERY = "SHOW SESSION STATUS LIKE 'Ndb_last_commit_epoch_session'"
 NODE_ID_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_cluster_node_id'"
 # Seconds that a starting server waits for the data nodes, and for schema synchronisation, before accepting clients.
 WAIT_CONNECTED, WAIT_SETUP = 10, 20
@@ -76,6 +80,8 @@ class NdbSql(NdbNode):
             "or a password in credentials_file.",
         ),
         MYSQL_CREDENTIALS,
+        MYSQL_READINESS,
+        READINESS_TIMEOUT,
         CERTIFICATES,
         MYSQL_OPTIONS,
         disconnection_timeout_parameter(
@@ -96,6 +102,7 @@ class NdbSql(NdbNode):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
+    readiness_interval = 1.0
     first_node_id = config.FIRST_SQL_ID
     certificate_name = "ndb-api"
     programs = ("mysqld",)
@@ -163,13 +170,23 @@ class NdbSql(NdbNode):
         if self.context.action == "monitor":
             SqlNodeStore(self.context).reset_no_data_nodes()
 
-    def deep_check(self) -> None:
+    def _require_own_cluster(self) -> None:
         if self._is_in_another_cluster():
             raise OcfError(ERR_GENERIC, "Second cluster: this SQL node uses other data nodes than those of ndb-mgmd")
+
+    def deep_check(self) -> None:
+        self._require_own_cluster()
+        self.require_ready()
+
+    def check_readiness(self, deadline: Deadline) -> None:
+        from quorate.agents.common.sql_readiness import commit_write
+
         try:
-            SqlMonitor(self.host, self.params).require_free_connections(self.check_deadline())
-        except HealthCheckError as error:
-            raise OcfError(DEGRADED, f"Cannot query the number of connections: {error.detail}") from None
+            self.check_health(deadline)
+        except NoDataNodes as error:
+            raise OcfError(DEGRADED, error.detail) from None
+        if commit_write(self, COMMIT_EPOCH_QUERY, deadline) in ("", "0"):
+            raise OcfError(DEGRADED, "A test write did not reach the data nodes: its table must have ENGINE=NDB")
 
     def _is_in_another_cluster(self) -> bool:
         """Return whether the server has data nodes, but not the started ones that our management nodes know."""
@@ -186,11 +203,8 @@ class NdbSql(NdbNode):
             return False
 
     def inspect(self) -> str:
-        try:
-            super().inspect()
-        except NoDataNodes as error:
-            raise OcfError(DEGRADED, error.detail) from None
-        self.deep_check()
+        super().inspect()
+        self._require_own_cluster()
         ready = SqlMonitor(self.host, self.params).query(STATUS_QUERY, self.check_deadline())[0][-1]
         return f"{ready} data nodes ready"
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter
 from quorate.agents.network.records import Update, decide
+from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, Action, NodeAttribute, Parameter, StateFile
 from quorate.lib.probes.dns import address_records, parse_name
@@ -132,8 +133,9 @@ class DnsAlias(Agent):
             "integer",
             "0",
             shortdesc="Service's port",
-            longdesc="An address is published only while it accepts connections on this TCP port. With 0, it is "
-            "published whenever this resource runs on its node.",
+            longdesc="An address is published only while it accepts connections on this TCP port, and the "
+            "sentinel has not withdrawn the service that listens there. With 0, it is published "
+            "whenever this resource runs on its node.",
             minimum=0,
             maximum=65535,
             reloadable=True,
@@ -225,7 +227,7 @@ class DnsAlias(Agent):
             raise OcfError(DEGRADED, _describe(error)) from None
         if silent := sorted(self._local(alias) - answering):
             where = ", ".join(with_port(address, self.params.number("service_port")) for address in silent)
-            raise OcfError(DEGRADED, f"The service does not accept connections on {where}")
+            raise OcfError(DEGRADED, f"The service is not ready, or does not accept connections, on {where}")
 
     def _is_unchanged(self, alias: Alias, answering: set[str]) -> bool:
         last = self.host.files.read(self._marker)
@@ -280,6 +282,8 @@ class DnsAlias(Agent):
 
     def _answering(self, alias: Alias) -> set[str]:
         port = self.params.number("service_port")
+        if port and sentinel_client.ask(self.host, f"port {port}", RUN_DIR) == "withdrawn":
+            return set()
         return {each for each in self._local(alias) if not port or accepts(self.host, (each, port), self._timeout())}
 
     def _publish(self, answering: set[str]) -> None:

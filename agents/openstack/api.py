@@ -12,7 +12,11 @@ from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from quorate.agents.openstack.server import Server
+    from quorate.agents.openstack.service_token import ServiceToken
+    from quorate.lib.system.deadline import Deadline
 
 APACHE_NAMES = ("apache", "httpd")
 
@@ -42,6 +46,8 @@ class ApiService(HttpService):
     # uWSGI aborts the remaining requests, and a server that is half created stays in BUILD.
     drain_timeout = 10.0
     apache_config_parameter = "apache_config"
+
+    _token: ServiceToken | None = None
 
     @classmethod
     def server_parameters(cls) -> tuple[Parameter, ...]:
@@ -135,9 +141,33 @@ class ApiService(HttpService):
         timeout = self.deadline.at_most(BACKEND_TIMEOUT)
         return database_rejection(self.host, self.params.text("config"), self.database_sections, timeout)
 
+    def check_readiness(self, deadline: Deadline) -> None:
+        super().check_readiness(deadline)
+        if not self.client_requests or not self.client_requests[0].accepts_token:
+            return
+        from quorate.agents.openstack.service_token import ServiceToken
+
+        self._token = self._token or ServiceToken(self.host, self.params.text("config"))
+        if token := self._token.get(deadline):
+            address, endpoint = self.listens_on()[0], self.health.endpoint()
+            if not self.client_requests[0].read_with(token, self.host, address, endpoint, deadline):
+                self._token.discard()
+
+    def inspect(self) -> str:
+        self._explain(super().inspect)
+        return ""
+
     def deep_check(self) -> None:
-        failure = self.client_failure()
-        if (failure is None or failure.rc == DEGRADED) and (problem := self._backend_problem(deep=True)):
+        self._explain(super().deep_check)
+
+    def _explain(self, check: Callable[[], object]) -> None:
+        """Run *check*, and name the database if it is the cause. That also finds wrong credentials in the files."""
+        failure = None
+        try:
+            check()
+        except OcfError as error:
+            failure = error
+        if problem := self._backend_problem(deep=True):
             raise OcfError(DEGRADED, f"The API responds, but {problem}")
         if failure:
             raise failure

@@ -12,7 +12,7 @@ class CinderApi(ApiService):
     default_unit = "cinder-api"
     port = 8776
     health_path = "/"
-    client_requests = authenticated_get("v3/volumes")
+    client_requests = authenticated_get("v3/volumes?limit=1")
     starts_after = ("keystone",)
     start_timeout = 120
     wsgi_scripts = ("*/cinder-wsgi", "*/cinder-api", "*/cinder/wsgi/api.py")

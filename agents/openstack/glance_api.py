@@ -14,7 +14,7 @@ class GlanceApi(ApiService):
     config_name = "glance-api.conf"
     port = 9292
     health_path = "/"
-    client_requests = authenticated_get("v2/images")
+    client_requests = authenticated_get("v2/images?limit=1")
     starts_after = ("keystone",)
     wsgi_scripts = ("*/glance-wsgi-api", "*/glance/wsgi/api.py")
     listen_options = ("bind_host", "bind_port")

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 BAD_RESPONSE_TIMEOUT = 3.0
 # Seconds after which a starting server that neither answers nor uses the CPU counts as hung.
 HUNG_START_TIMEOUT = 15.0
-# Seconds for a peer to answer a client's request, and before the request is repeated on this node.
-PEER_TIMEOUT, CONFIRM_DELAY = 4.0, 2.0
+# Seconds for a last check of such a server.
+CONFIRM_DELAY = 2.0
 
 ENDPOINT = StateFile(
     "{run}/{id}.endpoint",
@@ -34,12 +34,6 @@ ENDPOINT = StateFile(
     "writes it.",
     lifetime="Until the stop.",
     if_lost="The next check reads them from the server's sockets and configuration.",
-)
-UNUSABLE = StateFile(
-    "{run}/{id}.unusable",
-    purpose="Only this instance failed a client's request, so its starts repeat that request.",
-    lifetime="Until a start passes that check.",
-    if_lost="The instance starts and receives clients until the next depth-10 monitor.",
 )
 
 
@@ -55,7 +49,7 @@ class HttpService(Daemon):
         url_prefix: The part of *health_path* that depends on where Apache mounts the application.
         wsgi_scripts: Shell patterns that identify the application's script in a ``WSGIScriptAlias``.
         start_timeout: Seconds, which must allow for a busy host.
-        client_requests: What the depth-10 monitor sends.
+        client_requests: What the readiness check sends.
     """
 
     default_unit: str
@@ -73,6 +67,7 @@ class HttpService(Daemon):
     errors_may_come_from_backend = True
     # Every request is logged, and rendering Horizon's login page takes 9 ms.
     full_check_every = 5
+    readiness_interval = 5.0
     process_markers = (ENDPOINT,)
 
     _server: Server | None = None
@@ -204,11 +199,6 @@ class HttpService(Daemon):
     def wait_until_ready(self, deadline: Deadline) -> None:
         self.server.spawned()
         super().wait_until_ready(deadline)
-        if self.host.files.exists(self._marker(UNUSABLE)):
-            # Stay out of the load balancer and the alias until the cause has been corrected.
-            if (failure := self.client_failure()) and failure.rc != DEGRADED:
-                raise failure
-            self.host.files.remove(self._marker(UNUSABLE))
 
     def fail_start_early(self, error: HealthCheckError) -> None:
         from quorate.lib.system.overload import is_idle
@@ -261,63 +251,20 @@ class HttpService(Daemon):
         # A restart does not renew a certificate, and it usually expires on all nodes at once.
         return OcfError(DEGRADED, error.detail) if isinstance(error, TlsVerificationError) else super().diagnose(error)
 
-    # --- the depth-10 check
+    # --- readiness
+
+    def check_readiness(self, deadline: Deadline) -> None:
+        if not self.client_requests:
+            super().check_readiness(deadline)
+        # Another account's program must neither vouch for the service nor get a token.
+        self._require_own_listener()
+        for request in self.client_requests:
+            request.require_processed(self.host, self.listens_on()[0], self.health.endpoint(), deadline)
 
     def inspect(self) -> str:
-        super().inspect()
-        self.deep_check()
-        return ""
+        # Only this check verifies the certificate.
+        self._check_health(self.check_deadline())
+        return super().inspect()
 
     def deep_check(self) -> None:
-        if failure := self.client_failure():
-            raise failure
-
-    def client_failure(self) -> OcfError | None:
-        """Send the ``client_requests``, and return the monitor's result if one of them fails.
-
-        That is ERR_GENERIC only if it fails here both before and after it has worked on a peer, so the last usable
-        instance is never stopped. The marker ``unusable`` then makes each start repeat the check.
-        """
-        address, endpoint = self.listens_on()[0], self.health.endpoint()
-        for request in self.client_requests:
-            try:
-                problem = request.failure(self.host, address, endpoint, self.check_deadline())
-                if not problem:
-                    continue
-                if not self._works_on_a_peer(request):
-                    reason = f"{request.name} fails, and no working peer was found: {request.advice}; {problem}"
-                    return OcfError(DEGRADED, reason)
-                self.host.clock.sleep(self.deadline.at_most(CONFIRM_DELAY))
-                self._skip_logged_lines()
-                problem = request.failure(self.host, address, endpoint, self.check_deadline())
-            except HealthCheckError as error:
-                return OcfError(DEGRADED, f"{request.name} does not complete: {request.advice}; {error.detail}")
-            if problem and (overload := self.describe_overload(self.host.clock.time())):
-                # Its calls to a back end may merely have timed out.
-                return OcfError(DEGRADED, f"{overload}: {request.name} fails: {problem}")
-            if problem:
-                # Not for a manual call or quorate status, which must change nothing.
-                if self.context.node:
-                    self.host.files.write(self._marker(UNUSABLE), b"")
-                cause = self.startup.logged_error() or problem
-                return OcfError(ERR_GENERIC, f"{request.name} fails only on this node: {cause}; {request.advice}")
-        return None
-
-    def _works_on_a_peer(self, request: ClientRequest) -> bool:
-        """Ask only the nodes that run this resource: another node may have anything on its port."""
-        from quorate.lib.system.attributes import ENVIRONMENT
-
-        locate = ["crm_resource", "--locate", "--quiet", "--resource", self.context.instance]
-        located = self.host.run(locate, timeout=self.deadline.at_most(PEER_TIMEOUT), env=ENVIRONMENT)
-        try:
-            peers = [] if located.rc else sorted(set(located.out.split()) - {self.node()})
-        except OcfError:
-            return False
-        for peer in peers:
-            deadline = self.deadline.within(PEER_TIMEOUT)
-            try:
-                if request.failure(self.host, peer, self.health.endpoint(), deadline) == "":
-                    return True
-            except HealthCheckError:
-                continue
-        return False
+        self.require_ready()

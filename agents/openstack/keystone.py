@@ -67,6 +67,11 @@ class Keystone(ApiService):
         super().deep_check()
         self._compare_keys()
 
+    def inspect(self) -> str:
+        super().inspect()
+        self._compare_keys()
+        return ""
+
     def _keys_attribute(self) -> str:
         return KEYS_ATTRIBUTE.name(self.context.instance)
 

@@ -13,7 +13,7 @@ class NeutronApi(ApiService):
     default_file = "neutron-server"
     port = 9696
     health_path = "/"
-    client_requests = authenticated_get("v2.0/networks")
+    client_requests = authenticated_get("v2.0/networks?name=quorate-monitor")
     starts_after = ("keystone",)
     start_timeout = 180
     wsgi_scripts = ("*/neutron-api", "*/neutron/wsgi/api.py")

@@ -12,7 +12,7 @@ class NovaApi(ApiService):
     default_unit = "nova-api"
     port = 8774
     health_path = "/"
-    client_requests = authenticated_get("v2.1/flavors")
+    client_requests = authenticated_get("v2.1/flavors?limit=1")
     starts_after = ("keystone",)
     start_timeout = 120
     database_sections = ("api_database", "database")

@@ -12,7 +12,7 @@ class Placement(ApiService):
     default_unit = "placement-api"
     port = 8778
     health_path = "/"
-    client_requests = authenticated_get("resource_providers")
+    client_requests = authenticated_get("resource_providers?name=quorate-monitor")
     starts_after = ("keystone",)
     database_sections = ("placement_database",)
     wsgi_scripts = ("*/placement-api",)

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
+    from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
     from quorate.agents.rabbitmq.broker import Broker
     from quorate.agents.rabbitmq.cluster_status import Status
     from quorate.lib.ocf.agent import Context
@@ -68,6 +69,8 @@ class RabbitMQ(Clustered):
     )
     # RabbitMQ logs a warning for every abandoned handshake, but not for a bare TCP connection.
     full_check_every = 10
+    readiness_interval = 1.0
+    client_ports, peer_ports = ("port",), ("distribution_port",)
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
@@ -76,6 +79,7 @@ class RabbitMQ(Clustered):
         self._broker: Broker | None = None
         self._endpoint: tuple[str, int] | None = None
         self._inspected: Status = {}
+        self._readiness: ReadinessCheck | None = None
 
     @property
     def broker(self) -> Broker:
@@ -182,11 +186,35 @@ class RabbitMQ(Clustered):
         self.state.clear_election_markers()
         self.state.last_database.remove()
 
-    def inspect(self) -> str:
-        from quorate.agents.rabbitmq.deep_monitor import inspect
+    def check_readiness(self, deadline: Deadline) -> None:
+        from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
 
-        super().inspect()
-        return inspect(self.broker, self._cluster_status())
+        self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
+        self._readiness.run(deadline)
+
+    def end_readiness_checks(self) -> None:
+        if self._readiness is not None:
+            self._readiness.close()
+
+    def inspect(self) -> str:
+        from quorate.agents.rabbitmq import cluster_status
+        from quorate.lib.ocf.readiness import Unverified
+
+        self._check_health(self.check_deadline())
+        unverified = None
+        try:
+            super().inspect()
+        except Unverified as error:
+            unverified = error
+        finally:
+            self.end_readiness_checks()
+        status = self._cluster_status()
+        if problems := cluster_status.service_problems(status):
+            raise OcfError(DEGRADED, "; ".join(problems))
+        if unverified:
+            raise unverified
+        running = cluster_status.string_list(status.get("running_nodes"))
+        return f"{len(running)} of {len(cluster_status.members_of(status))} members running"
 
     def _cluster_status(self) -> Status:
         self._inspected = self._inspected or self.broker.control().mapping("cluster_status")
@@ -327,4 +355,8 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq.deep_monitor import DeepMonitor
 
         self.broker.try_synchronise_membership()
-        DeepMonitor(self.broker, self.describe_overload, self.may_change, self.skipped_changes).run()
+        checks = self.describe_overload, self.check_readiness, self.may_change, self.skipped_changes
+        try:
+            DeepMonitor(self.broker, *checks).run()
+        finally:
+            self.end_readiness_checks()

@@ -1,41 +1,103 @@
-"""AMQP checks of the deep monitor: an authenticated publish and get, and a handshake over TLS."""
+"""RabbitMQ's readiness check, which is a confirmed test message and a write to its disk, and a handshake over TLS."""
 
 from __future__ import annotations
 
+import os
+from typing import TYPE_CHECKING
+
+from quorate.agents.rabbitmq.status_cache import read_links
+from quorate.lib.ocf.readiness import BROKEN_SERVICE, LocalFault, Unverified, require_working_disk
+from quorate.lib.probes import amqp
+from quorate.lib.probes.amqp import Login
 from quorate.lib.probes.tcp import Connection, HealthCheckError
-from quorate.lib.rc import ERR_ARGS, OcfError
-from quorate.lib.system import site_packages
+from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.disk import DiskProbe
 from quorate.lib.system.secret_file import read_private
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
-
-    from quorate.lib.system.deadline import Deadline
+    from quorate.agents.rabbitmq.broker import Broker, MayChange
     from quorate.lib.system.host import Host
 
-# Seconds to wait after the broker has sent connection.blocked.
-BLOCKED_TIMEOUT = 0.1
-ACCESS_REFUSED, RESOURCE_LOCKED, NOT_ALLOWED = 403, 405, 530
+# Seconds for closing a connection, and between two counts of the peers, which read all of /proc/net/tcp.
+CLOSE_TIMEOUT, COUNT_INTERVAL = 0.5, 15.0
 
 
-class Login:
-    """The monitor's AMQP credentials."""
+class ReadinessCheck:
+    """Checks *broker* over one connection, because RabbitMQ logs each new one. The results go to *gauges*.
 
-    __slots__ = ("password", "username", "vhost")
+    The queue is exclusive, so it is not replicated and tests only this broker. RabbitMQ does not store such a queue's
+    messages, which is why the disk is checked separately. A hung disk stops every mirrored queue in the cluster.
+    """
 
-    def __init__(self, username: str, password: str, vhost: str) -> None:
-        self.username = username
-        self.password = password
-        self.vhost = vhost
+    def __init__(self, broker: Broker, may_change: MayChange, gauges: dict[str, float]) -> None:
+        self._broker = broker
+        self._may_change = may_change
+        self._gauges = gauges
+        self._disk = DiskProbe(broker.env().directory)
+        self._session: amqp.Session | None = None
+        self._count_at = 0.0
+
+    def run(self, deadline: Deadline) -> None:
+        """See :meth:`Daemon.check_readiness`."""
+        if not self._may_change("send a test message"):
+            raise Unverified("Messages are not verified while the resource is unmanaged")
+        self._count_members()
+        require_working_disk(self._disk, deadline.remaining())
+        # After a slow write, the broker gets its own time, so that it is not blamed for the disk.
+        self._send_message(Deadline(deadline.clock, max(deadline.remaining(), deadline.length / 2)))
+
+    def close(self) -> None:
+        """Close the connection, which deletes the queue."""
+        if self._session is not None:
+            self._session.close(Deadline(self._broker.host.clock, CLOSE_TIMEOUT))
+            self._session = None
+
+    def _count_members(self) -> None:
+        broker, now = self._broker, self._broker.host.clock.monotonic()
+        if now >= self._count_at:
+            links = read_links(broker.host, broker.params.number("distribution_port"), broker.other_peers().values())
+            connected = {link.split()[1].partition(":")[0] for link in links}
+            self._gauges.update(rabbitmq_members=len(broker.peers()), rabbitmq_connected_members=1 + len(connected))
+            self._count_at = now + COUNT_INTERVAL
+
+    def _send_message(self, deadline: Deadline) -> None:
+        broker, path = self._broker, self._broker.params.text("credentials_file")
+        if not path:
+            raise Unverified("Messages are not verified: set parameter credentials_file")
+        try:
+            if self._session is None:
+                queue = f"quorate-probe-{broker.node()}-{os.urandom(6).hex()}"
+                self._session = amqp.Session(broker.host, broker.endpoint(), self._login(path), queue, deadline)
+            self._session.round_trip(deadline)
+        except amqp.Blocked as error:
+            self._gauges["rabbitmq_alarm"] = 1
+            raise OcfError(DEGRADED, error.detail) from None
+        except amqp.Closed as error:
+            self.close()
+            raise _explain(error) from None
+        except HealthCheckError as error:
+            if error.timed_out:
+                raise HealthCheckError(f"No test message was confirmed: {error.detail}", timed_out=True) from None
+            self.close()
+            raise
+        self._gauges["rabbitmq_alarm"] = 0
+
+    def _login(self, path: str) -> Login:
+        try:
+            return read_login(self._broker.host, path)
+        except OcfError as error:
+            raise Unverified(f"Messages are not verified: {error.reason}") from None
 
 
-class AccessRefused(Exception):
-    """The broker rejected the credentials or denied a permission. The broker itself is healthy."""
-
-
-class PublisherBlocked(Exception):
-    """A memory or disk alarm somewhere in the cluster is blocking publishers."""
+def _explain(error: amqp.Closed) -> OcfError:
+    if error.code in (amqp.ACCESS_REFUSED, amqp.NOT_ALLOWED):
+        # Clients may have other accounts.
+        return Unverified(f"Messages are not verified: correct the account in credentials_file; {error.detail}")
+    if error.code == amqp.INTERNAL_ERROR and error.method == amqp.OPEN:
+        # RabbitMQ has given up restarting it (rabbit_reader:is_vhost_alive).
+        return LocalFault(f"A virtual host is down on this broker: {error.detail}", BROKEN_SERVICE)
+    return OcfError(DEGRADED, f"The broker refused a test message: {error.detail}")
 
 
 def read_login(host: Host, path: str) -> Login:
@@ -53,81 +115,6 @@ def read_login(host: Host, path: str) -> Login:
         if not values.get(name):
             raise OcfError(ERR_ARGS, f"{path} has no line '{name} = ...' (parameter credentials_file)")
     return Login(values["username"], values["password"], values.get("vhost", "/"))
-
-
-def publish_and_get(endpoint: tuple[str, int], login: Login, queue: str, timeout: float) -> None:
-    """Send a test message through the local broker within *timeout* seconds. Uses SIGALRM.
-
-    Raises AccessRefused, PublisherBlocked, HealthCheckError, or ImportError if pika is not installed.
-    """
-    site_packages.enable()
-    import signal
-
-    import pika
-    from pika import exceptions
-
-    alarms: list[bool] = []
-
-    def on_alarm(*_: object) -> None:
-        alarms.append(True)
-        raise TimeoutError
-
-    parameters = pika.ConnectionParameters(
-        *endpoint,
-        login.vhost,
-        pika.PlainCredentials(login.username, login.password),
-        connection_attempts=1,
-        socket_timeout=timeout + 2,
-        stack_timeout=timeout + 2,
-        heartbeat=0,
-        blocked_connection_timeout=BLOCKED_TIMEOUT,
-    )
-    # pika has no timeout for a broker that stays connected but does not respond.
-    previous_handler = signal.signal(signal.SIGALRM, on_alarm)
-    signal.setitimer(signal.ITIMER_REAL, timeout, 1.0)
-    try:
-        connection = pika.BlockingConnection(parameters)
-        round_trip(connection.channel(), queue, queue.encode())
-        try:
-            connection.close()
-        except (exceptions.AMQPError, OSError):
-            # The check has succeeded, and the connection closes when this process exits.
-            pass
-    except (exceptions.AuthenticationError, exceptions.ProbableAuthenticationError) as error:
-        raise AccessRefused(f"Login refused for user {login.username} (parameter credentials_file)") from error
-    except exceptions.ProbableAccessDeniedError as error:
-        raise AccessRefused(f"User {login.username} has no access to virtual host {login.vhost}") from error
-    except exceptions.ConnectionBlockedTimeout as error:
-        raise PublisherBlocked("Publishers are blocked by a memory or disk alarm") from error
-    except (exceptions.ConnectionClosedByBroker, exceptions.ChannelClosedByBroker) as error:
-        raise _classify_close(error, login) from None
-    except (exceptions.AMQPError, OSError) as error:
-        # pika may have wrapped the signal handler's TimeoutError.
-        if alarms:
-            raise HealthCheckError(f"Test message timed out after {timeout:.0f} s", timed_out=True) from None
-        raise HealthCheckError(f"Cannot publish a test message: {type(error).__name__}") from None
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, previous_handler)
-
-
-def _classify_close(error: Any, login: Login) -> Exception:
-    """Translate the reply code with which the broker closed the channel or connection."""
-    if error.reply_code in (ACCESS_REFUSED, NOT_ALLOWED):
-        return AccessRefused(f"User {login.username} may not use the test queue: {error.reply_text}")
-    if error.reply_code == RESOURCE_LOCKED:
-        return HealthCheckError("Test queue is still locked by the previous monitor's closed connection")
-    return HealthCheckError(f"Cannot publish a test message: {error.reply_text}")
-
-
-def round_trip(channel: Any, queue: str, body: bytes) -> None:
-    """Declare an exclusive *queue* on a pika *channel*, publish *body* and get it back. Raises HealthCheckError."""
-    channel.confirm_delivery()
-    channel.queue_declare(queue, exclusive=True, auto_delete=True)
-    channel.basic_publish("", queue, body, mandatory=True)
-    method, _, received = channel.basic_get(queue, auto_ack=True)
-    if method is None or received != body:
-        raise HealthCheckError("Test message was confirmed but is not in the queue")
 
 
 def tls_handshake(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:

@@ -10,6 +10,7 @@ from quorate.agents.rabbitmq import cluster_status, definitions, orphaned_consum
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
+from quorate.lib.ocf.readiness import LocalFault, Unverified
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
@@ -20,33 +21,15 @@ if TYPE_CHECKING:
 
     from quorate.agents.rabbitmq.broker import Broker, MayChange
     from quorate.agents.rabbitmq.cluster_status import Status
+    from quorate.lib.system.deadline import Deadline
 
     Check = Literal["status", "message"]
-
-
-def inspect(broker: Broker, status: Status) -> str:
-    """Check the broker as a client would, without recording or repairing anything. See :meth:`Daemon.inspect`."""
-    import os
-
-    from quorate.agents.rabbitmq import amqp_check
-
-    if problems := cluster_status.service_problems(status):
-        raise OcfError(DEGRADED, "; ".join(problems))
-    if path := broker.params.text("credentials_file"):
-        login = amqp_check.read_login(broker.host, path)
-        queue = f"quorate-probe-{broker.node()}-status-{os.getpid()}"
-        try:
-            amqp_check.publish_and_get(broker.endpoint(), login, queue, 2 * broker.params.seconds("check_timeout"))
-        except (amqp_check.AccessRefused, amqp_check.PublisherBlocked, HealthCheckError) as error:
-            raise OcfError(DEGRADED, str(error)) from None
-    running = cluster_status.string_list(status.get("running_nodes"))
-    return f"{len(running)} of {len(cluster_status.members_of(status))} members running"
 
 
 class DeepMonitor:
     """One deep monitor. Its checks return lists of problems, worded for the exit reason.
 
-    *describe_overload* is :meth:`Daemon.describe_overload`.
+    *describe_overload* and *check_readiness* are the methods of :class:`Daemon`.
     *skipped_changes* returns whether *may_change* has refused a repair during this action.
     """
 
@@ -54,11 +37,13 @@ class DeepMonitor:
         self,
         broker: Broker,
         describe_overload: Callable[[float], str],
+        check_readiness: Callable[[Deadline], None],
         may_change: MayChange,
         skipped_changes: Callable[[], bool],
     ) -> None:
         self._broker = broker
         self._describe_overload = describe_overload
+        self._check_readiness = check_readiness
         self._may_change = may_change
         self._skipped_changes = skipped_changes
         self._host = broker.host
@@ -132,25 +117,15 @@ class DeepMonitor:
         return status
 
     def _check_message(self) -> list[str]:
-        from quorate.agents.rabbitmq import amqp_check
-
-        path = self._params.text("credentials_file")
-        if not path:
-            return []
-        # Monitors of different depths may overlap, so each has its own queue.
-        queue = f"quorate-probe-{self._broker.node()}-{self._depth}"
         try:
-            login = amqp_check.read_login(self._host, path)
-            timeout = self._deadline.at_most(2 * self._params.seconds("check_timeout"))
-            amqp_check.publish_and_get(self._broker.endpoint(), login, queue, timeout)
+            self._check_readiness(self._deadline.within(2 * self._params.seconds("check_timeout")))
+        except LocalFault:
+            raise
         except OcfError as error:
-            return [error.reason]
-        except ImportError:
-            return ["Cannot publish a test message: install python3-pika"]
-        except (amqp_check.AccessRefused, amqp_check.PublisherBlocked) as error:
-            # A refusal shows that the broker is responsive.
+            # The broker has answered, or was not asked.
             self._clear_failure("message")
-            return [str(error)]
+            is_expected = self._skipped_changes() or not self._params.text("credentials_file")
+            return [] if isinstance(error, Unverified) and is_expected else [error.reason]
         except HealthCheckError as error:
             return [self._record_failure("message", error.detail)]
         self._clear_failure("message")

@@ -7,7 +7,7 @@ from quorate.agents.common.clustered import (
     absent_node_timeout_parameter,
     disconnection_timeout_parameter,
 )
-from quorate.agents.common.parameters import supervision_parameters
+from quorate.agents.common.parameters import READINESS_TIMEOUT, supervision_parameters
 from quorate.lib.ocf.declare import Parameter
 
 UNSET = "unset"
@@ -171,7 +171,7 @@ PARAMETERS = (
         shortdesc="Monitor credentials file",
         longdesc="A file with the lines 'username = ...', 'password = ...' and optionally 'vhost = ...' (default '/'), "
         "readable only by root and its group. If set, monitors at depth 10 and above publish a test message to a "
-        "temporary queue and read it back. Requires python3-pika.",
+        "temporary queue and read it back.",
         reloadable=True,
     ),
     Parameter(
@@ -207,6 +207,7 @@ PARAMETERS = (
         maximum=3650,
         reloadable=True,
     ),
+    READINESS_TIMEOUT,
     Parameter(
         "check_timeout",
         "time",

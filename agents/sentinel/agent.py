@@ -46,7 +46,8 @@ class Sentinel(Daemon):
         "Runs a daemon that watches the main process of each ocf:quorate resource on its node, and runs its depth-0 "
         "health check about once a second. A process exit or repeated check failures are reported to Pacemaker at "
         "once (crm_resource --fail). When a node leaves the cluster, the daemon also closes the TCP connections to "
-        "it, so that services do not wait for a timeout. The sentinel only speeds up recovery: without it, recurring "
+        "it, so that services do not wait for a timeout. It also runs each service's readiness check, "
+        "and takes an instance that alone cannot serve out of HAProxy and the DNS aliases. Without it, recurring "
         "monitors still detect failures. Run it as an anonymous clone on every node, with no order or colocation "
         "constraints. 'quorate-sentinel status' lists the watched resources."
     )
@@ -58,6 +59,16 @@ class Sentinel(Daemon):
             shortdesc="Cluster nodes",
             longdesc="Pacemaker node names and addresses, as name=address pairs separated by spaces. When one of these "
             "nodes leaves the cluster, TCP connections to it are closed. If empty, no connections are closed.",
+        ),
+        Parameter(
+            "readiness_port",
+            "integer",
+            "5404",
+            shortdesc="Port for readiness reports",
+            longdesc="The UDP port on which the sentinels in 'peers' tell each other which instances are ready. The "
+            "firewalld service high-availability opens the default. With 0, readiness does not steer traffic.",
+            minimum=0,
+            maximum=65535,
         ),
         Parameter(
             "isolated_ports",
@@ -136,6 +147,8 @@ class Sentinel(Daemon):
         peers, ports = parse_peers(params.text("peers")), parse_ports(params.text("isolated_ports"))
         for node, address in peers.items():
             argv += ["--peer", f"{node}={address}"]
+        if peers:
+            argv += ["--readiness", params.text("readiness_port")]
         if peers and ports:
             argv += ["--isolated", ",".join(map(str, ports))]
         for resource, path in parse_watch(params.text("watch")).items():

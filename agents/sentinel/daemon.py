@@ -22,6 +22,7 @@ from quorate.agents.sentinel.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.pid_watch import POLL_INTERVAL, PidWatcher
 from quorate.agents.sentinel.pidfiles import main_process
+from quorate.agents.sentinel.readiness_checks import Readiness
 from quorate.agents.sentinel.reporter import Outcome, Reporter
 from quorate.agents.sentinel.server import Server, SocketInUseError
 from quorate.agents.sentinel.state_machine import ALIVE, StateMachine
@@ -50,6 +51,7 @@ if TYPE_CHECKING:
         metrics_port: int
         metrics_address: str
         peers: dict[str, str]
+        readiness_port: int
         isolated_ports: str
         instance: str
 
@@ -58,6 +60,7 @@ NAME = "quorate-sentinel"
 METRICS_ADDRESS = "127.0.0.1"
 USAGE = (
     f"usage: {NAME} {{daemon [--instance NAME] [--peer NODE=ADDRESS]... [--watch RESOURCE=PIDFILE]... "
+    "[--readiness PORT] "
     "[--isolated PORT[,PORT]...] [--metrics PORT] [--metrics-address ADDRESS] | status [--json]}\n"
 )
 
@@ -81,6 +84,7 @@ class Sentinel:
         metrics_port: Port for Prometheus metrics, or 0 to disable them.
         metrics_address: The IP address for that port.
         peers: Address by node name. Connections to these are closed when the cluster loses the node.
+        readiness_port: The UDP port on which the peers exchange their readiness reports, or 0.
         isolated_ports: Comma-separated TCP ports on which lost nodes are blocked.
         instance: The sentinel's own resource id.
     """
@@ -97,6 +101,7 @@ class Sentinel:
         metrics_port: int = 0,
         metrics_address: str = METRICS_ADDRESS,
         peers: dict[str, str] | None = None,
+        readiness_port: int = 0,
         isolated_ports: str = "",
         instance: str = "",
     ) -> None:
@@ -121,6 +126,8 @@ class Sentinel:
         self._pid_watcher = PidWatcher(host, self._poll)
         self._cluster = Cluster(path)
         self._scheduler = CheckScheduler(host.clock, self._post_check)
+        self._readiness = Readiness(host, log, load, self._cluster, peers or {}, readiness_port)
+        self._readiness_fd: int | None = None
         self._reporter = Reporter(
             self._cluster,
             host.clock,
@@ -228,6 +235,7 @@ class Sentinel:
         if self._lost_nodes is not None:
             self._lost_nodes.close()
         self._leases.close()
+        self._readiness.close()
         if self._metrics is not None:
             self._metrics.close()
         if self._control is not None:
@@ -245,6 +253,8 @@ class Sentinel:
             except BlockingIOError:
                 pass
             self._drain_inbox()
+        elif fd == self._readiness_fd:
+            self._readiness.receive()
         elif self._control is not None and fd in self._control:
             self._control.handle(fd, now)
         elif self._metrics is not None and fd in self._metrics:
@@ -256,6 +266,11 @@ class Sentinel:
                 self._on_exit(key, now)
         self._drain_inbox()
         self._machine.tick(now)
+        if (fd := self._readiness.connect()) is not None:
+            self._readiness_fd = fd
+            self._poll.register(fd, select.POLLIN)
+        for key, reason in self._readiness.tick():
+            self._machine.on_fault(key, reason, now)
         for each in (self._control, self._metrics):
             if each is not None:
                 each.expire(now)
@@ -279,6 +294,7 @@ class Sentinel:
 
     def _on_stall(self, now: float) -> None:
         self._machine.on_stall(now)
+        self._readiness.on_stall()
         if now - self._stall_logged_at > STALL_LOG_INTERVAL:
             self._stall_logged_at = now
             self._log.info("The sentinel was paused or starved of CPU; discarding recent failed health checks")
@@ -423,6 +439,7 @@ class Sentinel:
         tracked = self._machine.instances[record.instance]
         if record.agent and not tracked.dead and not tracked.reported:
             self._scheduler.add(HealthChecker(self._host, self._log, self._load, record))
+            self._readiness.watch(record)
 
     def _forget(self, instance: str) -> None:
         known = self._watched.pop(instance, None)
@@ -430,6 +447,7 @@ class Sentinel:
             self._pid_watcher.drop(known.key)
             self._scheduler.remove(instance)
         self._machine.forget(instance)
+        self._readiness.forget(instance)
         self._leases.revoke(instance)
 
     def _load_record(self, instance: str, now: float) -> None:
@@ -516,15 +534,18 @@ class Sentinel:
             import json
 
             return json.dumps(self._document()).encode() + b"\n"
+        if len(args) == 2 and args[0] == "port" and args[1].isdecimal():
+            return b"withdrawn\n" if self._readiness.is_port_withdrawn(int(args[1][:6])) else b"ok\n"
         if len(args) == 2 and args[0] in ("watch", "forget"):
             if not is_valid_name(args[1]):
                 return b"error: invalid resource id\n"
             if args[0] == "watch":
                 self._load_record(args[1], now)
-            else:
-                self._forget(args[1])
-            return b"ok\n"
-        return b"error: expected ping, status, watch INSTANCE or forget INSTANCE\n"
+                return b"ok\n"
+            fault = self._readiness.fault(args[1])
+            self._forget(args[1])
+            return f"ok {fault}".strip().encode() + b"\n"
+        return b"error: expected ping, status, port PORT, watch INSTANCE or forget INSTANCE\n"
 
     def _document(self) -> dict[str, Any]:
         # Include successful checks, which do not wake the event loop.
@@ -537,7 +558,7 @@ class Sentinel:
             pid=os.getpid(),
             node=self._cluster.known_node,
             since=self._since,
-        )
+        ) | {"readiness": self._readiness.document()}
 
     def _metrics_page(self) -> str:
         return status.metrics(self._document(), self._machine.counts)
@@ -602,7 +623,8 @@ def parse_options(arguments: list[str]) -> Options | None:
     """Convert the options of ``daemon`` to keyword arguments for :class:`Sentinel`. Return None if one is invalid."""
     pid_files: dict[str, str] = {}
     peers: dict[str, str] = {}
-    address, port, isolated_ports, instance = METRICS_ADDRESS, 0, "", ""
+    address, isolated_ports, instance = METRICS_ADDRESS, "", ""
+    ports = {"--metrics": 0, "--readiness": 0}
     rest = list(arguments)
     while rest:
         option = rest.pop(0)
@@ -616,8 +638,8 @@ def parse_options(arguments: list[str]) -> Options | None:
             node, _, peers[node] = value.partition("=")
         elif option == "--isolated" and value.replace(",", "").isdecimal():
             isolated_ports = value
-        elif option == "--metrics" and value.isdecimal() and int(value) < 65536:
-            port = int(value)
+        elif option in ports and value.isdecimal() and int(value) < 65536:
+            ports[option] = int(value)
         elif option == "--metrics-address" and numeric(value):
             address = numeric(value)
         elif option == "--instance" and is_valid_name(value):
@@ -626,7 +648,8 @@ def parse_options(arguments: list[str]) -> Options | None:
             return None
     return {
         "pid_files": pid_files,
-        "metrics_port": port,
+        "metrics_port": ports["--metrics"],
+        "readiness_port": ports["--readiness"],
         "metrics_address": address,
         "peers": peers,
         "isolated_ports": isolated_ports,

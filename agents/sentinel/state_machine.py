@@ -2,8 +2,8 @@
 
 Invariants:
     1. Each process is reported to Pacemaker at most once, and only while it is registered.
-    2. A report needs a process exit, FAILURE_THRESHOLD errors with no successful check between them, or one check that
-        got no response for the agent's full ``check_timeout``.
+    2. A report needs a process exit, FAILURE_THRESHOLD errors with no successful check between them, one check that
+        got no response for the agent's full ``check_timeout``, or a fault according to :mod:`.readiness`.
     3. A stall of the sentinel discards failed checks, but never a process exit.
     4. An instance in a crash loop is left to Pacemaker's monitors.
 
@@ -227,6 +227,14 @@ class StateMachine:
         hung = timed_out and now - started >= check_timeout * TIMEOUT_TOLERANCE
         if tracked.errors >= FAILURE_THRESHOLD or hung:
             self._report(tracked, detail, now, exited=False)
+
+    def on_fault(self, key: Key, reason: str, now: float) -> None:
+        """Record a fault that the readiness check has found and that a restart removes. Call it while that lasts."""
+        tracked = self._current(key)
+        if tracked is None or tracked.dead or tracked.reported or tracked.incident or tracked.in_flight:
+            return
+        if not self._in_crash_loop(key[0], now):
+            self._report(tracked, reason, now, exited=False)
 
     def on_stall(self, now: float) -> None:
         """Record that the sentinel itself was paused or starved of CPU, which invalidates recent failed checks."""

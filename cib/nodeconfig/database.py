@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.agents.common import sql_readiness
 from quorate.cib.nodeconfig import durable, tls
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
@@ -31,6 +32,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         yield from _galera_files(site, galera, host, secrets)
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
+        login = f'[client]\nuser = {sql_readiness.ACCOUNT}\npassword = "{_readiness_password(secrets)}"\n'
+        yield ConfigFile(site.database.parameters["readiness_file"], login.encode(), mode=0o400)
         if site.tls_everywhere:
             yield from tls.server_files(site, host, secrets, MYSQL_DIRECTORY, site.database.parameters["user"])
     if site.on(host, "ndb-sql"):
@@ -40,6 +43,10 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
 def password(secrets: Secrets, project: str) -> str:
     """Return the password of the database user of *project*."""
     return secrets.password(f"{project}-db-password")
+
+
+def _readiness_password(secrets: Secrets) -> str:
+    return secrets.password("readiness-db-password", forbidden="\\\"'")
 
 
 def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -104,6 +111,8 @@ def _accounts(site: Site, secrets: Secrets) -> bytes:
         proxies=site.proxy_hosts.values(),
         owned=owned,
         passwords={project: password(secrets, project) for project in owned},
+        readiness=sql_readiness,
+        readiness_password=_readiness_password(secrets),
         require_tls=site.tls_everywhere,
         ndb="ndb-sql" in site.services,
     )

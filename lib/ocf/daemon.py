@@ -66,6 +66,13 @@ class Daemon(Agent):
     drain_timeout = 3.0
     # If false, port_block() is applied only during a stop.
     blocks_port_during_start = True
+    # Seconds between the sentinel's calls of check_readiness(), or 0 if nothing is steered by the result.
+    readiness_interval = 0.0
+    # Whether the sentinel calls steer_traffic().
+    steers_traffic = False
+    # The parameters with the ports that connect the service to its clients and to its peers.
+    client_ports: tuple[str, ...] = ()
+    peer_ports: tuple[str, ...] = ()
 
     # Set during a start if the addresses to block are not known until the service listens.
     _pending_block: PortBlock | None = None
@@ -77,6 +84,8 @@ class Daemon(Agent):
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
+        # The values that the last readiness check has measured, by the name of their metric.
+        self.gauges: dict[str, float] = {}
         self.processes = Processes(
             context,
             lambda: self.deadline,
@@ -178,17 +187,31 @@ class Daemon(Agent):
         """Return whether the retry of a failed start can wait, because no other instance needs this one."""
         return True
 
-    def inspect(self) -> str:
-        """Check the service as a client would, for ``quorate status``. Publish and repair nothing.
-
-        Returns:
-            The replication state, or "" if the service has none.
+    def check_readiness(self, deadline: Deadline) -> None:
+        """Do what a client does. The sentinel, the depth-10 monitor and ``quorate status`` all use this check.
 
         Raises:
             HealthCheckError: The service does not answer.
-            OcfError: It answers, but clients may fail.
+            OcfError: It answers, but a client would fail. :mod:`quorate.lib.ocf.readiness` has two special cases.
         """
-        self._check_health(self.check_deadline())
+        self._check_health(deadline)
+
+    def readiness_timeout(self) -> float:
+        """Return the seconds that the sentinel allows for :meth:`check_readiness`."""
+        return self.params.seconds("readiness_timeout" if self.params.get("readiness_timeout", "") else "check_timeout")
+
+    def end_readiness_checks(self) -> None:
+        """Close what :meth:`check_readiness` keeps open between its calls."""
+
+    def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
+        """Make a load balancer avoid exactly the *withdrawn* (agent, node) pairs. Raises HealthCheckError."""
+
+    def inspect(self) -> str:
+        """Run :meth:`check_readiness`, and the checks that are too expensive for the sentinel, for ``quorate status``.
+
+        Nothing is published or repaired. Returns the replication state, or "" if the service has none.
+        """
+        self.check_readiness(self.check_deadline())
         return ""
 
     def listens_on(self) -> tuple[str, int] | None:
@@ -474,7 +497,13 @@ class Daemon(Agent):
         Subclasses extend :meth:`before_stop` and :meth:`after_stop`, never this method.
         """
         # Unregister first, so that the sentinel does not report the exit as a failure.
-        self.best_effort("notifying the sentinel", self._unregister)
+        faults: list[str] = []
+        self.best_effort("notifying the sentinel", lambda: faults.append(self._unregister()))
+        if any(faults):
+            from quorate.lib.ocf.readiness import HUNG_DISK
+
+            if HUNG_DISK in faults:
+                self.best_effort("cutting the service off", self._cut_off)
         shared: list[bool] = []
         self.best_effort("leaving a shared server", lambda: shared.append(self.leave_server_running()), HANDOVER_SHARE)
         if any(shared):
@@ -580,12 +609,37 @@ class Daemon(Agent):
 
             sentinel_client.register(self, record, RUN_DIR)
 
-    def _unregister(self) -> None:
-        """Make the sentinel stop watching the service. Never raises."""
-        if self.watched:
-            from quorate.lib.ocf import sentinel_client
+    def _unregister(self) -> str:
+        """Make the sentinel stop watching the service. Return the kind of fault it has found. Never raises."""
+        if not self.watched:
+            return ""
+        from quorate.lib.ocf import sentinel_client
 
-            sentinel_client.unregister(self.context, RUN_DIR)
+        return sentinel_client.unregister(self.context, RUN_DIR)
+
+    def require_ready(self) -> None:
+        """Run :meth:`check_readiness` for a monitor. Raises OcfError, which is DEGRADED unless a restart can help."""
+        from quorate.lib.ocf.readiness import Unverified
+
+        try:
+            self.check_readiness(self.check_deadline())
+        except Unverified as error:
+            self.log.info(f"{self.context.action}: {error.reason}")
+        except HealthCheckError as error:
+            raise OcfError(DEGRADED, f"Not ready: {error.detail}") from None
+
+    def _cut_off(self) -> None:
+        """Kill a service whose disk hangs, and close its sockets, so that its peers and clients go on without it.
+
+        A thread in state D survives SIGKILL and keeps all sockets of its process open until the disk answers.
+        """
+        self.log.warning("stop: the disk hangs, so the service is killed and its connections are closed")
+        for process in self.processes.members():
+            self.host.kill(process.pid, processes.SIGKILL)
+        ends = [f"sport = :{self.params.number(name)}" for name in (*self.client_ports, *self.peer_ports)]
+        ends += [f"dport = :{self.params.number(name)}" for name in self.peer_ports]
+        if ends:
+            self.host.run(["ss", "--tcp", "--all", "--kill", " or ".join(ends)], timeout=self.deadline.at_most(5))
 
     def check_deadline(self) -> Deadline:
         """Return the deadline for one health check: ``check_timeout``, limited by the action's remaining time."""

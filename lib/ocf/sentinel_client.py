@@ -15,6 +15,7 @@ from quorate.lib.system.deadline import Deadline
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.ocf.agent import Agent, Context
+    from quorate.lib.system.host import Host
     from quorate.lib.system.process import PidRecord
 
 # Seconds for a request and its reply. The sentinel replies from its event loop, which never blocks.
@@ -34,23 +35,27 @@ def register(agent: Agent, process: PidRecord, run_dir: str) -> None:
         if context.action != "monitor" or context.probe:
             context.log.warning(f"{context.action}: the sentinel will not watch {context.instance}: {error}")
         return
-    _request(context, "watch", run_dir)
+    ask(context.host, f"watch {context.instance}", run_dir)
 
 
-def unregister(context: Context, run_dir: str) -> None:
-    """Delete the watch record and wait until the sentinel has stopped watching the instance."""
+def unregister(context: Context, run_dir: str) -> str:
+    """Delete the watch record and wait until the sentinel has stopped watching the instance.
+
+    Returns the kind of :class:`quorate.lib.ocf.readiness.LocalFault` that the sentinel has found, or "".
+    """
     try:
         context.host.files.remove(WATCH_RECORD.path(context.instance, run=run_dir))
     except Exception as error:
         context.log.warning(f"{context.action}: cannot remove the sentinel's watch record: {error}")
-    _request(context, "forget", run_dir)
+    reply = ask(context.host, f"forget {context.instance}", run_dir)
+    return reply.removeprefix("ok ") if reply.startswith("ok ") else ""
 
 
-def _request(context: Context, command: str, run_dir: str) -> None:
-    deadline = Deadline(context.host.clock, REQUEST_TIMEOUT)
+def ask(host: Host, request: str, run_dir: str) -> str:
+    """Send *request* to the sentinel, and return its reply of one line, or "" if it does not respond."""
     try:
-        with Connection(context.host, f"{run_dir}/sentinel.sock", deadline) as connection:
-            connection.send(f"{command} {context.instance}\n".encode())
-            connection.receive(256)
+        with Connection(host, f"{run_dir}/sentinel.sock", Deadline(host.clock, REQUEST_TIMEOUT)) as connection:
+            connection.send(f"{request}\n".encode())
+            return connection.receive(256).decode("ascii", "replace").strip()
     except (OcfError, HealthCheckError):
-        pass
+        return ""

@@ -80,7 +80,7 @@ def request(
             raise HealthCheckError(f"{connection.label} sent an invalid HTTP response")
         status = int(fields[1])
         if status in REDIRECTS:
-            return Response(status, _header(_read_until(stream, data, b"\r\n\r\n"), b"location"), False)
+            return Response(status, header(_read_until(stream, data, b"\r\n\r\n"), b"location"), False)
         data = _read_until(stream, data, expect)
         return Response(status, "", expect in data, data)
 
@@ -98,10 +98,11 @@ def _read_until(stream: Connection | TlsConnection, data: bytes, text: bytes) ->
 
 def _is_complete(response: bytes) -> bool:
     _, separator, body = response.partition(b"\r\n\r\n")
-    return bool(separator) and _header(response, b"content-length") == str(len(body))
+    return bool(separator) and header(response, b"content-length") == str(len(body))
 
 
-def _header(response: bytes, wanted: bytes) -> str:
+def header(response: bytes, wanted: bytes) -> str:
+    """Return the value of the header *wanted*, given in lower case, or "" if *response* has none."""
     for line in response.partition(b"\r\n\r\n")[0].splitlines():
         name, _, value = line.partition(b":")
         if name.lower() == wanted:

@@ -33,8 +33,8 @@ FAST_AUTH_SUCCESS, FULL_AUTH_REQUIRED = b"\x01\x03", b"\x01\x04"
 class SqlError(HealthCheckError):
     """The server is alive but returned an error packet."""
 
-    def __init__(self, code: int, message: str) -> None:
-        super().__init__(f"error {code}: {message}")
+    def __init__(self, code: int, message: str, *, timed_out: bool = False) -> None:
+        super().__init__(f"error {code}: {message}", timed_out=timed_out)
         self.code = code
 
 
@@ -43,9 +43,18 @@ class LoginRefused(SqlError):
 
 
 def query(
-    host: Host, path: str, user: str, statement: str, deadline: Deadline, *, password: str = ""
+    host: Host,
+    path: str,
+    user: str,
+    statement: str,
+    deadline: Deadline,
+    *,
+    password: str = "",
+    before: tuple[str, ...] = (),
 ) -> list[list[str]]:
     """Run *statement* as *user* over the UNIX socket *path* and return its rows, with NULL as "".
+
+    The statements in *before* run first, in the same session.
 
     Raises HealthCheckError, or its subclasses SqlError and LoginRefused for an error from the server.
     """
@@ -56,8 +65,9 @@ def query(
         if greeting[:1] != b"\x0a":
             raise HealthCheckError(f"{path} sent an invalid MySQL handshake")
         _login(connection, greeting, user, password.encode("utf-8", "surrogateescape"))
-        _send(connection, 0, COM_QUERY + statement.encode("utf-8"))
-        rows = _result(connection)
+        for each in (*before, statement):
+            _send(connection, 0, COM_QUERY + each.encode("utf-8"))
+            rows = _result(connection)
         _send(connection, 0, COM_QUIT)
         return rows
 

@@ -38,11 +38,11 @@ class TlsVerificationError(HealthCheckError):
 class Connection:
     """A connected socket whose operations share one deadline. They raise HealthCheckError."""
 
-    __slots__ = ("_deadline", "_socket", "label")
+    __slots__ = ("_socket", "deadline", "label")
 
     def __init__(self, host: Host, address: str | tuple[str, int], deadline: Deadline) -> None:
         self.label = address if isinstance(address, str) else with_port(*address)
-        self._deadline = deadline
+        self.deadline = deadline
         try:
             self._socket: Socket = host.connect(address, deadline.at_most(deadline.length))
         except OSError as error:
@@ -65,17 +65,17 @@ class Connection:
 
     def send(self, data: bytes) -> None:
         try:
-            self._socket.settimeout(self._deadline.at_most(self._deadline.length))
+            self._socket.settimeout(self.deadline.at_most(self.deadline.length))
             self._socket.sendall(data)
         except OSError as error:
             raise self._failed(error) from None
 
     def receive(self, size: int) -> bytes:
         """Receive up to *size* bytes. End of stream raises HealthCheckError."""
-        if self._deadline.passed():
+        if self.deadline.passed():
             raise self._failed(TimeoutError())
         try:
-            self._socket.settimeout(self._deadline.at_most(self._deadline.length))
+            self._socket.settimeout(self.deadline.at_most(self.deadline.length))
             data = self._socket.recv(size)
         except OSError as error:
             raise self._failed(error) from None
@@ -94,7 +94,7 @@ class Connection:
         # These are different classes before Python 3.10.
         if isinstance(error, (TimeoutError, _socket.timeout)):
             return HealthCheckError(
-                f"{self.label} accepted the connection but did not answer within {self._deadline.length:.1f} s",
+                f"{self.label} accepted the connection but did not answer within {self.deadline.length:.1f} s",
                 timed_out=True,
             )
         return HealthCheckError(f"{self.label}: {(error.strerror or str(error)).lower()}")

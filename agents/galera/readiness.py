@@ -1,0 +1,59 @@
+"""Galera's readiness check: a committed write that has been sent to the primary component."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorate.agents.common.clustered import Diverged
+from quorate.agents.common.sql_readiness import commit_write
+from quorate.agents.common.state import parse_integer
+from quorate.agents.galera.client import NotServing, ReplicationOff
+from quorate.lib.ocf.readiness import require_working_disk
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.disk import DiskProbe
+
+if TYPE_CHECKING:
+    from quorate.agents.galera.client import Component, GaleraClient
+    from quorate.lib.ocf.daemon import Daemon
+    from quorate.lib.system.deadline import Deadline
+
+# A replicated commit returns only after all members have received it. WSREP_LAST_WRITTEN_GTID() would be more direct,
+# but in MariaDB 10.11 a new session inherits it from the previous one of its thread.
+EVIDENCE = "SHOW GLOBAL STATUS LIKE 'wsrep_replicated'"
+# Seconds for the disk to show that it is not the cause of a timeout.
+DISK_TIMEOUT = 0.3
+
+
+class ReadinessCheck:
+    """Checks the server of *agent* through *client*. Keep the object between checks, so that it notices a hung disk."""
+
+    def __init__(self, agent: Daemon, client: GaleraClient) -> None:
+        self._agent = agent
+        self._client = client
+        self._disk = DiskProbe(agent.params.text("datadir"))
+
+    def run(self, deadline: Deadline) -> Component:
+        """Return the server's primary component. See :meth:`Daemon.check_readiness` for the errors."""
+        gauges = self._agent.gauges
+        gauges.update(galera_primary=0, galera_cluster_size=0, galera_local_state=0)
+        try:
+            # A server that is outside the cluster must not be written to.
+            component = self._client.require_serving(deadline)
+            gauges.update(galera_primary=1, galera_cluster_size=component.size, galera_local_state=component.state)
+            replicated = parse_integer(commit_write(self._agent, EVIDENCE, deadline)) or 0
+        except ReplicationOff:
+            raise Diverged(DEGRADED, "Replication is off (wsrep_on), so it may have rows that its peers lack") from None
+        except NotServing as error:
+            raise OcfError(DEGRADED, error.detail) from None
+        except HealthCheckError as error:
+            if not error.timed_out:
+                raise
+            require_working_disk(self._disk, DISK_TIMEOUT)
+            if not gauges["galera_primary"]:
+                raise
+            cause = "flow control from a slow member, a lock or a long DDL statement can cause this"
+            raise OcfError(DEGRADED, f"A test write did not commit within {deadline.length:.0f} s: {cause}") from None
+        if replicated <= component.replicated:
+            raise OcfError(DEGRADED, "A test write was committed, but not replicated")
+        return component

@@ -1,0 +1,86 @@
+"""The ``haproxy`` agent. The services on a node reach the database and each other only through its HAProxy."""
+
+from __future__ import annotations
+
+from quorate.agents.common.parameters import check_timeout_parameter, supervision_parameters
+from quorate.agents.registry import SERVICE_CLASSES
+from quorate.lib.ocf import sentinel_client
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter
+from quorate.lib.probes import haproxy
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import DEGRADED, SUCCESS, OcfError, Rc
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.deadline import Deadline
+
+
+class Haproxy(Daemon):
+    name = "haproxy"
+    shortdesc = "Manages HAProxy, and steers its traffic by the readiness of its servers"
+    longdesc = (
+        "Runs HAProxy on every node. The monitor asks the worker process a question through the admin socket, so a "
+        "hung HAProxy is restarted. The sentinel uses that socket to take out a server that alone is not ready: it "
+        "sets the weight to 0 and closes the sessions. It changes only backends that are named after an ocf:quorate "
+        "agent, and leaves the states drain and maint to you. If no sentinel is running, the monitor restores the "
+        "weights."
+    )
+    parameters = (
+        *supervision_parameters("haproxy.service"),
+        Parameter("binary", default="/usr/sbin/haproxy", shortdesc="Program", longdesc="Used without systemd."),
+        Parameter(
+            "config", default="/etc/haproxy/haproxy.cfg", shortdesc="Configuration", longdesc="Used without systemd."
+        ),
+        Parameter(
+            "socket",
+            default="/run/haproxy/admin.sock",
+            shortdesc="Admin socket",
+            longdesc="The path in the configuration's line 'stats socket PATH level admin'.",
+            unique_group="socket",
+            reloadable=True,
+        ),
+        check_timeout_parameter("3s"),
+    )
+    actions = (
+        Action("start", 30),
+        Action("stop", 30),
+        Action("monitor", 20, interval=10, depth=0, watched_interval=10),
+        Action("reload-agent", 20),
+        Action("validate-all", 10),
+        Action("meta-data", 5),
+    )
+    readiness_interval = 1.0
+    steers_traffic = True
+
+    def command(self) -> Command:
+        return Command([self.params.text("binary"), "-W", "-db", "-f", self.params.text("config")])
+
+    def prepare(self) -> None:
+        self.host.files.make_dir(self.params.text("socket").rpartition("/")[0], 0o755)
+
+    def check_health(self, deadline: Deadline) -> None:
+        haproxy.ask(self.host, self.params.text("socket"), "show cli level", deadline)
+
+    def monitor(self, depth: int) -> Rc:
+        rc = super().monitor(depth)
+        # A withdrawal must end even if the sentinel that made it was killed.
+        if rc == SUCCESS and self.context.recurring and sentinel_client.ask(self.host, "ping", RUN_DIR) != "pong":
+            try:
+                self.steer_traffic(frozenset(), self.check_deadline())
+            except HealthCheckError as error:
+                raise OcfError(DEGRADED, f"Cannot restore the servers' weights: {error.detail}") from None
+        return rc
+
+    def servers(self, deadline: Deadline) -> list[haproxy.Server]:
+        """Return HAProxy's view of the servers of all backends. Raises HealthCheckError."""
+        return haproxy.read_servers(self.host, self.params.text("socket"), deadline)
+
+    def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
+        from quorate.agents.network.steering import commands
+
+        for command in commands(self.servers(deadline), withdrawn, SERVICE_CLASSES):
+            if self.may_change(command):
+                if reply := haproxy.ask(self.host, self.params.text("socket"), command, deadline):
+                    raise HealthCheckError(f"HAProxy refused '{command}': {reply}")
+                self.log.info(f"{self.context.instance}: {command}")

@@ -1,0 +1,35 @@
+"""Decide how to take withdrawn instances out of the local HAProxy. There is no I/O here.
+
+A server is taken out by a weight of 0, so the states ``drain`` and ``maint`` remain the operator's. A backend belongs
+to a service if it has the name of its agent, and a server has the name of its node.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable
+
+    from quorate.lib.probes.haproxy import Server
+
+
+def commands(
+    servers: Iterable[Server], withdrawn: Collection[tuple[str, str]], services: Collection[str]
+) -> Iterable[str]:
+    """Yield the commands that make HAProxy avoid exactly the *withdrawn* (service, node) pairs.
+
+    Invariants: only the backends of *services* are changed, and none loses the last server that HAProxy can reach.
+    """
+    backends: dict[str, list[Server]] = {}
+    for server in servers:
+        if server.service in services:
+            backends.setdefault(server.backend, []).append(server)
+    for backend, members in backends.items():
+        avoided = [each for each in members if (each.service, each.name) in withdrawn]
+        if not any(each.is_up and each not in avoided for each in members):
+            avoided = []
+        for server in members:
+            if (server in avoided) == bool(server.weight):
+                yield f"set server {backend}/{server.name} weight {'0' if server in avoided else '100%'}"
+        yield from (f"shutdown sessions server {backend}/{each.name}" for each in avoided if each.sessions)

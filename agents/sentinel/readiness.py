@@ -1,0 +1,94 @@
+"""Decide from readiness checks which instance loses its traffic, and which one is restarted. There is no I/O here.
+
+An instance that fails its check is *not ready*. It is *withdrawn* from HAProxy and the DNS aliases only if it is alone
+in that, because otherwise the cause is shared and moving its clients cannot help.
+
+Invariants:
+    1. An instance is withdrawn only if its check failed both before and after one that succeeded on a peer.
+    2. An unknown verdict withdraws nothing, and ends a withdrawal.
+    3. An instance is restarted only for a fault that its own check has found twice in a row, and only if at least as
+       many instances are known to be without such a fault as with one.
+
+Times are seconds on this node's monotonic clock.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+READY, NOT_READY, UNKNOWN = "ready", "not ready", "unknown"
+NEVER = float("-inf")
+
+# A check that timed out is taken to have met its fault within this many seconds of its start.
+ONSET = 0.5
+# Seconds for which checks must fail before a withdrawal, and succeed before it ends. The second limits flapping.
+WITHDRAW_AFTER, RETURN_AFTER = 1.0, 5.0
+FAULTS_BEFORE_RESTART = 2
+
+
+class Verdict(NamedTuple):
+    """The result of one check. *fault* is the kind of :class:`quorate.lib.ocf.readiness.LocalFault`, if any."""
+
+    state: str
+    reason: str = ""
+    fault: str = ""
+
+
+class Report(NamedTuple):
+    """What a sentinel knows about one of its instances, and tells its peers.
+
+    Attributes:
+        agent: The name of the resource agent.
+        ready_at: When the last successful check began.
+    """
+
+    agent: str
+    verdict: Verdict = Verdict(UNKNOWN, "Not checked yet")
+    withdrawn: bool = False
+    ready_at: float = NEVER
+
+
+class Tracker:
+    """Follows the checks of one local instance. *report* is the current result."""
+
+    def __init__(self, agent: str) -> None:
+        self.report = Report(agent)
+        self._failing_since: float | None = None
+        self._ready_since: float | None = None
+        self._faults = 0
+
+    def record(self, verdict: Verdict, started: float, ended: float, peers: Collection[Report]) -> None:
+        """Add a check that ran from *started* to *ended*. *peers* are the reports that were known when it started."""
+        withdrawn, ready_at = self.report.withdrawn, self.report.ready_at
+        self._faults = self._faults + 1 if verdict.fault else 0
+        if verdict.state == NOT_READY:
+            self._ready_since = None
+            if self._failing_since is None:
+                self._failing_since = min(ended, started + ONSET)
+            elif self.is_outdone(peers) and ended - self._failing_since >= WITHDRAW_AFTER:
+                withdrawn = True
+        elif verdict.state == READY:
+            self._failing_since, ready_at = None, started
+            self._ready_since = ended if self._ready_since is None else self._ready_since
+            withdrawn = withdrawn and ended - self._ready_since < RETURN_AFTER
+        else:
+            self._failing_since = self._ready_since = None
+            withdrawn = False
+        self.report = Report(self.report.agent, verdict, withdrawn, ready_at)
+
+    def discard_failures(self) -> None:
+        """Forget the current series of failures, because the sentinel itself has stalled. A withdrawal remains."""
+        self._failing_since, self._faults = None, 0
+
+    def is_outdone(self, peers: Collection[Report]) -> bool:
+        """Return whether one of *peers* is ready, by a check that began after this instance had started to fail."""
+        since = self._failing_since
+        return since is not None and any(each.verdict.state == READY and each.ready_at > since for each in peers)
+
+    def needs_restart(self, peers: Collection[Report]) -> bool:
+        """Return whether to report a failure to Pacemaker, given the current reports of the *peers*."""
+        known = [bool(each.verdict.fault) for each in peers if each.verdict.state != UNKNOWN]
+        return self._faults >= FAULTS_BEFORE_RESTART and known.count(False) >= 1 + known.count(True)

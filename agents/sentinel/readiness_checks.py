@@ -1,0 +1,387 @@
+"""Run each watched instance's readiness check in a thread of its own, and act on the reports of all nodes.
+
+:mod:`quorate.agents.sentinel.readiness` has the rules. The threads and the event loop share one lock, which nobody
+holds during I/O.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from typing import TYPE_CHECKING
+from xml.etree import ElementTree
+
+from quorate.agents.sentinel.exchange import COROSYNC_KEY, Exchange
+from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
+from quorate.lib.ocf import readiness
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.params import Params
+from quorate.lib.probes.mysql import LoginRefused
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import OcfError
+from quorate.lib.redact import redact
+from quorate.lib.system.addresses import lookup
+from quorate.lib.system.cib import unmanaged_reason
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from typing import Any
+
+    from quorate.agents.sentinel.pacemaker import Cluster
+    from quorate.agents.sentinel.state_machine import Key
+    from quorate.lib.ocf.agent import Agent
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.ocf.watch_records import WatchRecord
+    from quorate.lib.system.host import Host
+
+# Pacemaker rewrites this file after each change of the configuration.
+CIB_FILE = "/var/lib/pacemaker/cib/cib.xml"
+# Seconds until the CIB is read again in any case, because a node attribute in the status section is not in that file.
+CIB_LIFETIME, CIB_RETRY = 60.0, 5.0
+# The shortest pause between two checks, and the longest one while an instance is returning to service, in seconds.
+MIN_PAUSE, RETURN_INTERVAL = 0.2, 1.0
+# Seconds after which a check that should have ended no longer vouches for anything.
+MAX_OVERRUN = 5.0
+DNS_ALIAS = "/usr/lib/ocf/resource.d/quorate/dns-alias"
+DNS_TIMEOUT = 10.0
+
+
+def assess(agent: Daemon) -> Verdict:
+    """Run the readiness check of *agent* within its ``readiness_timeout``. An error in the check makes it unknown."""
+    try:
+        agent.deadline = Deadline(agent.host.clock, agent.readiness_timeout())
+        agent.check_readiness(agent.deadline)
+    except (readiness.Unverified, LoginRefused) as error:
+        return Verdict(UNKNOWN, redact(error.reason if isinstance(error, OcfError) else error.detail))
+    except HealthCheckError as error:
+        return Verdict(NOT_READY, redact(error.detail))
+    except OcfError as error:
+        return Verdict(NOT_READY, redact(error.reason), error.kind if isinstance(error, readiness.LocalFault) else "")
+    except Exception as error:
+        return Verdict(UNKNOWN, redact(f"The check failed: {type(error).__name__}: {error}"))
+    return Verdict(READY)
+
+
+class Configuration:
+    """The CIB, read again whenever its configuration has changed. Thread-safe."""
+
+    def __init__(self, host: Host, cluster: Cluster) -> None:
+        self._host = host
+        self._cluster = cluster
+        self._lock = threading.Lock()
+        self._version: tuple[int, int] | None = None
+        self._expires = 0.0
+        self._cib: ElementTree.Element | None = None
+        self._unmanaged: dict[str, str] = {}
+
+    def unmanaged_reason(self, instance: str) -> str:
+        """Return why *instance* must not be changed on this node, or "". An unreadable CIB is such a reason."""
+        with self._lock:
+            self._refresh()
+            if self._cib is None:
+                return "Pacemaker does not respond"
+            if instance not in self._unmanaged:
+                self._unmanaged[instance] = unmanaged_reason(self._cib, instance, self._cluster.known_node)
+            return self._unmanaged[instance]
+
+    def aliases(self) -> dict[str, dict[str, str]]:
+        """Return the parameters of each dns-alias resource by its id."""
+        with self._lock:
+            found = self._cib.iterfind("configuration/resources//primitive") if self._cib is not None else ()
+            return {
+                each.get("id", ""): {
+                    pair.get("name", ""): pair.get("value", "") for pair in each.iterfind("instance_attributes/nvpair")
+                }
+                for each in found
+                if (each.get("provider"), each.get("type")) == ("quorate", "dns-alias")
+            }
+
+    def _refresh(self) -> None:
+        try:
+            status = os.stat(CIB_FILE)
+            version = (status.st_ino, status.st_mtime_ns)
+        except OSError:
+            version = None
+        now = self._host.clock.monotonic()
+        if version == self._version and now < self._expires:
+            return
+        self._version, self._unmanaged = version, {}
+        try:
+            self._cluster.node()
+            self._cib = ElementTree.fromstring(self._cluster.query())
+            # Most of the CIB is operation history, which is of no use here.
+            for node in self._cib.iterfind("status/node_state"):
+                for history in node.findall("lrm"):
+                    node.remove(history)
+        except (OSError, ElementTree.ParseError):
+            self._cib = None
+        self._expires = now + (CIB_RETRY if self._cib is None else CIB_LIFETIME)
+
+
+class _Instance:
+    """A watched instance that has a readiness check."""
+
+    def __init__(self, record: WatchRecord, agent: Daemon, now: float) -> None:
+        self.record = record
+        self.agent = agent
+        self.tracker = Tracker(record.agent)
+        self.wake = threading.Event()
+        self.valid_until = now + MAX_OVERRUN
+        self.port = 0
+
+    def report(self, now: float) -> Report:
+        if now > self.valid_until:
+            return Report(self.record.agent, Verdict(UNKNOWN, "The readiness check has not returned"))
+        return self.tracker.report
+
+
+class Readiness:
+    """The readiness of this node's instances, and of those on the *peers* (``{node: address}``).
+
+    Args:
+        load: Returns the agent class for an agent name.
+        port: The UDP port of all sentinels, or 0 to exchange nothing. Then no instance is ever withdrawn.
+    """
+
+    def __init__(
+        self,
+        host: Host,
+        log: Log,
+        load: Callable[[str], type[Agent]],
+        cluster: Cluster,
+        peers: Mapping[str, str],
+        port: int,
+    ) -> None:
+        self._host = host
+        self._log = log
+        self._load = load
+        self._cluster = cluster
+        self._peers = peers
+        self._port = port
+        self._configuration = Configuration(host, cluster)
+        self._lock = threading.RLock()
+        self._instances: dict[str, _Instance] = {}
+        self._exchange: Exchange | None = None
+        self._exchange_error = ""
+        self._withdrawn: frozenset[tuple[str, str]] = frozenset()
+        self._failing_peers: set[tuple[str, str]] = set()
+
+    # --- called by the event loop
+
+    def connect(self) -> int | None:
+        """Open the socket for the peers once this node's name is known. Return its descriptor if it is new."""
+        node = self._cluster.known_node
+        if self._exchange or not self._port or node not in self._peers:
+            return None
+        try:
+            # Without a key, Corosync itself trusts the network.
+            key = self._host.files.read_secret(COROSYNC_KEY) if self._host.files.exists(COROSYNC_KEY) else b""
+            addresses = {name: lookup(address)[0] for name, address in self._peers.items()}
+            self._exchange = Exchange(self._host.clock, key, node, addresses, self._port)
+        except OSError as error:
+            if str(error) != self._exchange_error:
+                self._log.error(f"Readiness does not steer traffic: cannot use UDP port {self._port}: {error}")
+            self._exchange_error = str(error)
+            return None
+        return self._exchange.socket.fileno()
+
+    def watch(self, record: WatchRecord) -> None:
+        """Begin to check the instance in *record*, if its agent has a readiness check."""
+        self.forget(record.instance)
+        try:
+            agent_class = self._load(record.agent)
+            context = Context(self._host, self._log, instance=record.instance, action=readiness.ACTION, timeout=20)
+            context.recurring = True
+            agent = agent_class(context, Params(agent_class.parameters, record.parameters, lenient=True))
+        except Exception:
+            # The liveness check meets the same error, and logs it.
+            return
+        if isinstance(agent, Daemon) and agent.readiness_interval:
+            instance = _Instance(record, agent, self._host.clock.monotonic())
+            with self._lock:
+                self._instances[record.instance] = instance
+            threading.Thread(target=self._run, args=(instance,), name=f"{record.instance} ready", daemon=True).start()
+
+    def forget(self, name: str) -> None:
+        """Stop checking the resource *name*."""
+        with self._lock:
+            if instance := self._instances.pop(name, None):
+                instance.wake.set()
+
+    def on_stall(self) -> None:
+        """Discard the failures that the sentinel's own stall may have caused."""
+        with self._lock:
+            for instance in self._instances.values():
+                instance.tracker.discard_failures()
+
+    def receive(self) -> None:
+        """Read the peers' datagrams, and wake the checks whose result is now wanted."""
+        with self._lock:
+            if self._exchange:
+                self._exchange.receive()
+            reports = self._peer_reports()
+            failing = {
+                (node, name)
+                for node, each in reports.items()
+                for name in each
+                if each[name].verdict.state == NOT_READY and not each[name].withdrawn
+            }
+            # A peer that has begun to fail waits for our evidence, and we may have got the evidence we waited for.
+            asked, self._failing_peers = {name for _, name in failing - self._failing_peers}, failing
+            for name, instance in self._instances.items():
+                waiting = not instance.tracker.report.withdrawn and instance.tracker.is_outdone(self._peers_of(name))
+                if name in asked or waiting:
+                    instance.wake.set()
+            self._note_withdrawals()
+
+    def tick(self) -> list[tuple[Key, str]]:
+        """Send this node's reports. Return the instances to report to Pacemaker, each with the reason."""
+        with self._lock:
+            self._publish()
+            return [
+                (instance.record.key, instance.tracker.report.verdict.reason)
+                for name, instance in self._instances.items()
+                if instance.tracker.needs_restart(self._peers_of(name))
+            ]
+
+    def close(self) -> None:
+        """Stop the checks, and give the withdrawn instances their traffic back on this node."""
+        with self._lock:
+            instances, self._instances = list(self._instances.values()), {}
+            withdrawn, self._withdrawn = self._withdrawn, frozenset()
+            self._publish()
+        if withdrawn:
+            for instance in instances:
+                self._steer(instance, frozenset())
+
+    def is_port_withdrawn(self, port: int) -> bool:
+        """Return whether the local instance that listens on *port* is withdrawn."""
+        now = self._host.clock.monotonic()
+        with self._lock:
+            return any(each.port == port and each.report(now).withdrawn for each in self._instances.values())
+
+    def fault(self, name: str) -> str:
+        """Return the kind of fault for which the resource *name* needs a restart on this node, or ""."""
+        with self._lock:
+            instance = self._instances.get(name)
+            if instance and instance.tracker.needs_restart(self._peers_of(name)):
+                return instance.tracker.report.verdict.fault
+        return ""
+
+    def document(self) -> dict[str, Any]:
+        """Return ``{node: {resource: {agent, state, reason, withdrawn}}}``. This node's entries also have gauges."""
+        with self._lock:
+            own = self._cluster.known_node
+            return {
+                node: {
+                    name: {
+                        "agent": report.agent,
+                        "state": report.verdict.state,
+                        "reason": report.verdict.reason,
+                        "withdrawn": report.withdrawn,
+                        **({"gauges": dict(self._instances[name].agent.gauges)} if node == own else {}),
+                    }
+                    for name, report in reports.items()
+                }
+                for node, reports in {own: self._own_reports(), **self._peer_reports()}.items()
+            }
+
+    # --- with the lock held
+
+    def _own_reports(self) -> dict[str, Report]:
+        now = self._host.clock.monotonic()
+        return {name: instance.report(now) for name, instance in self._instances.items()}
+
+    def _peer_reports(self) -> dict[str, dict[str, Report]]:
+        return self._exchange.reports() if self._exchange else {}
+
+    def _peers_of(self, name: str) -> list[Report]:
+        return [reports[name] for reports in self._peer_reports().values() if name in reports]
+
+    def _publish(self) -> None:
+        if self._exchange:
+            self._exchange.send(self._own_reports())
+        if self._instances:
+            self._note_withdrawals()
+
+    def _note_withdrawals(self) -> None:
+        everywhere = {self._cluster.known_node: self._own_reports(), **self._peer_reports()}
+        withdrawn = frozenset(
+            (report.agent, node)
+            for node, reports in everywhere.items()
+            for report in reports.values()
+            if report.withdrawn
+        )
+        if withdrawn != self._withdrawn:
+            self._withdrawn = withdrawn
+            for instance in self._instances.values():
+                if instance.agent.steers_traffic:
+                    instance.wake.set()
+
+    # --- the thread of one instance
+
+    def _run(self, instance: _Instance) -> None:
+        clock, agent, name = self._host.clock, instance.agent, instance.record.instance
+        while self._instances.get(name) is instance:
+            instance.wake.clear()
+            unmanaged = self._configuration.unmanaged_reason(name)
+            with self._lock:
+                peers, started = self._peers_of(name), clock.monotonic()
+            verdict = Verdict(UNKNOWN, f"Not checked: {unmanaged}") if unmanaged else assess(agent)
+            if not self._record(instance, verdict, started, peers):
+                break
+            if verdict.state == READY:
+                self._steer(instance, self._withdrawn)
+            is_returning = verdict.state == READY and instance.tracker.report.withdrawn
+            interval = min(agent.readiness_interval, RETURN_INTERVAL) if is_returning else agent.readiness_interval
+            if not instance.wake.wait(max(MIN_PAUSE, started + interval - clock.monotonic())):
+                continue
+            clock.sleep(max(0.0, started + MIN_PAUSE - clock.monotonic()))
+        agent.end_readiness_checks()
+
+    def _record(self, instance: _Instance, verdict: Verdict, started: float, peers: list[Report]) -> bool:
+        """Add the result of a check. Return false if the instance has been stopped meanwhile."""
+        agent, name, now = instance.agent, instance.record.instance, self._host.clock.monotonic()
+        with self._lock:
+            if self._instances.get(name) is not instance:
+                return False
+            before = instance.tracker.report
+            instance.tracker.record(verdict, started, now, peers)
+            instance.valid_until = now + agent.readiness_interval + agent.readiness_timeout() + MAX_OVERRUN
+            after = instance.tracker.report
+            changed = (before.verdict.state, before.withdrawn) != (verdict.state, after.withdrawn)
+            if changed or self._failing_peers:
+                self._publish()
+        if after.withdrawn and not before.withdrawn:
+            self._log.warning(f"{name}: withdrawn from HAProxy and DNS, because only it fails: {verdict.reason}")
+            self._withdraw_from_dns(instance)
+        elif before.withdrawn and not after.withdrawn:
+            self._log.info(f"{name}: back in service")
+        elif changed and (verdict.reason or before.verdict.state == NOT_READY):
+            self._log.info(f"{name}: {verdict.state}{': ' if verdict.reason else ''}{verdict.reason}")
+        return True
+
+    def _steer(self, instance: _Instance, withdrawn: frozenset[tuple[str, str]]) -> None:
+        if instance.agent.steers_traffic and not self._configuration.unmanaged_reason(instance.record.instance):
+            try:
+                instance.agent.steer_traffic(withdrawn, Deadline(self._host.clock, 1.0))
+            except (HealthCheckError, OcfError) as error:
+                self._log.warning(f"{instance.record.instance}: cannot steer traffic: {error}")
+
+    def _withdraw_from_dns(self, instance: _Instance) -> None:
+        """Run the monitor of each alias for this instance now, instead of waiting for Pacemaker to do it.
+
+        Only a withdrawal is hastened. An early addition could overtake a stop of the alias.
+        """
+        try:
+            instance.port = (instance.agent.listens_on() or ("", 0))[1]
+        except (OcfError, OSError):
+            return
+        for alias, parameters in self._configuration.aliases().items():
+            if parameters.get("service_port") == str(instance.port):
+                variables = {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
+                variables |= {"OCF_RESOURCE_INSTANCE": alias, "OCF_RESKEY_CRM_meta_interval": "10000"}
+                argv = ["env", *map("=".join, variables.items()), DNS_ALIAS, "monitor"]
+                threading.Thread(target=self._cluster.run, args=(argv, DNS_TIMEOUT), daemon=True).start()

@@ -1,0 +1,58 @@
+"""Query HAProxy through its admin socket. See https://docs.haproxy.org/2.6/management.html#9.3."""
+
+from __future__ import annotations
+
+from quorate.lib.probes.tcp import Connection, HealthCheckError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.host import Host
+
+MAJORITY = "-majority"
+"""The suffix of a database's second backend, which has only the servers of a majority component."""
+# The servers of an HTTP backend that are used if all checks fail.
+UNCHECKED = "unchecked:"
+MAX_REPLY = 1 << 22
+
+
+class Server:
+    """One server of a backend, from a *row* of ``show stat`` by column name.
+
+    Attributes:
+        service: The name of the agent whose service the backend offers.
+        status: HAProxy's, such as ``UP``, ``DOWN 1/2`` or ``MAINT``.
+        check: The result of HAProxy's own last check, such as ``L7OK``.
+        is_up: Whether it passes that check, and the operator has not taken it out.
+    """
+
+    __slots__ = ("backend", "check", "is_up", "name", "service", "sessions", "status", "weight")
+
+    def __init__(self, row: dict[str, str]) -> None:
+        self.backend, self.name, self.status = row["# pxname"], row["svname"], row["status"]
+        self.service = self.backend.removesuffix(MAJORITY)
+        self.weight, self.sessions, self.check = int(row["weight"]), int(row["scur"]), row["check_status"]
+        # HAProxy reports a weight of 0 as DRAIN too.
+        self.is_up = self.status.startswith("UP") or (self.status.startswith("DRAIN") and not self.weight)
+
+
+def ask(host: Host, socket: str, command: str, deadline: Deadline) -> str:
+    """Send *command* to the admin *socket*, and return the reply. Raises HealthCheckError."""
+    with Connection(host, socket, deadline) as connection:
+        connection.send(f"{command}\n".encode())
+        reply = connection.receive(65536)
+        # An empty line ends every reply.
+        while reply != b"\n" and not reply.endswith(b"\n\n") and len(reply) < MAX_REPLY:
+            reply += connection.receive(65536)
+    return reply.decode("utf-8", "replace").strip()
+
+
+def read_servers(host: Host, socket: str, deadline: Deadline) -> list[Server]:
+    """Return the checked servers of all backends, in the order of the configuration. Raises HealthCheckError."""
+    reply = ask(host, socket, "show stat -1 4 -1", deadline)
+    heading, *rows = (line.split(",") for line in reply.splitlines() or [""])
+    try:
+        servers = [Server(dict(zip(heading, row))) for row in rows]
+    except (KeyError, ValueError):
+        raise HealthCheckError(f"{socket} sent invalid statistics: {reply[:60]}") from None
+    return [each for each in servers if not each.name.startswith(UNCHECKED)]

@@ -1,0 +1,59 @@
+"""Find out whether a file system accepts writes. A hung disk returns no error: the writer waits in state D."""
+
+from __future__ import annotations
+
+import errno
+import os
+import tempfile
+import threading
+import time
+
+# Seconds after which a write that has not finished shows a hung disk, not a slow one.
+HUNG_AFTER = 3.0
+# Shortages of this process, which say nothing about the disk.
+LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
+
+class DiskProblem(Exception):
+    """A write has failed or is late. *hung* means that it has been waiting for at least HUNG_AFTER seconds."""
+
+    def __init__(self, detail: str, *, hung: bool = False) -> None:
+        super().__init__(detail)
+        self.detail = detail
+        self.hung = hung
+
+
+class DiskProbe:
+    """Writes and syncs one byte in a file without a name, so that *directory* itself does not change.
+
+    No signal can end such a write, so it runs in a thread, and no second one begins until it has returned. The process
+    cannot exit before that either.
+    """
+
+    def __init__(self, directory: str) -> None:
+        self._directory = directory
+        self._thread: threading.Thread | None = None
+        self._started = 0.0
+        self._error: OSError | None = None
+
+    def check(self, timeout: float) -> None:
+        """Wait up to *timeout* seconds for a write. Raises DiskProblem."""
+        if self._thread is None or not self._thread.is_alive():
+            self._started, self._error = time.monotonic(), None
+            self._thread = threading.Thread(target=self._write, name="disk check", daemon=True)
+            self._thread.start()
+        self._thread.join(timeout)
+        if self._thread.is_alive():
+            waited = time.monotonic() - self._started
+            detail = f"The disk of {self._directory} has not finished a write for {waited:.1f} s"
+            raise DiskProblem(detail, hung=waited >= HUNG_AFTER)
+        if self._error is not None and self._error.errno not in LOCAL_ERRORS:
+            raise DiskProblem(f"The disk of {self._directory} refuses writes: {self._error.strerror}")
+
+    def _write(self) -> None:
+        try:
+            with tempfile.TemporaryFile(dir=self._directory, buffering=0) as file:
+                file.write(b"\0")
+                os.fsync(file.fileno())
+        except OSError as error:
+            self._error = error
