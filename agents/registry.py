@@ -37,6 +37,7 @@ SERVICE_CLASSES = {
 CLASSES = {
     **SERVICE_CLASSES,
     "haproxy": ("quorate.agents.network.haproxy", "Haproxy"),
+    "memcached": ("quorate.agents.network.memcached", "Memcached"),
     "dns-alias": ("quorate.agents.network.dns_alias", "DnsAlias"),
     "metadata-redirect": ("quorate.agents.compute.metadata_redirect", "MetadataRedirect"),
     "ovs-redirect": ("quorate.agents.compute.ovs_redirect", "OvsRedirect"),

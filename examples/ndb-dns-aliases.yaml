@@ -64,11 +64,10 @@ services:
   ceilometer-central: {}
   ceilometer-notification: {}
   dashboard: {}
-  sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid memcached=/run/memcached/memcached.pid}
+  sentinel: {}
 
 resources:
-  memcached: {agent: "systemd:memcached", clone: {}}
+  memcached: {agent: "ocf:quorate:memcached", clone: {}}
 
 frontend:
   # Each controller has its own address, which moves to a survivor if it fails. Clients that have cached the address

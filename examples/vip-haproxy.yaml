@@ -28,8 +28,7 @@ services:
   nova-api: {}
   dashboard: {}
   # Reports a failure at once, instead of at the next monitor. It finds the services above by itself.
-  sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid}
+  sentinel: {}
 
 frontend:
   kind: virtual-ip

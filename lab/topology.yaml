@@ -1,7 +1,4 @@
 # The default lab: three controllers, each running every service and a sentinel.
-#
-# HAProxy is a systemd resource. The sentinel watches its process through the pid file, so its monitor is only
-# a fallback and runs every 30 s (5 s in topologies/polling.yaml).
 cluster:
   name: quorate
   options:
@@ -31,18 +28,15 @@ services:
   keystone: {}
   nova-api: {}
   dashboard: {}
-  sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid memcached=/run/memcached/memcached.pid}
+  sentinel: {}
 
 # The cache of Keystone and of the services' token validation.
 resources:
-  memcached: {agent: "systemd:memcached", clone: {}}
+  memcached: {agent: "ocf:quorate:memcached", clone: {}}
 
 # The services reach the database, Keystone and nova-api through HAProxy on their own node's loopback address.
 frontend:
   kind: local
-  haproxy:
-    operations: {monitor: {interval: 30s}}
   # The lab runs BIND at this address, and its HTTP clients resolve these names.
   dns:
     server: 172.30.77.53

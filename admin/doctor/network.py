@@ -19,7 +19,7 @@ EPMD_PORT = 4369
 _PORT_PARAMETERS = ("port", "group_port", "distribution_port", "tls_port", "metrics_port")
 # Ports that tolerate an empty connection. It would abort an SST or IST, and count towards MariaDB's max_connect_errors.
 _PROBED = {"galera": ("group_port",), "rabbitmq": ("port", "distribution_port"), "ndb-mgmd": ("port",)}
-_PROGRAMS = {"galera": ("mariadbd", "mysqld"), "rabbitmq": ("beam.smp",)}
+_PROGRAMS = {"galera": ("mariadbd", "mysqld"), "rabbitmq": ("beam.smp",), "memcached": ("memcached",)}
 _WEB_SERVERS = ("apache2", "httpd", "uwsgi")
 
 

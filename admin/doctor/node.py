@@ -197,8 +197,6 @@ class Node:
             service = self._service(Resource(name, QUORATE + name, optional=True))
             if service and service.unit and (name != "dashboard" or self.host.files.exists(HORIZON)):
                 yield service.resource
-        if self.which("haproxy"):
-            yield Resource("haproxy", "systemd:haproxy", optional=True)
 
 
 def corosync_nodes(text: str) -> dict[str, list[str]]:

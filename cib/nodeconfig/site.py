@@ -105,7 +105,7 @@ class Site:
     """The services of *topology*. Raises Problem if no working configuration exists for it.
 
     :attr:`proxied` holds HAProxy's port for each service behind it, and :attr:`warnings` collects the connections that
-    :meth:`endpoint` could not make highly available. :attr:`cache_hosts` run a clone of memcached's unit.
+    :meth:`endpoint` could not make highly available. :attr:`cache_hosts` run a clone of memcached.
     :attr:`certificate` is the file with which HAProxy serves the front end addresses, or empty for plain HTTP.
     """
 
@@ -178,8 +178,8 @@ class Site:
 
     def _cache_hosts(self) -> dict[str, Host]:
         for resource in self.topology.resources:
-            units = (each.type.removesuffix(".service") for each in resource.primitives if each.standard != "ocf")
-            if resource.clone is not None and "memcached" in units:
+            types = (each.type.removesuffix(".service") for each in resource.primitives)
+            if resource.clone is not None and "memcached" in types:
                 return self._place(f"resources.{resource.name}", resource.placement)
         return {}
 

@@ -23,7 +23,7 @@ from quorate.cib.topology.resources import ADDRESS_AGENT, check_parameter_names,
 from quorate.cib.yaml_source import Entry, suggest
 
 HAPROXY = "haproxy"
-_AGENT = "systemd:haproxy"
+_AGENT = "ocf:quorate:haproxy"
 _HOME_NODE_SCORE = "200"
 """Location score of a round-robin address for its own node. It exceeds the default stickiness, to allow failback."""
 

@@ -200,7 +200,7 @@ FRONTEND = Record(
         "certificate": Key(Scalar(pattern="/.+"), "PEM file on the nodes, with which HAProxy serves HTTPS."),
         "haproxy": Key(
             Either((_FLAG, PROXY)),
-            "The proxy that the addresses are colocated with (default agent: systemd:haproxy), or false.",
+            "The proxy that the addresses are colocated with (default agent: ocf:quorate:haproxy), or false.",
         ),
         "serves": Key(_NAMES, "With `haproxy: false`: the services that the addresses are colocated with."),
         "on": _PLACEMENT["on"],
@@ -214,7 +214,7 @@ CONFIG = Record(
         "galera": Key(Table(VALUE), "MariaDB server options."),
         "rabbitmq": Key(Table(VALUE), "Settings of rabbitmq.conf."),
         "rabbitmq-env": Key(Table(VALUE), "Variables of rabbitmq-env.conf."),
-        "memcached": Key(Table(VALUE), "Long options of memcached, if a clone in `resources` runs its unit."),
+        "memcached": Key(Table(VALUE), "Long options of memcached, if a clone in `resources` runs it."),
         "openstack": Key(Table(Table(Table(VALUE))), "oslo.config options, by project and section."),
         "other-services": Key(_NAMES, "Services to configure on every node although other agents manage them."),
     }

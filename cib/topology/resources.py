@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 
+from quorate.agents import registry
 from quorate.cib import duration, options
 from quorate.cib.agent_metadata import Metadata, query_metadata
 from quorate.cib.generate.model import Operation, Pairs, Primitive
@@ -14,11 +15,13 @@ from quorate.cib.topology.model import SENTINEL, Resource
 from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import attribute_pairs, utilization_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
-from quorate.cib.topology.services import read_ordering
+from quorate.cib.topology.services import read_operations, read_ordering, read_parameters
 from quorate.cib.yaml_source import Entry, suggest
 
 ADDRESS_AGENT = "ocf:heartbeat:IPaddr2"
 
+_DECLARED = ("ocf:quorate:haproxy", "ocf:quorate:memcached")
+"""The agents whose parameters and operations come from their declarations, like those of a service."""
 _AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb):([A-Za-z0-9_.@\\-]+)")
 _OPERATION = re.compile(r"(monitor)(?:-[A-Za-z0-9_]+)?|[a-z][a-z_-]*")
 _DEFAULT_MONITOR_INTERVAL = "10s"
@@ -112,20 +115,27 @@ def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: l
         raise items["agent"].place.problem(
             f"invalid agent {text!r}; use ocf:PROVIDER:TYPE, systemd:UNIT, service:NAME or lsb:NAME"
         )
-    # Only OCF agents have metadata of their own. Pacemaker generates it for the other classes.
-    metadata = query_metadata(text) if match[1] else None
-    if not match[1] and "parameters" in items and items["parameters"].mapping():
-        warnings.append(f"{items['parameters'].place}: ignored, because {match[4]} resources take no parameters")
-    if match[1] and metadata is None:
-        warnings.append(f"{items['agent'].place}: {text} is not installed here, so its parameters are not checked")
+    if text in _DECLARED:
+        agent = registry.load(match[3])
+        parameters = read_parameters(agent, entry, items.get("parameters"), ())
+        operations = read_operations(agent, items.get("operations"), with_sentinel=False)
+    else:
+        # Only OCF agents have metadata of their own. Pacemaker generates it for the other classes.
+        metadata = query_metadata(text) if match[1] else None
+        if not match[1] and "parameters" in items and items["parameters"].mapping():
+            warnings.append(f"{items['parameters'].place}: ignored, because {match[4]} resources take no parameters")
+        if match[1] and metadata is None:
+            warnings.append(f"{items['agent'].place}: {text} is not installed here, so its parameters are not checked")
+        parameters = with_address_defaults(text, _read_parameters(text, items, entry, metadata))
+        operations = _read_operations(items["agent"], items.get("operations"), metadata, warnings)
     return Primitive(
         id=name,
         standard=match[1] or match[4],
         provider=match[2] or "",
         type=match[3] or match[5],
-        parameters=with_address_defaults(text, _read_parameters(text, items, entry, metadata)),
+        parameters=parameters,
         meta=options.read_options(items.get("meta"), options.RESOURCE_META),
-        operations=_read_operations(items["agent"], items.get("operations"), metadata, warnings),
+        operations=operations,
         utilization=utilization_pairs(items.get("utilization")),
     )
 

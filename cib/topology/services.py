@@ -66,7 +66,7 @@ def _read_service(
         name=agent.name,
         id=primitive_id,
         clone_id=identifier(items["clone_id"]) if "clone_id" in items else f"{primitive_id}-clone",
-        parameters=_read_parameters(agent, entry, items.get("parameters"), allowed_nodes(placement, nodes)),
+        parameters=read_parameters(agent, entry, items.get("parameters"), allowed_nodes(placement, nodes)),
         operations=read_operations(agent, items.get("operations"), with_sentinel=False),
         sentinel_operations=read_operations(agent, items.get("operations"), with_sentinel=True),
         meta=_read_meta(agent, items.get("meta"), defaults),
@@ -78,7 +78,8 @@ def _read_service(
     )
 
 
-def _read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: Nodes) -> Pairs:
+def read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: Nodes) -> Pairs:
+    """Return the parameters in *entry*, and ``peers`` from *nodes*. Raises Problem, at *service* if one is missing."""
     declared = {parameter.name: parameter for parameter in agent.parameters}
     given = entry.mapping() if entry else {}
     for key, item in given.items():

@@ -55,8 +55,7 @@ services:
   nova-api: {}
   dashboard: {}
   # Reports failures to Pacemaker immediately, so most monitors only need to run every 30 s.
-  sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid}
+  sentinel: {}
 
 # optional: the order applies only within one transition, so a database failure restarts no other service.
 # mandatory: stopping a service also stops its dependents on the same node.
@@ -69,7 +68,7 @@ frontend:
 
 # Resources managed by other agents. Their parameters are validated if the agent is installed locally.
 # resources:
-#   memcached: {agent: "systemd:memcached", clone: true}
+#   memcached: {agent: "ocf:quorate:memcached", clone: true}
 
 # Properties that `quorate cib prove` checks after each simulated fault.
 # invariants: {active: {default: 1, galera: 2}}

@@ -6,7 +6,7 @@
 #       --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
 #   quorate chaos compare out/quorate out/heartbeat
 #
-# Nodes, fencing, cluster options, HAProxy and the service configuration match polling.yaml, so only the agents differ.
+# Nodes, fencing, cluster options and the service configuration match polling.yaml, so only the agents differ.
 # Their settings follow their documentation and TripleO: ordered clones for Galera and RabbitMQ, notifications for
 # RabbitMQ, and at least the timeouts that their metadata advises. Two settings are changed in their favor: monitors run
 # every 10 s, and a failed promote is recovered instead of blocked.
@@ -37,6 +37,7 @@ config:
 frontend:
   kind: local
   haproxy:
+    agent: "systemd:haproxy"
     operations: {monitor: {interval: 5s}}
 
 resources:

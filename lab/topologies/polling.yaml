@@ -33,7 +33,7 @@ services:
 
 # The cache of Keystone and of the services' token validation.
 resources:
-  memcached: {agent: "systemd:memcached", clone: {}}
+  memcached: {agent: "ocf:quorate:memcached", clone: {}}
 
 # The services reach the database, Keystone and nova-api through HAProxy on their own node's loopback address.
 frontend:

@@ -30,16 +30,13 @@ services:
   keystone: {}
   nova-api: {}
   dashboard: {}
-  sentinel:
-    parameters: {watch: haproxy=/run/haproxy.pid memcached=/run/memcached/memcached.pid}
+  sentinel: {}
 
 # The cache of Keystone and of the services' token validation.
 resources:
-  memcached: {agent: "systemd:memcached", clone: {}}
+  memcached: {agent: "ocf:quorate:memcached", clone: {}}
 
 frontend:
   kind: virtual-ip
   addresses: {vip: 172.30.77.250/24}
   ports: {keystone: 5000, nova-api: 8774, dashboard: 443}
-  haproxy:
-    operations: {monitor: {interval: 30s}}

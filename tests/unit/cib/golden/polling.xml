@@ -142,11 +142,12 @@
         <meta_attributes id="haproxy-clone-meta_attributes">
           <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
-        <primitive id="haproxy" class="systemd" type="haproxy">
+        <primitive id="haproxy" class="ocf" provider="quorate" type="haproxy">
           <operations>
-            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="100s"/>
-            <op id="haproxy-start-0s" name="start" interval="0s" timeout="100s"/>
-            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="100s"/>
+            <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
+            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="haproxy-monitor-5s" name="monitor" interval="5s" timeout="20s"/>
+            <op id="haproxy-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
           </operations>
         </primitive>
       </clone>
@@ -154,11 +155,12 @@
         <meta_attributes id="memcached-clone-meta_attributes">
           <nvpair id="memcached-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
-        <primitive id="memcached" class="systemd" type="memcached">
+        <primitive id="memcached" class="ocf" provider="quorate" type="memcached">
           <operations>
-            <op id="memcached-monitor-10s" name="monitor" interval="10s" timeout="100s"/>
-            <op id="memcached-start-0s" name="start" interval="0s" timeout="100s"/>
-            <op id="memcached-stop-0s" name="stop" interval="0s" timeout="100s"/>
+            <op id="memcached-start-0s" name="start" interval="0s" timeout="30s"/>
+            <op id="memcached-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="memcached-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
+            <op id="memcached-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
           </operations>
         </primitive>
       </clone>
