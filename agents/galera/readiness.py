@@ -35,12 +35,10 @@ class ReadinessCheck:
 
     def run(self, deadline: Deadline) -> Component:
         """Return the server's primary component. See :meth:`Daemon.check_readiness` for the errors."""
-        gauges = self._agent.gauges
-        gauges.update(galera_primary=0, galera_cluster_size=0, galera_local_state=0)
+        component = None
         try:
             # A server that is outside the cluster must not be written to.
-            component = self._client.require_serving(deadline)
-            gauges.update(galera_primary=1, galera_cluster_size=component.size, galera_local_state=component.state)
+            component = self._measure(deadline)
             replicated = parse_integer(commit_write(self._agent, EVIDENCE, deadline)) or 0
         except ReplicationOff:
             raise Diverged(DEGRADED, "Replication is off (wsrep_on), so it may have rows that its peers lack") from None
@@ -50,10 +48,20 @@ class ReadinessCheck:
             if not error.timed_out:
                 raise
             require_working_disk(self._disk, DISK_TIMEOUT)
-            if not gauges["galera_primary"]:
+            if component is None:
                 raise
             cause = "flow control from a slow member, a lock or a long DDL statement can cause this"
             raise OcfError(DEGRADED, f"A test write did not commit within {deadline.length:.0f} s: {cause}") from None
         if replicated <= component.replicated:
             raise OcfError(DEGRADED, "A test write was committed, but not replicated")
         return component
+
+    def _measure(self, deadline: Deadline) -> Component:
+        """Return the primary component, and set the gauges. Another thread may read them during the query."""
+        primary = size = state = 0
+        try:
+            component = self._client.require_serving(deadline)
+            primary, size, state = 1, component.size, component.state
+            return component
+        finally:
+            self._agent.gauges.update(galera_primary=primary, galera_cluster_size=size, galera_local_state=state)
