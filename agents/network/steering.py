@@ -29,7 +29,8 @@ def commands(
         avoided = [each for each in members if (each.service, each.name) in withdrawn]
         if not any(each.is_up and each not in avoided for each in members):
             avoided = []
-        for server in members:
+        # Restore first, so that the backend has a server after every command.
+        for server in sorted(members, key=avoided.__contains__):
             if (server in avoided) == bool(server.weight):
                 yield f"set server {backend}/{server.name} weight {'0' if server in avoided else '100%'}"
         yield from (f"shutdown sessions server {backend}/{each.name}" for each in avoided if each.sessions)
