@@ -62,7 +62,7 @@ def decode(key: bytes, datagram: bytes, now: float) -> tuple[str, float, dict[st
             for instance, (agent, state, reason, fault, withdrawn, age, *_) in message["instances"].items()
         }
         return str(message["node"]), float(message["time"]), reports
-    except (AttributeError, KeyError, TypeError, RecursionError):
+    except (AttributeError, KeyError, OverflowError, TypeError, RecursionError):
         raise ValueError("malformed") from None
 
 

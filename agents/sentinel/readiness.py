@@ -7,7 +7,7 @@ Invariants:
     1. An instance is withdrawn only if its check failed both before and after one that succeeded on a peer.
     2. An unknown verdict withdraws nothing, and ends a withdrawal.
     3. An instance is restarted only for a fault that its own check has found twice in a row, and only if at least as
-       many instances are known to be without such a fault as with one.
+       many instances were known to be without such a fault as with one, both before and after the second check.
 
 Times are seconds on this node's monotonic clock.
 """
@@ -52,23 +52,33 @@ class Report(NamedTuple):
 
 
 class Tracker:
-    """Follows the checks of one local instance. *report* is the current result."""
+    """Follows the checks of one local instance.
+
+    Attributes:
+        report: The current result.
+        needs_restart: Whether to report a failure to Pacemaker. Only a check sets it: between two checks, the peers
+            may recover from a shared fault before this instance has noticed its end.
+    """
 
     def __init__(self, agent: str) -> None:
         self.report = Report(agent)
+        self.needs_restart = False
         self._failing_since: float | None = None
         self._ready_since: float | None = None
         self._faults = 0
 
-    def record(self, verdict: Verdict, started: float, ended: float, peers: Collection[Report]) -> None:
-        """Add a check that ran from *started* to *ended*. *peers* are the reports that were known when it started."""
+    def record(
+        self, verdict: Verdict, started: float, ended: float, before: Collection[Report], after: Collection[Report]
+    ) -> None:
+        """Add a check that ran from *started* to *ended*. *before* and *after* are the peers' reports then."""
         withdrawn, ready_at = self.report.withdrawn, self.report.ready_at
         self._faults = self._faults + 1 if verdict.fault else 0
+        self.needs_restart = self._faults >= FAULTS_BEFORE_RESTART and _is_rare(before) and _is_rare(after)
         if verdict.state == NOT_READY:
             self._ready_since = None
             if self._failing_since is None:
                 self._failing_since = min(ended, started + ONSET)
-            elif self.is_outdone(peers) and ended - self._failing_since >= WITHDRAW_AFTER:
+            elif self.is_outdone(before) and ended - self._failing_since >= WITHDRAW_AFTER:
                 withdrawn = True
         elif verdict.state == READY:
             self._failing_since, ready_at = None, started
@@ -81,14 +91,15 @@ class Tracker:
 
     def discard_failures(self) -> None:
         """Forget the current series of failures, because the sentinel itself has stalled. A withdrawal remains."""
-        self._failing_since, self._faults = None, 0
+        self._failing_since, self._faults, self.needs_restart = None, 0, False
 
     def is_outdone(self, peers: Collection[Report]) -> bool:
         """Return whether one of *peers* is ready, by a check that began after this instance had started to fail."""
         since = self._failing_since
         return since is not None and any(each.verdict.state == READY and each.ready_at > since for each in peers)
 
-    def needs_restart(self, peers: Collection[Report]) -> bool:
-        """Return whether to report a failure to Pacemaker, given the current reports of the *peers*."""
-        known = [bool(each.verdict.fault) for each in peers if each.verdict.state != UNKNOWN]
-        return self._faults >= FAULTS_BEFORE_RESTART and known.count(False) >= 1 + known.count(True)
+
+def _is_rare(peers: Collection[Report]) -> bool:
+    """Return whether the *peers* without a fault are at least as many as the instances with one, including ours."""
+    known = [bool(each.verdict.fault) for each in peers if each.verdict.state != UNKNOWN]
+    return known.count(False) >= 1 + known.count(True)

@@ -242,8 +242,8 @@ class Readiness:
             self._publish()
             return [
                 (instance.record.key, instance.tracker.report.verdict.reason)
-                for name, instance in self._instances.items()
-                if instance.tracker.needs_restart(self._peers_of(name))
+                for instance in self._instances.values()
+                if instance.tracker.needs_restart
             ]
 
     def close(self) -> None:
@@ -266,7 +266,7 @@ class Readiness:
         """Return the kind of fault for which the resource *name* needs a restart on this node, or ""."""
         with self._lock:
             instance = self._instances.get(name)
-            if instance and instance.tracker.needs_restart(self._peers_of(name)):
+            if instance and instance.tracker.needs_restart:
                 return instance.tracker.report.verdict.fault
         return ""
 
@@ -348,7 +348,7 @@ class Readiness:
             if self._instances.get(name) is not instance:
                 return False
             before = instance.tracker.report
-            instance.tracker.record(verdict, started, now, peers)
+            instance.tracker.record(verdict, started, now, peers, self._peers_of(name))
             instance.valid_until = now + agent.readiness_interval + agent.readiness_timeout() + MAX_OVERRUN
             after = instance.tracker.report
             changed = (before.verdict.state, before.withdrawn) != (verdict.state, after.withdrawn)

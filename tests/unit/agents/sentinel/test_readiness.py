@@ -1,0 +1,200 @@
+"""The rules for withdrawing and restarting an instance, on three simulated nodes whose checks run independently."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+import pytest
+from hypothesis import settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
+
+from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
+
+# The simulation counts in tenths of a second.
+INTERVAL, PAUSE, TIMEOUT, HUNG_AFTER = 10, 2, 20, 30
+# Long enough for any withdrawal, restart or return.
+SETTLED = 100
+# A check fails at once for an "error". It waits for a "lock" or a "disk", and in time names the disk as a fault.
+CAUSES = st.sampled_from(["error", "lock", "disk"])
+NODES = st.integers(0, 2)
+SPANS = st.integers(1, 5) | st.integers(1, 70)
+
+GOOD, BAD, HUNG = Verdict(READY), Verdict(NOT_READY, "timed out"), Verdict(NOT_READY, "hung", "disk")
+
+
+@dataclass
+class Check:
+    started: int
+    peers: list[Report]
+    ended: int = 0
+    verdict: Verdict = GOOD
+    # The number of the shared fault that it met, or 0 for its node's own fault.
+    cause: int = 0
+
+
+@dataclass
+class Node:
+    tracker: Tracker = field(default_factory=lambda: Tracker("galera"))
+    fault: str = ""
+    unverified: bool = False
+    next_check: int = 0
+    running: Check | None = None
+    writing_since: int | None = None
+    checks: list[Check] = field(default_factory=list)
+    # The latest checks, if they all failed.
+    failures: list[Check] = field(default_factory=list)
+
+
+class ThreeNodes(RuleBasedStateMachine):
+    """The invariants are asserted after every tenth of a second, from the history of the checks."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.now = 0
+        self.nodes = [Node(), Node(), Node()]
+        self.shared, self.shared_faults = "", 0
+        self.had_local_trouble = False
+
+    @initialize(phases=st.tuples(*[st.integers(0, INTERVAL)] * 3))
+    def begin(self, phases: tuple[int, ...]) -> None:
+        for node, phase in zip(self.nodes, phases, strict=True):
+            node.next_check = phase
+        self.wait(2 * INTERVAL)
+
+    @rule(cause=CAUSES, length=SPANS, afterwards=SPANS)
+    def shared_fault(self, cause: str, length: int, afterwards: int) -> None:
+        self.shared, self.shared_faults = cause, self.shared_faults + 1
+        self.wait(length)
+        self.shared = ""
+        self.wait(afterwards)
+
+    @rule(index=NODES, cause=CAUSES | st.just(""), afterwards=SPANS)
+    def local_fault(self, index: int, cause: str, afterwards: int) -> None:
+        self.nodes[index].fault, self.had_local_trouble = cause, True
+        self.wait(afterwards)
+
+    @rule(index=NODES, afterwards=SPANS)
+    def lose_or_regain_the_account(self, index: int, afterwards: int) -> None:
+        self.nodes[index].unverified ^= True
+        self.had_local_trouble = True
+        self.wait(afterwards)
+
+    @rule(index=NODES)
+    def wake(self, index: int) -> None:
+        self.nodes[index].next_check = self.now
+
+    @precondition(lambda self: sum(bool(node.fault or node.unverified) for node in self.nodes) <= 1)
+    @rule()
+    def exactly_the_faulty_instance_is_acted_on(self) -> None:
+        self.wait(SETTLED)
+        for node in self.nodes:
+            fault = "" if node.unverified else node.fault
+            assert (node.tracker.report.withdrawn, node.tracker.needs_restart) == (bool(fault), fault == "disk")
+
+    def wait(self, tenths: int) -> None:
+        for _ in range(tenths):
+            self.now += 1
+            for node in self.nodes:
+                self.step(node)
+                assert self.had_local_trouble or not node.tracker.needs_restart, "restarted for a shared fault"
+
+    def step(self, node: Node) -> None:
+        cause, check = node.fault or self.shared, node.running
+        if cause != "disk":
+            node.writing_since = None
+        if check is None:
+            if self.now >= node.next_check:
+                node.running = Check(self.now, self.reports_for(node))
+            return
+        if cause == "disk" and node.writing_since is None:
+            node.writing_since = self.now
+        if node.unverified:
+            check.verdict = Verdict(UNKNOWN)
+        elif cause in ("lock", "disk") and self.now < check.started + TIMEOUT:
+            return
+        elif cause:
+            hung = node.writing_since is not None and self.now - node.writing_since >= HUNG_AFTER
+            check.verdict, check.cause = HUNG if hung else BAD, 0 if node.fault else self.shared_faults
+        self.finish(node, check)
+
+    def reports_for(self, node: Node) -> list[Report]:
+        return [peer.tracker.report for peer in self.nodes if peer is not node]
+
+    def finish(self, node: Node, check: Check) -> None:
+        check.ended, node.running = self.now, None
+        node.next_check = max(check.started + INTERVAL, self.now + PAUSE)
+        node.checks.append(check)
+        node.failures = [*node.failures, check] if check.verdict.state == NOT_READY else []
+        was_withdrawn, peers = node.tracker.report.withdrawn, self.reports_for(node)
+        node.tracker.record(check.verdict, check.started / 10, check.ended / 10, check.peers, peers)
+
+        if node.tracker.report.withdrawn and not was_withdrawn:
+            first, last = node.failures[0], node.failures[-1]
+            successes = [each for peer in self.nodes for each in peer.checks if each.verdict == GOOD]
+            assert any(first.started < each.started and each.ended <= last.started for each in successes)
+            causes = {each.cause for each in node.failures}
+            assert 0 in causes or len(causes) > 1, "withdrawn for one shared fault"
+        if check.verdict.state == UNKNOWN:
+            assert not node.tracker.report.withdrawn
+        if node.tracker.needs_restart:
+            assert [each.verdict for each in node.checks[-2:]] == [HUNG, HUNG]
+            assert not any(peer.verdict.fault for peer in peers)
+            assert any(peer.verdict.state != UNKNOWN for peer in peers)
+
+
+TestThreeNodes = ThreeNodes.TestCase
+TestThreeNodes.settings = settings(max_examples=60, stateful_step_count=15)
+
+
+@pytest.mark.parametrize("cause", ["error", "lock", "disk"])
+@pytest.mark.parametrize("phases", [(0, 0, 0), (0, 3, 6), (9, 1, 1)])
+def test_shared_fault_of_any_length_moves_and_restarts_nothing(cause: str, phases: tuple[int, ...]) -> None:
+    """Regression: peers that recovered from a shared hung disk a moment earlier got the third instance killed."""
+    for length in range(1, 100):
+        cluster = ThreeNodes()
+        cluster.begin(phases)
+        cluster.shared_fault(cause, length, 2 * INTERVAL)
+        assert [node.tracker.report.withdrawn for node in cluster.nodes] == [False] * 3
+
+
+def run(tracker: Tracker, verdict: Verdict, at: float) -> bool:
+    """Record a check next to a peer that has just succeeded, and return whether the instance is withdrawn."""
+    peers = [Report("galera", GOOD, ready_at=at - 0.01)]
+    tracker.record(verdict, at, at, peers, peers)
+    return tracker.report.withdrawn
+
+
+def test_withdrawal_needs_a_second_of_failures_and_the_return_five_of_successes() -> None:
+    tracker = Tracker("galera")
+    assert [run(tracker, BAD, at) for at in (0, 0.5, 1)] == [False, False, True]
+    assert all([run(tracker, GOOD, 2), run(tracker, GOOD, 6), run(tracker, BAD, 6.5)])
+    assert [run(tracker, GOOD, at) for at in (7, 11.5, 12)] == [True, True, False]
+
+
+def test_stall_of_the_sentinel_discards_failures_but_not_a_withdrawal() -> None:
+    tracker = Tracker("galera")
+    run(tracker, HUNG, 0)
+    tracker.discard_failures()
+    assert (run(tracker, HUNG, 10), tracker.needs_restart) == (False, False)
+    assert (run(tracker, HUNG, 11), tracker.needs_restart) == (True, True)
+    tracker.discard_failures()
+    assert (tracker.report.withdrawn, tracker.needs_restart) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("peers", "expected"),
+    [
+        ([], False),
+        ([Verdict(UNKNOWN)] * 2, False),
+        ([GOOD, HUNG], False),
+        ([GOOD, Verdict(UNKNOWN)], True),
+        ([BAD, BAD], True),
+        ([GOOD, GOOD, HUNG], True),
+    ],
+)
+def test_restart_needs_as_many_instances_without_the_fault_as_with_it(peers: list[Verdict], expected: bool) -> None:
+    tracker, reports = Tracker("galera"), [Report("galera", each) for each in peers]
+    for at in (0, 1):
+        tracker.record(HUNG, at, at, reports, reports)
+    assert tracker.needs_restart == expected

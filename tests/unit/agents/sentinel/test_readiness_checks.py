@@ -1,0 +1,250 @@
+"""The readiness checks of two sentinels, with real threads and sockets, and an agent whose result the test sets."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from quorate.agents.sentinel import exchange, readiness, readiness_checks
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.readiness_checks import Readiness
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.readiness import HUNG_DISK, LocalFault, Unverified
+from quorate.lib.ocf.watch_records import WatchRecord
+from quorate.lib.probes.mysql import LoginRefused
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost, Result
+from tests.support.calling import RecordingLog
+from tests.support.sentinel_node import cib, until
+
+PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
+RECORD = WatchRecord("db", "small", 1, 1, {})
+N1 = frozenset({("small", "n1")})
+LOCKED = OcfError(DEGRADED, "locked")
+ALIASES = "".join(
+    f'<primitive id="alias-{port}" provider="quorate" type="dns-alias"><instance_attributes>'
+    f'<nvpair name="service_port" value="{port}"/></instance_attributes></primitive>'
+    for port in (3306, 5000)
+)
+
+
+class Pacemaker(Cluster):
+    """Answers with the CIB in *xml*, or fails if that is empty. Records the other commands in *ran*."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__()
+        self.name = name
+        self.xml = cib(("db", "")).replace("</resources>", f"{ALIASES}</resources>")
+        self.ran: list[list[str]] = []
+
+    def run(self, argv: list[str], timeout: float) -> Result:
+        if argv[0] == "env":
+            self.ran.append(argv)
+        return Result(0, self.name, "") if argv[0] == "crm_node" else Result(int(not self.xml), self.xml, "")
+
+
+class Node:
+    """A sentinel's checks. A check waits for *may_return*, and then raises *error* if that is set."""
+
+    def __init__(self, name: str, port: int) -> None:
+        self.error: Exception | None = None
+        self.steering_error: Exception | None = None
+        self.may_return, self.ended = threading.Event(), threading.Event()
+        self.may_return.set()
+        self.checks = 0
+        self.avoided: frozenset[tuple[str, str]] | None = None
+        self.log, self.pacemaker = RecordingLog(), Pacemaker(name)
+        self.pacemaker.node()
+        self.readiness = Readiness(RealHost(), self.log, self.load, self.pacemaker, PEERS, port)
+
+    def load(self, name: str) -> type[Agent]:
+        node = self
+
+        class Small(Daemon):
+            parameters = (Parameter("check_timeout", "time", "1s", shortdesc="Timeout"),)
+            readiness_interval = 0.05
+            steers_traffic = True
+
+            def check_readiness(self, deadline: Deadline) -> None:
+                node.checks += 1
+                node.may_return.wait()
+                self.gauges["size"] = 3
+                if node.error:
+                    raise node.error
+
+            def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
+                if node.steering_error:
+                    raise node.steering_error
+                node.avoided = withdrawn
+
+            def listens_on(self) -> tuple[str, int]:
+                return "127.0.0.1", 3306
+
+            def end_readiness_checks(self) -> None:
+                node.ended.set()
+
+        return {"small": Small, "unchecked": Daemon}[name]
+
+    def view(self, node: str = "n1") -> dict[str, Any]:
+        return dict(self.readiness.document().get(node, {}).get("db", {}))
+
+
+class Site:
+    """Two nodes. The test's thread is the event loop of those in *alive*."""
+
+    def __init__(self) -> None:
+        with socket.socket(type=socket.SOCK_DGRAM) as free:
+            free.bind((PEERS["n1"], 0))
+            self.port = free.getsockname()[1]
+        self.n1, self.n2 = self.alive = [Node(name, self.port) for name in PEERS]
+        self.reported: list[object] = []
+        for node in self.alive:
+            assert node.readiness.connect() is not None
+            node.readiness.watch(RECORD)
+
+    def until(self, condition: Callable[[], object]) -> None:
+        def step() -> object:
+            for node in self.alive:
+                node.readiness.receive()
+                self.reported += node.readiness.tick()
+            return condition()
+
+        until(step, 60)
+
+    def more_checks(self) -> None:
+        target = self.n1.checks + 10
+        self.until(lambda: self.n1.checks >= target)
+
+    def withdraw_n1(self, error: Exception = LOCKED) -> None:
+        self.n1.error = error
+        self.until(lambda: self.n2.avoided == N1 and self.n1.readiness.is_port_withdrawn(3306))
+
+
+@pytest.fixture
+def site(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Site]:
+    for name, value in {"MIN_PAUSE": 0.01, "CIB_LIFETIME": 0.05, "CIB_RETRY": 0.05}.items():
+        monkeypatch.setattr(readiness_checks, name, value)
+    for name in ("COROSYNC_KEY", "CIB_FILE"):
+        monkeypatch.setattr(readiness_checks, name, str(tmp_path / name))
+    for name in ("WITHDRAW_AFTER", "RETURN_AFTER"):
+        monkeypatch.setattr(readiness, name, 0.1)
+    created = Site()
+    created.until(lambda: created.n1.view("n2").get("state") == created.n2.view("n1").get("state") == READY)
+    yield created
+    for node in (created.n1, created.n2):
+        node.readiness.forget("db")
+        node.may_return.set()
+        assert node.ended.wait(60)
+        assert node.readiness._exchange
+        node.readiness._exchange.socket.close()
+
+
+def test_instance_that_alone_fails_is_withdrawn_and_returns(site: Site) -> None:
+    site.withdraw_n1()
+    expected = {"agent": "small", "state": NOT_READY, "reason": "locked", "withdrawn": True}
+    assert (site.n2.view(), site.n1.view()) == (expected, expected | {"gauges": {"size": 3}})
+    assert not site.n1.readiness.is_port_withdrawn(5000)
+    assert not site.n2.readiness.is_port_withdrawn(3306)
+    site.until(lambda: site.n1.pacemaker.ran)
+    ((*variables, _, action),) = site.n1.pacemaker.ran
+    assert ("OCF_RESOURCE_INSTANCE=alias-3306" in variables, action) == (True, "monitor")
+    site.n1.error = None
+    site.until(lambda: site.n2.avoided == frozenset() and not site.n1.readiness.is_port_withdrawn(3306))
+    assert (site.reported, site.n1.readiness.fault("db")) == ([], "")
+
+
+def test_instance_without_a_ready_peer_is_neither_withdrawn_nor_restarted(site: Site) -> None:
+    site.n2.error = Unverified("no account")
+    site.until(lambda: site.n1.view("n2")["state"] == UNKNOWN)
+    site.more_checks()
+    site.n1.error = LocalFault("hung", HUNG_DISK)
+    site.more_checks()
+    assert (site.n1.view()["state"], site.n1.view()["withdrawn"], site.reported) == (NOT_READY, False, [])
+
+
+def test_local_fault_is_reported_and_its_kind_is_kept_for_the_stop(site: Site) -> None:
+    site.n1.error = LocalFault("hung", HUNG_DISK)
+    site.until(lambda: site.reported)
+    assert site.reported[0] == (RECORD.key, "hung")
+    assert (site.n1.readiness.fault("db"), site.n2.readiness.fault("db")) == (HUNG_DISK, "")
+
+
+@pytest.mark.parametrize(
+    "error", [Unverified("no account"), LoginRefused(1045, "denied"), RuntimeError("mysql://u:sesame@db")]
+)
+def test_check_without_a_result_ends_a_withdrawal(site: Site, error: Exception) -> None:
+    site.withdraw_n1(HealthCheckError("refused"))
+    site.n1.error = error
+    site.until(lambda: site.n2.avoided == frozenset())
+    assert site.n2.view()["state"] == UNKNOWN
+    assert "sesame" not in site.n2.view()["reason"]
+
+
+def test_check_that_never_returns_becomes_unknown(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(readiness_checks, "MAX_OVERRUN", 0.0)
+    site.withdraw_n1()
+    site.n1.may_return.clear()
+    site.until(lambda: site.n2.avoided == frozenset() and "has not returned" in site.n2.view()["reason"])
+    assert not site.n1.readiness.is_port_withdrawn(3306)
+
+
+@pytest.mark.parametrize("xml", [cib(("db", ""), meta="is-managed=false"), ""], ids=["unmanaged", "no CIB"])
+def test_unmanaged_instance_is_neither_checked_nor_steered(site: Site, xml: str) -> None:
+    site.withdraw_n1()
+    site.n1.pacemaker.xml = xml
+    site.until(lambda: site.n2.avoided == frozenset() and site.n2.view()["reason"].startswith("Not checked: "))
+    site.n1.checks = site.n2.checks = 0
+    site.n1.avoided = None
+    site.until(lambda: site.n2.checks > 10)
+    assert (site.n1.checks, site.n1.avoided) == (0, None)
+
+
+def test_dead_sentinel_takes_nothing_out_of_service(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.withdraw_n1()
+    site.alive.remove(site.n1)
+    site.n1.may_return.clear()
+    monkeypatch.setattr(exchange, "LIFETIME", 0.1)
+    site.until(lambda: site.n2.avoided == frozenset() and not site.n2.view())
+
+
+def test_stopped_instance_is_forgotten_everywhere(site: Site) -> None:
+    site.withdraw_n1()
+    site.n1.readiness.forget("db")
+    site.until(lambda: site.n1.ended.is_set() and site.n2.avoided == frozenset() and not site.n2.view())
+
+
+def test_sentinel_restores_its_proxy_when_it_stops(site: Site) -> None:
+    site.withdraw_n1()
+    site.n2.may_return.clear()
+    site.more_checks()
+    site.n2.readiness.close()
+    assert site.n2.avoided == frozenset()
+
+
+def test_steering_error_is_logged_and_retried(site: Site) -> None:
+    site.n2.steering_error = HealthCheckError("refused")
+    site.until(lambda: any("cannot steer traffic: refused" in line for line in site.n2.log.lines))
+    site.n2.steering_error = None
+    site.withdraw_n1()
+
+
+@pytest.mark.parametrize("agent", ["unchecked", "missing"])
+def test_agent_without_a_readiness_check_is_left_out(site: Site, agent: str) -> None:
+    site.n1.readiness.watch(WatchRecord("other", agent, 1, 1, {}))
+    assert list(site.n1.readiness.document()["n1"]) == ["db"]
+
+
+def test_port_in_use_is_logged_once(site: Site) -> None:
+    second = Node("n1", site.port)
+    assert second.readiness.connect() is second.readiness.connect() is None
+    assert ["cannot use UDP port" in line for line in second.log.lines] == [True]
