@@ -14,7 +14,6 @@ from quorate.admin.cluster_health import (
     clones_of,
     health_problems,
     membership_problems,
-    pending_operations,
 )
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SETTLE_POLL_INTERVAL
@@ -34,8 +33,8 @@ from quorate.lib.untrusted import printable
 
 _POLL_INTERVAL = 0.5
 """Seconds between status checks."""
-_PENDING_OPERATIONS_TIMEOUT = 40.0
-"""Seconds to wait for pending operations. A depth-10 monitor times out after 35."""
+_CLEANUP_TIMEOUT = 150
+"""Seconds for which a cleanup may wait for running operations."""
 _REPROBE_TIMEOUT = 30.0
 """Seconds to wait for the probes that follow a cleanup."""
 _REACHABLE_TIMEOUT = 10.0
@@ -269,18 +268,13 @@ class Cluster:
         return self.exec(self.any_node(), ["cibadmin", "--query"], timeout=20).out
 
     def cleanup(self) -> None:
-        """Run `crm_resource --cleanup`, so that Pacemaker retries failed resources immediately.
-
-        Waits for pending operations first. Pacemaker would cancel a monitor's first run but still wait for its result,
-        blocking recovery for the monitor's timeout plus ``cluster-delay``.
+        """Run ``quorate-recover --cleanup``, so that Pacemaker retries failed resources immediately.
 
         Afterwards waits for the new probes, because the status is misleading until they finish, but not for slow
         starts. Finally deletes the probe records that would turn a reload after a parameter change into a restart.
         """
-        deadline = time.monotonic() + _PENDING_OPERATIONS_TIMEOUT
-        while pending_operations(self.cib(), first=True) and time.monotonic() < deadline:
-            time.sleep(_POLL_INTERVAL)
-        self.exec(self.any_node(), ["crm_resource", "--cleanup"], timeout=60)
+        argv = ["quorate-recover", "--cleanup", f"--timeout={_CLEANUP_TIMEOUT}"]
+        self.exec(self.any_node(), argv, timeout=_CLEANUP_TIMEOUT + 60)
         with suppress(Failed):
             self.settle(_REPROBE_TIMEOUT)
         if not probe_records_recur(parse(self.cib())):

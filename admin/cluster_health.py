@@ -1,4 +1,4 @@
-"""List a cluster's health problems and pending operations, from Pacemaker's status. No I/O."""
+"""List a cluster's health problems, from Pacemaker's status. No I/O."""
 
 from __future__ import annotations
 
@@ -63,36 +63,6 @@ def clones_of(xml: str | bytes) -> dict[str, int]:
     """Map each clone id in a CIB or resources section to its promoted-max (0 if not promotable)."""
     root = parse_xml(xml)
     return {clone.get("id") or "": _promoted_max(clone) for clone in root.iterfind(".//clone")}
-
-
-def pending_operations(cib: str | bytes, *, first: bool = False) -> tuple[str, ...]:
-    """Return the operations that may be executing according to the CIB status, as ``NAME_monitor_10000 on NODE``.
-
-    These are the operations without a result and, unless *first* is set, all active recurring operations, which can run
-    again at any time. Maintenance mode cancels the latter and removes them from the status.
-
-    Fence devices and entries older than the resource's last start or stop are ignored. So is a recurring operation
-    whose first run failed: Pacemaker records that under ``last_failure`` and leaves the original entry pending.
-    """
-    root = parse_xml(cib)
-    found = []
-    for state in root.iterfind("status/node_state"):
-        for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            if resource.get("class") == "stonith":
-                continue
-            calls = {op.get("id") or "": int(op.get("call-id") or 0) for op in resource.iterfind("lrm_rsc_op")}
-            last = calls.get(f"{resource.get('id')}_last_0", 0)
-            failed = resource.find(f"lrm_rsc_op[@id='{resource.get('id')}_last_failure_0']")
-            failed_transition = failed.get("transition-key") if failed is not None else None
-            for op in resource.iterfind("lrm_rsc_op"):
-                name = op.get("id") or ""
-                pending = op.get("op-status") == "-1"
-                if pending and failed_transition and op.get("transition-key") == failed_transition:
-                    continue
-                recurring = op.get("interval", "0") != "0" and calls[name] > last and "_last_failure_" not in name
-                if pending or (recurring and not first):
-                    found.append(f"{op.get('operation_key') or name} on {state.get('uname')}")
-    return tuple(found)
 
 
 def _promoted_max(clone: etree._Element) -> int:

@@ -1,8 +1,8 @@
 """``quorate-recover``: show why a database does not start, start it without absent nodes, or rebuild one node.
 
 To start a cluster without some nodes, the command publishes an approval that the agents act on at their next start
-attempt, and withdraws it when it exits. ``--rebuild`` moves the data of the local node aside. The command is installed
-with the agents, so it uses only the standard library.
+attempt, and withdraws it when it exits. ``--rebuild`` moves the data of the local node aside. ``--cleanup`` is the safe
+form of ``crm_resource --cleanup``. The command is installed with the agents, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ import argparse
 import signal
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.admin.cleanup import clean_up
 from quorate.admin.doctor.node import Node, Request
 from quorate.agents import registry
 from quorate.agents.common import rebuild
@@ -188,13 +190,22 @@ def argument_parser() -> argparse.ArgumentParser:
         prog=COMMAND,
         description="Show each node's position for a Galera or NDB cluster that does not start and, after "
         "confirmation, start it without the absent nodes. Run it as root on any online cluster node. With --rebuild, "
-        "replace one node's Galera, NDB or RabbitMQ data with a copy from its peers. Run that on the node itself.",
+        "replace one node's Galera, NDB or RabbitMQ data with a copy from its peers. Run that on the node itself. "
+        "With --cleanup, clear the failures of any resource. Unlike crm_resource --cleanup, this first waits for "
+        "monitors whose cancellation would stall Pacemaker.",
         epilog="Exit code: 0 done or nothing to do, 1 not confirmed or not possible, 2 wrong usage.",
     )
-    parser.add_argument("resource", help="id of the galera, ndb-data or (with --rebuild) rabbitmq primitive")
+    parser.add_argument(
+        "resource",
+        nargs="?",
+        default="",
+        help="id of the galera, ndb-data or (with --rebuild) rabbitmq primitive; with --cleanup, any id (default: all)",
+    )
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("--without", metavar="NODE", action="append", default=[], help="treat NODE as absent too")
     choice.add_argument("--rebuild", metavar="NODE", help="move this node's data aside, and copy it from the peers")
+    choice.add_argument("--cleanup", action="store_true", help="clear the failures, so that Pacemaker tries again")
+    parser.add_argument("--node", default="", help="with --cleanup: only on this node (default: all)")
     copy = parser.add_mutually_exclusive_group()
     copy.add_argument("--copy-to", metavar="DIRECTORY", default="", help="with --rebuild: keep the old data there")
     copy.add_argument("--no-copy", action="store_true", help="with --rebuild: delete the old data")
@@ -227,16 +238,24 @@ def _await_agents(host: Host, resource: str, nodes: Sequence[str], timeout: int,
         idle -= host.attributes.all(STATE_ATTRIBUTE.name(resource)).keys()
         if retry_deadline.passed():
             for node in sorted(idle):
-                _crm_resource(host, "--cleanup", resource, node)
+                _allow_retry(host, resource, node)
             idle, retry_deadline = set(nodes), Deadline(host.clock, RETRY_TIMEOUT)
         host.clock.sleep(POLL_INTERVAL)
     return True
 
 
-def _crm_resource(host: Host, operation: str, resource: str, node: str) -> None:
-    """Ask Pacemaker for an *operation*. The callers wait for its effect, and report if there is none."""
-    argv = ["crm_resource", operation, "--resource", resource, "--node", node]
-    host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
+def _allow_retry(host: Host, resource: str, node: str) -> None:
+    """Clean up a stopped instance. The callers wait for its start, and report if there is none."""
+    with suppress(OcfError):
+        clean_up(host, resource, node, QUERY_TIMEOUT, start_wait=0)
+
+
+def _clean_up(host: Host, options: argparse.Namespace) -> None:
+    def announce(operation: object) -> None:
+        print(f"Waiting for {operation} to finish ...", flush=True)
+
+    clean_up(host, options.resource, options.node, options.timeout, on_wait=announce)
+    print(f"Cleaned up {options.resource or 'all resources'} on {options.node or 'all nodes'}.")
 
 
 def _start_cluster(host: Host, options: argparse.Namespace) -> None:
@@ -315,7 +334,8 @@ def _stop_server(agent: Clustered, timeout: int) -> None:
         if unmanaged := host.attributes.unmanaged_reason(resource, node):
             raise Refused(f"The server is running, and Pacemaker cannot stop it ({unmanaged}). Stop it first")
         print(f"Waiting for Pacemaker to stop {resource} on {node} ...", flush=True)
-        _crm_resource(host, "--fail", resource, node)
+        argv = ["crm_resource", "--fail", "--resource", resource, "--node", node]
+        host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
     deadline = Deadline(host.clock, timeout)
     while agent.processes.main() or agent.data_users():
         if deadline.passed():
@@ -382,7 +402,7 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
         serving = _sources(agent, without_majority=options.without_majority)
         _remove_data(agent, target)
         # No start can be at work now, so the cleanup cancels nothing. It ends a retry delay and a ban by fail count.
-        _crm_resource(host, "--cleanup", resource, node)
+        _allow_retry(host, resource, node)
     if not serving or host.attributes.unmanaged_reason(resource, node):
         print(f"{node} is empty now, and joins when Pacemaker starts it beside a running peer.")
         return
@@ -402,8 +422,14 @@ def run(argv: Sequence[str], host: Host) -> int:
         parser.error("--copy-to, --no-copy and --without-majority need --rebuild")
     if options.copy_to and not options.copy_to.startswith("/"):
         parser.error("--copy-to needs an absolute path")
+    if not options.cleanup and (options.node or not options.resource):
+        parser.error("--node needs --cleanup" if options.node else "name a resource, or use --cleanup")
+    if options.cleanup and options.dry_run:
+        parser.error("--cleanup has no --dry-run")
     try:
-        if options.rebuild is None:
+        if options.cleanup:
+            _clean_up(host, options)
+        elif options.rebuild is None:
             _start_cluster(host, options)
         else:
             rebuild_node(local_agent(host, options.resource, options.rebuild), options)

@@ -29,7 +29,7 @@ _CLUSTER = "(cluster)"
 _REPORTED = "Simulated failure"
 _RESTORE_QUORUM = "restore quorum first"
 _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
-_CLEAN_UP = "correct the cause, then run: crm_resource --cleanup --resource {resource}"
+_CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
 
 
 class Verdict(IntEnum):

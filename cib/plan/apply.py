@@ -171,10 +171,10 @@ def roll_back(
     before, after = read_cib(old), read_cib(parse(query(cluster)))
     new_failures = count_last_failure_records(after) - count_last_failure_records(before)
     failed = sorted(new_failures.keys() & before.by_id.keys())
-    if failed:
+    for resource in failed:
+        # A cleanup during a monitor's first run stalls Pacemaker. The nodes may not have quorate-recover to avoid that.
         wait_until_settled(cluster, timeout, timeout.now() + timeout.seconds)
-        for resource in failed:
-            cluster.run(["crm_resource", "--cleanup", "--resource", resource], timeout=60)
+        cluster.run(["crm_resource", "--cleanup", "--resource", resource], timeout=60)
     seconds, deviations = _settle_and_verify(cluster, _previous_state(old), timeout)
     return Outcome(deviations, backup, seconds)
 

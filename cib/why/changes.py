@@ -157,8 +157,15 @@ def delete_attribute(node: str, attribute: Pair, text: str, crm: str = "", pcs: 
     return Change(text, crm, pcs, lambda root: _remove(root, (attribute.id,)))
 
 
-def cleanup(resource: str, node: str = "", text: str = "") -> Change:
-    """Clean up the failures of *resource* on *node*, or on all nodes."""
+def cleanup(cib: CibView, resource: str, node: str = "", text: str = "") -> Change:
+    """Clean up the failures of *resource* on *node*, or on all nodes.
+
+    If *cib* uses Quorate's agents, the nodes have ``quorate-recover``, whose cleanup cannot stall Pacemaker.
+    """
+    has_agents = cib.configuration.find("resources//*[@provider='quorate']") is not None
+    safe = (
+        f"quorate-recover {quote(resource)} --cleanup{f' --node {quote(node)}' if node else ''}" if has_agents else ""
+    )
 
     def edit(root: etree._Element) -> None:
         for state in root.iterfind("status/node_state"):
@@ -167,8 +174,8 @@ def cleanup(resource: str, node: str = "", text: str = "") -> Change:
 
     return Change(
         text or f"clean up the failures of {resource}{f' on {node}' if node else ''}",
-        f"crm resource cleanup {quote(resource)} {node and quote(node)}".rstrip(),
-        f"pcs resource cleanup {quote(resource)}{f' node={quote(node)}' if node else ''}",
+        safe or f"crm resource cleanup {quote(resource)} {node and quote(node)}".rstrip(),
+        safe or f"pcs resource cleanup {quote(resource)}{f' node={quote(node)}' if node else ''}",
         edit,
     )
 

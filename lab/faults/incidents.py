@@ -140,7 +140,7 @@ _KEYS = "/etc/keystone/fernet-keys"
 _SLEEPER = "mariadb -e SELECT SLEEP.600."
 _SLOW_SST = "INPUT -p tcp --dport 4444 -m hashlimit --hashlimit-name sst --hashlimit-above 200kb/s -j DROP"
 _MOVE_KEYS = f"mkdir /root/keys; mv {_KEYS}/* /root/keys"
-_RESTORE_KEYS = f"rm -f {_KEYS}/*; mv /root/keys/* {_KEYS}; rmdir /root/keys; crm_resource --cleanup -r keystone"
+_RESTORE_KEYS = f"rm -f {_KEYS}/*; mv /root/keys/* {_KEYS}; rmdir /root/keys; quorate-recover keystone --cleanup"
 
 MISSPELLED_OPTION = Incident(
     "misspelled-option",
@@ -220,7 +220,7 @@ UNREADABLE_CONFIG = Incident(
     "nova-api",
     2,
     "cp -p /etc/nova/nova.conf /root/nova.conf; chown root:root /etc/nova/nova.conf",
-    "chown --reference /root/nova.conf /etc/nova/nova.conf; rm /root/nova.conf; crm_resource --cleanup -r nova-api",
+    "chown --reference /root/nova.conf /etc/nova/nova.conf; rm /root/nova.conf; quorate-recover nova-api --cleanup",
     (2,),
 )
 WRONG_DATABASE_PASSWORD = Incident(
@@ -230,7 +230,7 @@ WRONG_DATABASE_PASSWORD = Incident(
     2,
     f"install -g nova -m 640 /dev/null {_NOVA_OPTION_FILE}; sed -nE '/^.(api_)?database.$/p; "
     f"s|^(connection = [^/]*//[^:]*:)[^@]*|\\1wrong|p' /etc/nova/nova.conf.d/*-quorate.conf >{_NOVA_OPTION_FILE}",
-    f"rm -f {_NOVA_OPTION_FILE}; crm_resource --cleanup -r nova-api",
+    f"rm -f {_NOVA_OPTION_FILE}; quorate-recover nova-api --cleanup",
     (2,),
 )
 
@@ -238,7 +238,7 @@ WRONG_DATABASE_PASSWORD = Incident(
 def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: str) -> Incident:
     """Return the fault that writes *text*, a format for printf(1), to *path* on the second node and kills a service."""
     cause = f"printf '{text}\\n' | install -m 644 /dev/stdin {path}"
-    correction = f"rm -f {path}; crm_resource --cleanup -r {service_name}"
+    correction = f"rm -f {path}; quorate-recover {service_name} --cleanup"
     return Incident(
         name, f"{mistake} on one node, and kill {service_name} there", service_name, 2, cause, correction, (2,)
     )

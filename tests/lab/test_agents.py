@@ -127,7 +127,7 @@ def test_api_without_its_database_is_degraded_and_not_restarted(lab: Lab, name: 
         assert pid_of(lab, name) == before
     finally:
         lab.exec(NODE, ["iptables", "-D", *rule])
-        lab.exec("n1", ["crm_resource", "--cleanup"], timeout=60, check=False)
+        lab.exec("n1", ["quorate-recover", "--cleanup"], timeout=200, check=False)
     assert run_action(lab, name, "monitor", depth=10).rc == SUCCESS
 
 

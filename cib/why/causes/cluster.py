@@ -102,7 +102,7 @@ def orphan(situation: Situation, resource: Resource, node: str) -> Iterator[Caus
             "orphan",
             f"{resource.id} is an orphan: it is not configured, but has operation history on {', '.join(nodes)}",
             (resource.id,),
-            changes=(changes.cleanup(resource.id),),
+            changes=(changes.cleanup(situation.cib, resource.id),),
         )
 
 

@@ -49,7 +49,7 @@ def fail_count(situation: Situation, resource: Resource, node: str) -> Iterator[
         f"{resource.id} has failed {how_often} on {node}{limit}; {expiry}",
         tuple(each.id for each in (setting, timeout) if each) or (resource.id,),
         node,
-        (changes.cleanup(resource.id, node),),
+        (changes.cleanup(situation.cib, resource.id, node),),
     )
 
 
@@ -64,7 +64,11 @@ def not_installed(situation: Situation, resource: Resource, node: str) -> Iterat
                 f"{failure.operation} returned OCF_ERR_INSTALLED{_exit_reason(failure)}",
                 (failure.id,),
                 node,
-                (changes.cleanup(resource.id, node, f"install the software on {node}, then clean up {resource.id}"),),
+                (
+                    changes.cleanup(
+                        situation.cib, resource.id, node, f"install the software on {node}, then clean up {resource.id}"
+                    ),
+                ),
             )
 
 
@@ -79,7 +83,14 @@ def misconfigured(situation: Situation, resource: Resource, node: str) -> Iterat
                     f"{_exit_reason(failure)}, which bans the resource from all nodes",
                     (failure.id,),
                     "",
-                    (changes.cleanup(resource.id, host, f"correct the parameters of {resource.id}, then clean it up"),),
+                    (
+                        changes.cleanup(
+                            situation.cib,
+                            resource.id,
+                            host,
+                            f"correct the parameters of {resource.id}, then clean it up",
+                        ),
+                    ),
                 )
                 return
 
@@ -94,7 +105,11 @@ def hard_error(situation: Situation, resource: Resource, node: str) -> Iterator[
                 f"{_exit_reason(failure)}, which bans the resource from that node",
                 (failure.id,),
                 node,
-                (changes.cleanup(resource.id, node, f"fix the error on {node}, then clean up {resource.id}"),),
+                (
+                    changes.cleanup(
+                        situation.cib, resource.id, node, f"fix the error on {node}, then clean up {resource.id}"
+                    ),
+                ),
             )
 
 
@@ -116,7 +131,14 @@ def blocked(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
             f"{resource.id} is blocked on {each.node}{detail}",
             tuple(element.id for element in (blocker, op) if element) or (resource.id,),
             each.node,
-            (changes.cleanup(resource.id, each.node, f"stop {resource.id} on {each.node} manually, then clean it up"),),
+            (
+                changes.cleanup(
+                    situation.cib,
+                    resource.id,
+                    each.node,
+                    f"stop {resource.id} on {each.node} manually, then clean it up",
+                ),
+            ),
         )
 
 
@@ -132,7 +154,7 @@ def on_fail(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
                     f"and {op.id} has on-fail=stop",
                     (op.id, failure.id),
                     host,
-                    (changes.cleanup(resource.id, host),),
+                    (changes.cleanup(situation.cib, resource.id, host),),
                 )
 
 

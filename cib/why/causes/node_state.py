@@ -99,7 +99,7 @@ def standby(situation: Situation, resource: Resource, node: str) -> Iterator[Cau
                         "on-fail=standby",
                         (op.id, failure.id),
                         node,
-                        (changes.cleanup(id, node),),
+                        (changes.cleanup(situation.cib, id, node),),
                     )
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from xml.etree import ElementTree
 
-from quorate.admin.cluster_health import pending_operations
+from quorate.admin.cleanup import pending_operations
 from quorate.agents.registry import BY_NAME
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
@@ -41,7 +42,7 @@ def await_idle(lab: Lab, timeout: float = 150.0) -> None:
     operation's timeout plus cluster-delay (60 s).
     """
     deadline = time.monotonic() + timeout
-    while busy := pending_operations(lab.cib()):
+    while busy := _active_operations(lab.cib()):
         assert time.monotonic() < deadline, (
             f"still pending after {timeout:.0f} s in maintenance mode: {', '.join(busy)}"
         )
@@ -124,3 +125,16 @@ def assert_monitor_detects_sigstop(lab: Lab, name: str) -> None:
     finally:
         lab.exec(NODE, ["kill", "-CONT", pid])
     assert run_action(lab, name, "monitor").rc == SUCCESS
+
+
+def _active_operations(cib: str) -> list[str]:
+    """Return the pending operations, and the recurring ones that can run again. Fence devices are ignored."""
+    root = ElementTree.fromstring(cib)
+    resources = [each for each in root.iter("lrm_resource") if each.get("class") != "stonith"]
+    names = {each.get("id") for each in resources}
+    found = [str(each) for each in pending_operations(root) if each.resource in names]
+    for resource in resources:
+        calls = {op.get("id", ""): int(op.get("call-id") or 0) for op in resource.iterfind("lrm_rsc_op")}
+        last = calls.get(f"{resource.get('id')}_last_0", 0)
+        found += [name for name, call in calls.items() if call > last and "_last_" not in name]
+    return found

@@ -44,4 +44,4 @@ def assert_rejoins(lab: Lab, fault: Incident, timeout: float = 150) -> None:
     lab.exec(node, ["rm", "-rf", *copies])
     assert peers() == before
     # Failures would add up to the migration-threshold.
-    lab.exec(node, ["crm_resource", "--cleanup", "--resource", fault.service, "--node", node])
+    lab.exec(node, ["quorate-recover", fault.service, "--cleanup", "--node", node], timeout=200)

@@ -72,7 +72,9 @@ def crm_mon_xml(nodes: Sequence[str], started: Iterable[tuple[str, str]] = (), *
 def answer_healthy(remote: FakeRemote, *clones: str) -> FakeRemote:
     """Make *remote* answer as an idle Pacemaker cluster that runs *clones* on every node, and return it."""
     started = [(clone, node) for clone in clones for node in remote.nodes]
-    remote.on("true").on("crm_resource").on("cibadmin").on("cibadmin --query", cib_xml(clones))
+    remote.on("true").on("crm_resource").on("quorate-recover --cleanup").on("cibadmin").on(
+        "cibadmin --query", cib_xml(clones)
+    )
     return remote.on("crm_mon", crm_mon_xml(remote.nodes, started))
 
 

@@ -1,10 +1,10 @@
-"""Health problems from crm_mon's XML, and pending operations from the CIB status."""
+"""Health problems from crm_mon's XML."""
 
 from __future__ import annotations
 
 import pytest
 
-from quorate.admin.cluster_health import clones_of, health_problems, pending_operations
+from quorate.admin.cluster_health import clones_of, health_problems
 from quorate.lib.cluster.crm_mon import parse
 from quorate.lib.errors import Failed
 
@@ -126,65 +126,3 @@ def test_recovered_failures_are_listed_but_healthy() -> None:
 def test_invalid_xml_raises() -> None:
     with pytest.raises(Failed, match="did not print XML"):
         parse("crm_mon: Connection to cluster failed")
-
-
-# -- pending operations -----------------------------------------------------------------------------------------------
-
-OP = (
-    '<lrm_rsc_op id="{0}" operation_key="{1}" operation="{2}" call-id="{3}" rc-code="{4}" op-status="{5}"'
-    ' interval="{6}"/>'
-)
-START = OP.format("keystone_last_0", "keystone_start_0", "start", 40, 0, 0, 0)
-MONITOR = OP.format("keystone_monitor_10000", "keystone_monitor_10000", "monitor", 42, 0, 0, 10000)
-DEEP = OP.format("keystone_monitor_30000", "keystone_monitor_30000", "monitor", 43, 190, 0, 30000)
-FAILURE = OP.format("keystone_last_failure_0", "keystone_monitor_10000", "monitor", 42, 7, 0, 10000)
-
-
-def status(operations: str, other: str = "", kind: str = "ocf") -> str:
-    """Return a CIB whose keystone history is *operations* on n1 and *other* on n2."""
-    nodes = "".join(
-        f'<node_state uname="{node}"><lrm><lrm_resources><lrm_resource id="keystone" class="{kind}">{history}'
-        "</lrm_resource></lrm_resources></lrm></node_state>"
-        for node, history in (("n1", operations), ("n2", other))
-    )
-    return f"<cib><configuration/><status>{nodes}</status></cib>"
-
-
-def test_recurring_monitor_is_pending_until_cancelled() -> None:
-    assert pending_operations(status(START + MONITOR + DEEP, START + MONITOR)) == (
-        "keystone_monitor_10000 on n1",
-        "keystone_monitor_30000 on n1",
-        "keystone_monitor_10000 on n2",
-    )
-    assert pending_operations(status(START, START)) == ()
-    assert pending_operations(status(START + MONITOR, START), first=True) == ()
-
-
-def test_operation_without_a_result_is_pending() -> None:
-    for action, interval in (("start", 0), ("stop", 0), ("monitor", 0), ("monitor", 10000)):
-        key = f"keystone_{action}_{interval}"
-        name = key if interval else "keystone_last_0"
-        pending = OP.format(name, key, action, -1, 193, -1, interval)
-        assert (
-            pending_operations(status("", pending))
-            == pending_operations(status("", pending), first=True)
-            == (f"{key} on n2",)
-        )
-
-
-def test_historical_operations_are_not_pending() -> None:
-    """Covers a recorded failure, and the monitor of an instance that has since stopped."""
-    stop = OP.format("keystone_last_0", "keystone_stop_0", "stop", 50, 0, 0, 0)
-    assert pending_operations(status(START + FAILURE, stop + MONITOR)) == ()
-    assert pending_operations(status(START + MONITOR, kind="stonith")) == ()
-    assert pending_operations("<cib><configuration/></cib>") == ()
-
-
-def test_monitor_whose_first_run_failed_is_not_pending() -> None:
-    started = (
-        '<lrm_rsc_op id="keystone_monitor_30000" operation_key="keystone_monitor_30000" operation="monitor"'
-        ' call-id="-1" rc-code="193" op-status="-1" interval="30000" transition-key="48:{}:0:7de6"/>'
-    )
-    ended = FAILURE.replace("/>", ' transition-key="48:16:0:7de6"/>')
-    assert pending_operations(status(START + started.format(16) + ended)) == ()
-    assert pending_operations(status(START + started.format(17) + ended)) == ("keystone_monitor_30000 on n1",)

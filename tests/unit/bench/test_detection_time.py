@@ -232,7 +232,7 @@ def test_failures_rotate_through_services_and_nodes(fake_node: dict[str, Any], m
     lab = fake_cluster(remote)
     detection_time.measure(lab, Settings(2, services=("keystone", "galera"), jitter=0.0))
     assert killed == [("keystone", "n1"), ("galera", "n2"), ("keystone", "n2"), ("galera", "n3")]
-    assert remote.lines().count("crm_resource --cleanup") == 2
+    assert remote.lines().count("quorate-recover --cleanup --timeout=150") == 2
     assert fake_node["watching"] == [], "there is no sentinel in this lab"
     answer_healthy(remote, "keystone-clone", "sentinel-clone")
     detection_time.measure(lab, Settings(1, jitter=0.0))

@@ -639,3 +639,10 @@ def test_invalid_input_exits_with_a_message(
         main(["cib", "why", *arguments, "--cib", path])
     assert caught.value.code == 2
     assert message in capsys.readouterr().err
+
+
+def test_cluster_with_our_agents_is_advised_the_safe_cleanup() -> None:
+    resources = primitive() + '<primitive id="q" class="ocf" provider="quorate" type="sentinel"/>'
+    answer = explain(cib(resources, states={"n1": state("n1", history("p", "start", 6))}), "p", "")
+    commands = {(change.crm, change.pcs) for proposal in answer.proposals for change in proposal.changes}
+    assert ("quorate-recover p --cleanup --node n1",) * 2 in commands

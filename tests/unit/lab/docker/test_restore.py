@@ -45,7 +45,7 @@ class World:
         """The reference CIB passed to each audit run."""
         self.remote = answer_healthy(FakeRemote(("n1", "n2"), default=""), "galera-clone")
         self.remote.on("mariadb", "WSREP_LOCAL_STATE_COMMENT\tSynced\nWSREP_READY\tON\n")
-        self.remote.on("crm_resource --cleanup", lambda call: self.calls.append("cleanup"))
+        self.remote.on("quorate-recover --cleanup", lambda call: self.calls.append("cleanup"))
         self.remote.on("crm_mon", lambda call: None if self.quorate else self._without_quorum())
         self.cluster = fake_cluster(self.remote, folder=folder)
 
